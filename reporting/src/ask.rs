@@ -12,7 +12,7 @@ pub struct Ask {
 }
 
 impl Ask {
-    /// Reads `/event/e-1?x=y`; none if it is not UTF-8 below the percent signs.
+    /// Parses a target such as `/event/e-1?x=y`. Returns `None` if it is not UTF-8 after percent-decoding.
     pub fn parse(target: &str) -> Option<Self> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let path = path.split('/').filter(|part| !part.is_empty()).map(decoded);

@@ -1,31 +1,31 @@
-//! What the viewer asks of the code of services. It runs none itself: whoever starts it passes the code in.
+//! The interface through which the viewer runs the code of services. The program that starts the viewer supplies that code.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use dacapo_core::{Key, Position, store::Reader};
 
-/// The services whose code is at hand.
+/// The services whose code is available.
 pub type Services = Vec<Arc<dyn ServiceCode>>;
 
 /// The code of one service.
 pub trait ServiceCode: fmt::Debug + Send + Sync {
     /// The service's name.
     fn name(&self) -> &str;
-    /// What a key held at a position, and after those of its events that are `shown`. With `gathers`, events of other
-    /// keys are read, too.
+    /// Computes the state of a key at position `at`, and after each of its events that are in `shown`. With `gathers`, events
+    /// of other keys are read too.
     fn held(&self, log: &mut dyn Reader, key: &Key, at: Position, shown: &[Position], gathers: bool) -> Held;
-    /// Takes the decisions after a position again.
+    /// Runs the handlers again for the events after a position, and compares their decisions with the log.
     fn rehearse(&self, log: &mut dyn Reader, after: Position) -> Result<Rehearsal, String>;
 }
 
-/// What a key held in one service.
+/// The state of a key in one service.
 #[derive(Debug, Clone)]
 pub struct Held {
-    /// The number of the code, and the state as JSON; or why the key is stopped.
+    /// The version number of the code and the state as JSON, or the reason why the key is stopped.
     pub state: Result<(u32, String), String>,
     /// Whether any event has changed it.
     pub changed: bool,
-    /// Of each event: what it changed, a line for each field, and the state after it as JSON.
+    /// For each event: what it changed, with a line for each field, and the state after it as JSON.
     pub steps: BTreeMap<Position, (Vec<String>, String)>,
 }
 
@@ -36,21 +36,21 @@ pub struct Rehearsal {
     pub decisions: u64,
     /// How many of them differ.
     pub different: u64,
-    /// Of how many the log does not say enough.
+    /// How many cannot be compared, because the log does not hold enough.
     pub cannot_tell: u64,
-    /// By kind.
+    /// The differences, by kind.
     pub findings: Vec<Finding>,
 }
 
 /// Differences of one kind.
 #[derive(Debug, Clone)]
 pub struct Finding {
-    /// Else nobody can tell.
+    /// Whether the decisions differ. If false, they could not be compared.
     pub is_different: bool,
-    /// In words.
+    /// A description of the difference.
     pub what: String,
-    /// How often.
+    /// How often it occurred.
     pub count: u64,
-    /// The first places.
+    /// The positions of its first occurrences.
     pub positions: Vec<Position>,
 }

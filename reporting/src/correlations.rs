@@ -1,8 +1,8 @@
 //! Lists the correlations of a log, at a cost that does not grow with the log.
 //!
-//! A list is made of *matches*: the events that put their correlations on it. Each correlation stands at its newest match.
+//! A *match* is an event that puts its correlation on a list. Correlations are ordered by their newest match.
 //!
-//! * Every event matches the list of all, but for what the bus notes without a cause, such as an instance that has left.
+//! * Every event matches the list of all, except those that the bus records without a cause, such as an instance leaving.
 //! * An event has *failed* if a service is parked at it or retries it now, or if it records a skip or a refused timer.
 //! * An event is *unfinished* if a service takes it and is not done with it, or if it has set a timer that waits.
 //!
@@ -28,18 +28,18 @@ use crate::{
     progress::{Obstacle, Obstacles, Progress, is_failing},
 };
 
-/// Correlations on a page.
+/// The number of correlations on a page.
 const ROWS: usize = 50;
-/// Events that are read at each end of a correlation, or of one lane. Few requests cause more.
+/// At most this many events are read at each end of a correlation, or from one lane. Few requests cause more.
 const EVENTS_MAX: usize = 200;
-/// Lanes that are read for a page, the failing ones first. Each takes a read of its own.
+/// At most this many lanes are read for a page, the failing ones first. Each needs a read of its own.
 const LANES_MAX: usize = 1_000;
-/// Events that are read of all lanes together, besides the first of each.
+/// At most this many events are read from all lanes together, besides the first of each.
 const LANE_EVENTS_MAX: usize = 10_000;
 
 /// Which correlations are listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Which {
+pub(crate) enum ListKind {
     All,
     Failed,
     Unfinished,
@@ -47,7 +47,7 @@ pub(crate) enum Which {
 
 /// A row of the list.
 pub(crate) struct Summary {
-    /// Its first and its last events; at least one.
+    /// The first and the last events of the correlation. There is at least one.
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) has_more: bool,
     pub(crate) obstacle: Option<Obstacle>,
@@ -60,14 +60,14 @@ pub(crate) struct Listing {
     /// The next page has the matches before this position.
     pub(crate) older: Option<Position>,
     /// Not all waiting timers, or events of lanes that are behind, were read.
-    pub(crate) lacks_lanes: bool,
+    pub(crate) is_partial: bool,
 }
 
 /// The correlations whose newest match lies before a position, newest first.
 pub(crate) fn list(
     log: &mut Log,
     standing: &Standing,
-    which: Which,
+    which: ListKind,
     before: Option<Position>,
 ) -> Result<Listing, StoreError> {
     let before = before.filter(|before| *before <= standing.end);
@@ -79,7 +79,7 @@ pub(crate) fn list(
         timers: BTreeSet::new(),
         candidates: BTreeMap::new(),
         horizon: None,
-        lacks_lanes: false,
+        is_partial: false,
     }
     .page()
 }
@@ -87,19 +87,19 @@ pub(crate) fn list(
 struct Search<'a> {
     log: &'a mut Log,
     standing: &'a Standing,
-    which: Which,
+    which: ListKind,
     before: Option<Position>,
-    /// The requests of the timers that wait.
+    /// The positions of the events that set the timers that are waiting.
     timers: BTreeSet<Position>,
     candidates: BTreeMap<Position, Arc<Event>>,
     /// Before this position, not all candidates were read.
     horizon: Option<Position>,
-    lacks_lanes: bool,
+    is_partial: bool,
 }
 
 impl Search<'_> {
     fn page(mut self) -> Result<Listing, StoreError> {
-        let mut listing = Listing { rows: Vec::new(), older: None, lacks_lanes: false };
+        let mut listing = Listing { rows: Vec::new(), older: None, is_partial: false };
         let mut seen = BTreeSet::new();
         for event in self.matches()? {
             if !seen.insert(event.correlation.clone()) || self.is_on_newer_page(&event)? {
@@ -111,18 +111,18 @@ impl Search<'_> {
             }
             listing.rows.push(self.summary(event)?);
         }
-        Ok(Listing { older: listing.older.or(self.horizon), lacks_lanes: self.lacks_lanes, ..listing })
+        Ok(Listing { older: listing.older.or(self.horizon), is_partial: self.is_partial, ..listing })
     }
 
-    /// Newest first.
+    /// Returns the matches, newest first.
     fn matches(&mut self) -> Result<Vec<Arc<Event>>, StoreError> {
         match self.which {
-            Which::All => self.read_log(Vec::new(), Position::ZERO)?,
-            Which::Failed => {
+            ListKind::All => self.read_log(Vec::new(), Position::ZERO)?,
+            ListKind::Failed => {
                 self.read_log(SKIPS.into_iter().chain([timer::FAILED]).map(EventType::of).collect(), Position::ZERO)?;
                 self.read_lanes()?;
             }
-            Which::Unfinished => {
+            ListKind::Unfinished => {
                 for service in self.standing.services.iter().filter(|service| !service.types.is_empty()) {
                     self.read_log(
                         service.types.iter().map(|taken| taken.event_type.clone()).collect(),
@@ -138,7 +138,7 @@ impl Search<'_> {
         self.matching(candidates.into_values().rev().collect())
     }
 
-    /// Takes the newest events of these types that lie after a position.
+    /// Adds as candidates the newest events of these types after a position.
     fn read_log(&mut self, types: Vec<EventType>, after: Position) -> Result<(), StoreError> {
         let page = self.log.ask(&Query { types, cursor: self.before, newest_first: true, ..Query::default() })?;
         self.horizon = self.horizon.max(page.next.filter(|next| *next > after));
@@ -147,12 +147,12 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Takes the events that wait in lanes. Only a lane's first event can have failed.
+    /// Adds as candidates the events that wait in lanes. Only a lane's first event can have failed.
     fn read_lanes(&mut self) -> Result<(), StoreError> {
-        let (standing, only_failed) = (self.standing, self.which == Which::Failed);
+        let (standing, only_failed) = (self.standing, self.which == ListKind::Failed);
         let mut lanes: Vec<_> = standing.lanes.iter().filter(|lane| is_failing(lane) || !only_failed).collect();
         lanes.sort_by_key(|lane| !is_failing(lane));
-        self.lacks_lanes = lanes.len() > LANES_MAX;
+        self.is_partial = lanes.len() > LANES_MAX;
         let mut budget = if only_failed { 0 } else { LANE_EVENTS_MAX };
         for lane in lanes.into_iter().take(LANES_MAX) {
             let Some(service) = standing.services.iter().find(|service| service.name == lane.service) else { continue };
@@ -169,17 +169,17 @@ impl Search<'_> {
                 panic!("the read of a lane was answered with {page:?}")
             };
             budget = budget.saturating_sub(events.len());
-            self.lacks_lanes |= more && !only_failed;
+            self.is_partial |= more && !only_failed;
             self.candidates.extend(events.into_iter().map(|undone| (undone.event.position, undone.event)));
         }
         Ok(())
     }
 
-    /// Takes the requests of the timers that are due first.
+    /// Adds as candidates the events that set the timers that are due first.
     fn read_timers(&mut self) -> Result<(), StoreError> {
         let page = self.log.reader().read(&NextTimers::read(TIMER_TIME_MAX, PAGE_EVENTS_MAX))?;
         let requests = NextTimers::answered_by(page).unwrap_or_default();
-        self.lacks_lanes |= requests.len() == PAGE_EVENTS_MAX;
+        self.is_partial |= requests.len() == PAGE_EVENTS_MAX;
         for request in requests {
             self.timers.insert(request.position);
             self.candidates.insert(request.position, request);
@@ -188,12 +188,12 @@ impl Search<'_> {
     }
 
     fn matching(&mut self, mut events: Vec<Arc<Event>>) -> Result<Vec<Arc<Event>>, StoreError> {
-        if self.which == Which::All {
+        if self.which == ListKind::All {
             events.retain(|event| event.causation.is_some() || event.source.as_str() != "$bus");
         } else {
             let obstacles = Obstacles::of_services(self.log.store(), self.standing, &events)?;
             events.retain(|event| match obstacles.at(event) {
-                Some(obstacle) if self.which == Which::Failed => obstacle.progress.has_failed(),
+                Some(obstacle) if self.which == ListKind::Failed => obstacle.progress.has_failed(),
                 Some(obstacle) => obstacle.progress.is_open(),
                 None => self.timers.contains(&event.position),
             });
@@ -205,7 +205,7 @@ impl Search<'_> {
         if self.before.is_none() {
             return Ok(false);
         }
-        let limit = if self.which == Which::All { 1 } else { EVENTS_MAX };
+        let limit = if self.which == ListKind::All { 1 } else { EVENTS_MAX };
         let correlation = Some(event.correlation.clone());
         let later = self.log.ask(&Query { correlation, cursor: Some(event.position), limit, ..Query::default() })?;
         Ok(!self.matching(later.events)?.is_empty())
@@ -225,8 +225,8 @@ impl Search<'_> {
         events.sort_by_key(|event| event.position);
         events.dedup_by_key(|event| event.position);
         let obstacle = Obstacles::among(self.log.store(), self.standing, &events)?.worst_of(&events).cloned();
-        let least = if has_more { Progress::Unknown } else { Progress::Completed };
-        let progress = obstacle.as_ref().map_or(least, |obstacle| obstacle.progress);
+        let fallback = if has_more { Progress::Unknown } else { Progress::Completed };
+        let progress = obstacle.as_ref().map_or(fallback, |obstacle| obstacle.progress);
         Ok(Summary { events, has_more, obstacle, progress })
     }
 }

@@ -1,7 +1,7 @@
-//! The flow of a log: its types as a graph of causes.
+//! Builds the flow map of a log: a graph whose nodes are event types, and whose arrows show what causes what.
 //!
-//! * Bookkeeping has no node. A timer is an arrow from the step that has set it to the type that it appends.
-//! * A *read model* is a service that takes events and publishes none, or a reader that the bus has noted.
+//! * Bookkeeping events have no node. A timer is an arrow from the step that has set it to the type that it appends.
+//! * A *read model* is a service that takes events and publishes none, or a reader that the bus has recorded.
 //! * A step of a declared workflow that has no cause gets an arrow from the step before it.
 //! * Parked events, and violated or stuck cases, are counted however old they are. All other counts are of the part that was read.
 
@@ -29,16 +29,16 @@ use crate::{
     workflows::{Part, WorkflowCounts},
 };
 
-/// Types on a map: first those with a problem, then the commonest.
+/// A map shows at most this many types: first those with a problem, then the commonest.
 const TYPES_MAX: usize = 120;
-/// Arrows between types, the commonest. Each is routed around all others.
+/// A map shows at most this many arrows between types, the commonest. Each is routed around all others.
 const ARROWS_MAX: usize = 240;
 const READ_MODELS_MAX: usize = 20;
-/// A read model of more types gets no arrows, which would hide the flow.
+/// A read model that follows more types than this gets no arrows, since they would hide the flow.
 const READ_ARROWS_MAX: usize = 8;
-/// Parked lanes whose events are looked up. Each takes a read.
+/// The events of at most this many parked lanes are looked up. Each needs a read.
 const PARKED_MAX: usize = 200;
-/// Names of services that a node lists.
+/// A node lists at most this many names of services.
 const NAMES_MAX: usize = 12;
 
 /// The types that each reader follows.
@@ -49,7 +49,7 @@ pub(crate) type Readers = BTreeMap<String, BTreeSet<EventType>>;
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) is_read_model: bool,
-    /// The events of a type, or the types of a read model.
+    /// The number of events of a type, or the number of types that a read model follows.
     pub(crate) count: u64,
     pub(crate) sources: BTreeSet<String>,
     pub(crate) takers: BTreeSet<String>,
@@ -88,17 +88,17 @@ pub(crate) struct Flow {
 }
 
 impl Node {
-    /// Who publishes it, and who takes it.
+    /// Describes who publishes the type, and who takes it.
     pub(crate) fn services(&self) -> String {
         if self.is_read_model {
             return format!("read model of {}", count(self.count, "type", "types"));
         }
-        let takers = if self.takers.is_empty() { "nobody".to_owned() } else { listed(&self.takers) };
-        format!("{} → {takers}", listed(&self.sources))
+        let takers = if self.takers.is_empty() { "nobody".to_owned() } else { join_names(&self.takers) };
+        format!("{} → {takers}", join_names(&self.sources))
     }
 
-    /// What waits or ends here, the worst first: a class of the stylesheet, and words.
-    pub(crate) fn marks(&self) -> Vec<(&'static str, String)> {
+    /// Returns a CSS class and a label for each count of events that wait or end here, the worst first.
+    pub(crate) fn badges(&self) -> Vec<(&'static str, String)> {
         let all = [
             ("bad", self.parked, "parked"),
             ("bad", self.failing, "failing"),
@@ -119,20 +119,20 @@ impl Node {
         !self.is_read_model && self.takers.is_empty()
     }
 
-    /// All that is known of it, a line for each fact.
+    /// Describes the node, with a line for each fact.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = vec![step_name(&self.name), self.services()];
         if !self.is_read_model {
             lines.push(count(self.count, "event", "events"));
         }
-        lines.extend(self.marks().into_iter().map(|(_, words)| words));
+        lines.extend(self.badges().into_iter().map(|(_, words)| words));
         lines
     }
 }
 
 impl Flow {
-    /// `readers` are those that a running bus knows.
-    pub(crate) fn of(
+    /// Builds the map. `readers` are those that a running bus knows.
+    pub(crate) fn build(
         log: &mut Log,
         standing: &Standing,
         cases: &WorkflowCounts,
@@ -158,7 +158,7 @@ impl Flow {
         Ok(flow)
     }
 
-    /// Says in a file what the map is of.
+    /// Returns the caption that says, in an exported file, which part of the log the map shows.
     pub(crate) fn caption(&self, part: Part) -> String {
         format!("{part}{}", if self.is_capped { "; without the rarest types and arrows" } else { "" })
     }
@@ -197,7 +197,7 @@ impl Counts {
     }
 
     fn add_events(&mut self, cases: &WorkflowCounts) {
-        // The type at which the arrows to an event's effects begin.
+        // For each event id: the type at which the arrows to its effects begin, and their kind.
         let mut origins: Unordered<&str, (&EventType, ArrowKind)> = Unordered::default();
         for step in cases.events.chunk_by(|one, next| one.correlation == next.correlation && one.time == next.time) {
             let first = beginning(step);
@@ -231,7 +231,7 @@ impl Counts {
         }
     }
 
-    /// A waiting timer is on the map before any has fired.
+    /// Puts a waiting timer on the map, even if no timer of its type has fired yet.
     fn add_timer(&mut self, cases: &WorkflowCounts, request: &Arc<Event>, from: &EventType) {
         if let Some(obstacle) = cases.obstacles.at(request)
             && let Some((event_type, _)) = obstacle.timer()
@@ -310,16 +310,16 @@ impl Counts {
         kept.sort_by_key(|(_, node)| Reverse((node.has_problem(), node.count)));
         kept.truncate(TYPES_MAX);
         kept.sort_by_key(|(_, node)| Reverse(node.count));
-        let (mut nodes, mut places) = (Vec::new(), BTreeMap::new());
+        let (mut nodes, mut indices) = (Vec::new(), BTreeMap::new());
         for (event_type, node) in kept {
             let takers = standing.services.iter().filter(|service| Taken::find(&service.types, &event_type).is_some());
             let takers = takers.map(|service| service.name.to_string()).collect();
             nodes.push(Node { name: event_type.to_string(), takers, ..node });
-            places.insert(event_type, nodes.len() - 1);
+            indices.insert(event_type, nodes.len() - 1);
         }
         let mut arrows = Vec::new();
         for ((from, to, kind), count) in self.arrows {
-            if let (Some(&from), Some(&to)) = (places.get(&from), places.get(&to)) {
+            if let (Some(&from), Some(&to)) = (indices.get(&from), indices.get(&to)) {
                 arrows.push(Arrow { from, to, kind, count });
             }
         }
@@ -355,7 +355,7 @@ fn read_models(log: &mut Log, standing: &Standing, counts: &Counts, mut all: Rea
     Ok(all)
 }
 
-pub(crate) fn listed(names: &BTreeSet<String>) -> String {
+pub(crate) fn join_names(names: &BTreeSet<String>) -> String {
     let mut shown: Vec<&str> = names.iter().take(NAMES_MAX).map(String::as_str).collect();
     if names.len() > NAMES_MAX {
         shown.push("…");

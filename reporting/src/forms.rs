@@ -6,7 +6,7 @@ use dacapo_core::{Event, EventType, Position};
 use serde::Serialize;
 use serde_json::Value;
 
-/// Forms of one type that are told apart. Where names of fields are data, there is no end of them.
+/// At most this many forms of one type are counted. If field names are data, their number has no limit.
 pub const FORMS_MAX: usize = 1_000;
 
 /// One way in which a type was written.
@@ -16,7 +16,7 @@ pub struct Form {
     /// The type.
     #[serde(rename = "type")]
     pub event_type: EventType,
-    /// Each with the kind of its value: `pence: number`, `owner.name: text`, `items[].price: number`.
+    /// Each field with the kind of its value: `pence: number`, `owner.name: text`, `items[].price: number`.
     pub fields: Vec<String>,
     /// How many events have it.
     pub count: u64,
@@ -38,7 +38,7 @@ impl Forms {
     /// Counts the next event of the log.
     pub fn add(&mut self, event: &Event) {
         let mut fields = BTreeSet::new();
-        gather("", &event.data.to().unwrap_or_default(), &mut fields);
+        collect_fields("", &event.data.to().unwrap_or_default(), &mut fields);
         let forms = self.by_type.entry(event.event_type.clone()).or_default();
         if forms.len() == FORMS_MAX && !forms.contains_key(&fields) {
             self.others += 1;
@@ -51,7 +51,7 @@ impl Forms {
         (form.count, form.last) = (form.count + 1, event.position);
     }
 
-    /// By type, the oldest first.
+    /// Returns all forms, sorted by type and then by first use.
     pub fn list(&self) -> Vec<&Form> {
         let mut all: Vec<&Form> = self.by_type.values().flat_map(BTreeMap::values).collect();
         all.sort_by_key(|form| (&form.event_type, form.first));
@@ -59,16 +59,16 @@ impl Forms {
     }
 }
 
-fn gather(path: &str, value: &Value, found: &mut BTreeSet<String>) {
+fn collect_fields(path: &str, value: &Value, found: &mut BTreeSet<String>) {
     let kind = match value {
         Value::Object(fields) if !fields.is_empty() => {
             let dot = if path.is_empty() { "" } else { "." };
-            return fields
-                .iter()
-                .for_each(|(name, value)| gather(&format!("{path}{dot}{}", name.escape_debug()), value, found));
+            return fields.iter().for_each(|(name, value)| {
+                collect_fields(&format!("{path}{dot}{}", name.escape_debug()), value, found);
+            });
         }
         Value::Array(items) if !items.is_empty() => {
-            return items.iter().for_each(|item| gather(&format!("{path}[]"), item, found));
+            return items.iter().for_each(|item| collect_fields(&format!("{path}[]"), item, found));
         }
         Value::Object(_) => "{}",
         Value::Array(_) => "[]",

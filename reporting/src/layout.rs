@@ -9,15 +9,15 @@ use rust_sugiyama::{
     from_vertices_and_edges,
 };
 
-/// Between neighbours.
+/// The space between neighbouring nodes, in pixels.
 const SPACING: f64 = 26.0;
-/// Between layers, on top of that.
+/// The additional space between layers.
 const LAYER_SPACING: f64 = 26.0;
-/// Between parts that do not hang together.
+/// The space between unconnected parts.
 const GAP: i32 = 40;
 /// Parts are set beside each other up to this width.
 const ROW_WIDTH: i32 = 1_600;
-/// Beyond so many nodes of one part, crossings are no longer fought pairwise: it takes too long and helps nobody.
+/// In a part with more nodes than this, neighbours are not swapped to reduce crossings: it takes too long and helps little.
 const TRANSPOSE_NODES_MAX: usize = 200;
 
 /// A node's upper left corner.
@@ -29,10 +29,10 @@ pub struct Place {
     pub y: i32,
 }
 
-/// Where everything stands.
+/// The positions of all nodes, and the size of the picture.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// By node.
+    /// The position of each node, by its index.
     pub places: Vec<Place>,
     /// The picture's width.
     pub width: i32,
@@ -40,11 +40,11 @@ pub struct Layout {
     pub height: i32,
 }
 
-/// Lays out nodes of these sizes. Edges lead downwards; those that close a circle lead back up.
+/// Lays out nodes of these sizes. Edges lead downwards; those that close a cycle lead back up.
 pub fn layers(sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> Layout {
     let mut layout = Layout { places: vec![Place::default(); sizes.len()], ..Layout::default() };
     let (mut left, mut top, mut row_height) = (0, 0, 0);
-    for part in parts(sizes.len(), edges) {
+    for part in components(sizes.len(), edges) {
         let (places, width, height) = lay_out(&part, sizes, edges);
         if left > 0 && left + width > ROW_WIDTH {
             top += row_height + GAP;
@@ -61,8 +61,8 @@ pub fn layers(sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> Layout {
     layout
 }
 
-/// The parts that hang together, each in order, by their first node.
-pub(crate) fn parts(nodes: usize, edges: &[(usize, usize)]) -> Vec<Vec<usize>> {
+/// Returns the connected components of a graph. Each is sorted, and they are ordered by their first node.
+pub(crate) fn components(nodes: usize, edges: &[(usize, usize)]) -> Vec<Vec<usize>> {
     let mut sets = petgraph::unionfind::UnionFind::<usize>::new(nodes);
     for (from, to) in edges {
         sets.union(*from, *to);
@@ -82,9 +82,9 @@ fn lay_out(part: &[usize], sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> (V
         return (vec![Place::default()], sizes[*node].0 as i32, sizes[*node].1 as i32);
     }
     let local = |node: usize| part.binary_search(&node).ok().map(|index| index as u32);
-    let roomy = |(width, height): (f64, f64)| (width, height + LAYER_SPACING);
-    let vertices: Vec<(u32, (f64, f64))> = (0..).zip(part.iter().map(|node| roomy(size(*node)))).collect();
-    // An edge to itself means nothing to layers.
+    let padded = |(width, height): (f64, f64)| (width, height + LAYER_SPACING);
+    let vertices: Vec<(u32, (f64, f64))> = (0..).zip(part.iter().map(|node| padded(size(*node)))).collect();
+    // An edge from a node to itself does not affect the layers.
     let inside: Vec<(u32, u32)> = edges
         .iter()
         .filter(|(from, to)| from != to)
@@ -114,14 +114,14 @@ fn lay_out(part: &[usize], sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> (V
     let top = corners.iter().map(|(_, y)| *y).fold(f64::INFINITY, f64::min);
     let places: Vec<Place> =
         corners.iter().map(|(x, y)| Place { x: (x - left).round() as i32, y: (y - top).round() as i32 }).collect();
-    let far = |at: fn(&Place) -> i32, size: fn(&(u32, u32)) -> u32| {
+    let extent = |at: fn(&Place) -> i32, size: fn(&(u32, u32)) -> u32| {
         part.iter().zip(&places).map(|(node, place)| at(place) + size(&sizes[*node]) as i32).max().unwrap_or_default()
     };
-    let (width, height) = (far(|place| place.x, |size| size.0), far(|place| place.y, |size| size.1));
+    let (width, height) = (extent(|place| place.x, |size| size.0), extent(|place| place.y, |size| size.1));
     (places, width, height)
 }
 
-/// Whether most siblings stand from right to left: the library does not care, a reader does.
+/// Returns whether most siblings are ordered from right to left. The library does not care about that, but readers do.
 fn is_reversed(centres: &[(usize, (f64, f64))], edges: &[(u32, u32)]) -> bool {
     let mut children: std::collections::BTreeMap<u32, Vec<u32>> = std::collections::BTreeMap::new();
     for (from, to) in edges {

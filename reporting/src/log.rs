@@ -30,16 +30,16 @@ use crate::{
     run::{Run, conflicts},
 };
 
-/// Events that one page of the table looks at, when a filter wants few of them: about a tenth of a second.
+/// At most this many events are scanned for one page when a filter matches few. That takes about a tenth of a second.
 pub const LOOKED_AT_MAX: usize = 10_000;
 
-/// Events of one correlation that are shown at once. It is far beyond what a request sensibly causes.
+/// At most this many events of one correlation are shown at once. That is far more than a sensible request causes.
 pub const CORRELATION_EVENTS_MAX: usize = 20_000;
 
 /// Bytes of payloads after which a page reads no further events. A payload may have a megabyte.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 
-/// The newest refused requests that are shown with an id.
+/// At most this many refused requests are shown for an id, the newest.
 const REFUSALS_MAX: usize = 20;
 
 fn is_refusal_of(event: &Event, id: &str) -> bool {
@@ -55,10 +55,10 @@ pub(crate) fn payload_bytes(events: &[Arc<Event>]) -> usize {
 /// Why something cannot be shown.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The store.
+    /// The store cannot be read.
     #[error("{0}")]
     Store(#[from] StoreError),
-    /// The filter.
+    /// The filter is not valid.
     #[error("{0}")]
     Filter(#[from] NoFilter),
 }
@@ -85,7 +85,7 @@ pub struct BeyondEnd {
 }
 
 impl BeyondEnd {
-    /// Of a log that ends at `end`.
+    /// Creates the error for a log that ends at `end`.
     pub fn new(after: Position, end: Position) -> Self {
         Self { after, end }
     }
@@ -110,15 +110,15 @@ pub enum Anchor {
 pub struct Found {
     /// Newest first.
     pub events: Vec<Arc<Event>>,
-    /// How services fared with them.
+    /// How services processed these events.
     pub fares: Outcomes,
     /// There may be older ones than this position.
     pub older: Option<Position>,
     /// There may be newer ones than this position.
     pub newer: Option<Position>,
-    /// How many events were looked at.
+    /// How many events were scanned.
     pub looked_at: usize,
-    /// The page is not full because enough was looked at: what is beyond is not known.
+    /// The page is not full because the scan reached its limit. There may be more matches beyond.
     pub gave_up: bool,
     /// Where the log ended.
     pub end: Position,
@@ -133,7 +133,7 @@ pub struct Correlation {
     pub more: bool,
 }
 
-/// A store that is looked at.
+/// A store that is open for reading.
 #[derive(Debug)]
 pub struct Log {
     reader: StoreReader,
@@ -141,8 +141,9 @@ pub struct Log {
     scan: Scan,
     monitor: Option<Arc<Monitor>>,
     violation: Option<Problem>,
-    first: Option<WallTime>,
-    /// What met a conflict, by position; none without a trace.
+    /// The time of the log's first event, once it has been read.
+    start_time: Option<WallTime>,
+    /// The number of conflicts that the handling of each event met, by position. `None` without a trace.
     conflicts: Option<BTreeMap<Position, u64>>,
 }
 
@@ -151,17 +152,17 @@ impl Log {
     /// address.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let reader = StoreReader::open(path)?;
-        let (scan, monitor, violation, first, conflicts) = Default::default();
-        Ok(Self { reader, path: path.to_owned(), scan, monitor, violation, first, conflicts })
+        let (scan, monitor, violation, start_time, conflicts) = Default::default();
+        Ok(Self { reader, path: path.to_owned(), scan, monitor, violation, start_time, conflicts })
     }
 
-    /// Shares the search of another reader of this store.
-    pub(crate) fn sharing(self, scan: Scan) -> Self {
+    /// Shares the search for forged payments with another reader of this store.
+    pub(crate) fn with_scan(self, scan: Scan) -> Self {
         Self { scan, ..self }
     }
 
-    /// Names the monitor that judges this store.
-    pub(crate) fn judged_by(self, monitor: Option<Arc<Monitor>>) -> Self {
+    /// Sets the monitor that judges this store.
+    pub(crate) fn with_monitor(self, monitor: Option<Arc<Monitor>>) -> Self {
         Self { monitor, ..self }
     }
 
@@ -174,17 +175,17 @@ impl Log {
         self.violation.as_ref()
     }
 
-    /// The store, as histories read it.
+    /// The store's reader, from which histories are built.
     pub(crate) fn store(&mut self) -> &mut StoreReader {
         &mut self.reader
     }
 
-    /// It answers one question at a time, so nothing may ask it from within [`Monitor::look`].
+    /// The monitor answers one query at a time, so it must not be queried from within [`Monitor::look`].
     pub(crate) fn monitor(&self) -> Option<Arc<Monitor>> {
         self.monitor.clone()
     }
 
-    /// Its search for forged payments.
+    /// The search for forged payments.
     pub(crate) fn scan(&self) -> Scan {
         self.scan.clone()
     }
@@ -193,17 +194,17 @@ impl Log {
         &self.path
     }
 
-    /// Opens the log of a recorded run, which knows of conflicts besides.
+    /// Opens the log of a recorded run, whose trace also shows conflicts.
     pub fn of_run(run: &Run) -> Result<Self, StoreError> {
         Ok(Self { conflicts: Some(conflicts(&run.records)), ..Self::open(&run.log())? })
     }
 
-    /// What met a conflict, and how often; none if there is no trace to tell.
+    /// The number of conflicts that the handling of each event met, by position. `None` without a trace.
     pub fn conflicts(&self) -> Option<&BTreeMap<Position, u64>> {
         self.conflicts.as_ref()
     }
 
-    /// The filter with its times resolved, if this log knows what it asks for.
+    /// Returns the filter with its times resolved. Fails if it asks for conflicts, and there is no trace.
     pub fn ready(&mut self, filter: &Filter) -> Result<Filter, LogError> {
         if filter.needs_trace() && self.conflicts.is_none() {
             return Err(NoFilter::Conflict.into());
@@ -215,7 +216,7 @@ impl Log {
         Ok(filter)
     }
 
-    /// Some if the filter's `after:` names a position that this log never had.
+    /// Returns the error to show if the filter's `after:` names a position that this log never had.
     pub fn beyond_end(&mut self, filter: &Filter) -> Result<Option<BeyondEnd>, StoreError> {
         let (after, _) = filter.between();
         if after == Position::ZERO {
@@ -224,18 +225,18 @@ impl Log {
         Ok(self.reader.end_before(after)?.map(|end| BeyondEnd::new(after, end)))
     }
 
-    /// What stands beside the log.
+    /// Reads the current state of the services and their lanes.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
         standing_of(&mut self.reader)
     }
 
     /// When the log begins.
     pub fn first(&mut self) -> Result<WallTime, StoreError> {
-        if self.first.is_none() {
+        if self.start_time.is_none() {
             let answer = self.reader.query(&Query { limit: 1, ..Query::default() })?;
-            self.first = answer.events.first().map(|event| event.time);
+            self.start_time = answer.events.first().map(|event| event.time);
         }
-        Ok(self.first.unwrap_or_default())
+        Ok(self.start_time.unwrap_or_default())
     }
 
     /// The store itself.
@@ -248,7 +249,7 @@ impl Log {
         self.reader.query(query)
     }
 
-    /// Those of the events that a filter wants, which [`Log::ready`] has looked at.
+    /// Returns the events that match a filter, which must come from [`Log::ready`].
     pub fn wanted(&mut self, filter: &Filter, events: Vec<Arc<Event>>) -> Result<Vec<Arc<Event>>, StoreError> {
         let outcomes = if filter.needs_outcomes() {
             let standing = self.standing()?;
@@ -259,7 +260,7 @@ impl Log {
         Ok(events.into_iter().filter(|event| filter.matches(event, &outcomes.for_filter(event.position))).collect())
     }
 
-    /// A page of the events that a filter wants, newest first.
+    /// Returns a page of the events that match a filter, newest first.
     pub fn page(&mut self, filter: &Filter, anchor: Anchor, limit: usize) -> Result<Found, LogError> {
         let filter = self.ready(filter)?;
         let standing = self.standing()?;
@@ -273,11 +274,11 @@ impl Log {
             Anchor::After(position) => Some(position.max(after)),
         };
         let wanted = limit + 1;
-        let (mut events, mut looked_at, mut last, mut exhausted) = (Vec::new(), 0, None, false);
-        while !exhausted && events.len() < wanted && looked_at < LOOKED_AT_MAX {
+        let (mut events, mut scanned, mut last, mut exhausted) = (Vec::new(), 0, None, false);
+        while !exhausted && events.len() < wanted && scanned < LOOKED_AT_MAX {
             query.limit = if filter.terms.is_empty() { wanted } else { PAGE_EVENTS_MAX };
             let answer = self.reader.query(&query)?;
-            looked_at += answer.events.len();
+            scanned += answer.events.len();
             last = answer.events.last().map(|event| event.position).or(last);
             exhausted = answer.next.is_none();
             query.cursor = answer.next.or(query.cursor);
@@ -285,9 +286,9 @@ impl Log {
             let outcomes =
                 if filter.needs_outcomes() { self.outcomes(&answer.events, &standing)? } else { Outcomes::default() };
             exhausted |= answer.events.last().is_some_and(|event| !within(&event));
-            let wants =
+            let is_match =
                 |event: &&Arc<Event>| within(event) && filter.matches(event, &outcomes.for_filter(event.position));
-            events.extend(answer.events.iter().filter(wants).cloned());
+            events.extend(answer.events.iter().filter(is_match).cloned());
         }
         let full = events.len() > limit;
         events.truncate(limit);
@@ -306,10 +307,10 @@ impl Log {
             Anchor::After(position) => (last_shown.or(Some(Position(position.0.saturating_add(1)))), beyond),
         };
         let outcomes = self.outcomes(&events, &standing)?;
-        Ok(Found { events, fares: outcomes, older, newer, looked_at, gave_up, end: standing.end })
+        Ok(Found { events, fares: outcomes, older, newer, looked_at: scanned, gave_up, end: standing.end })
     }
 
-    /// What came after a position, oldest first: for those who follow.
+    /// Returns the matching events after a position, oldest first, and the position from which a follower continues.
     pub fn since(
         &mut self,
         filter: &Filter,
@@ -340,7 +341,7 @@ impl Log {
         self.reader.at(position)
     }
 
-    /// What an event caused directly, in order; more than `limit` are not told.
+    /// Returns at most `limit` direct effects of an event, in order, and whether there are more.
     pub fn effects(&mut self, id: &EventId, limit: usize) -> Result<(Vec<Arc<Event>>, bool), StoreError> {
         let answer = self.reader.query(&Query { causation: Some(id.clone()), limit, ..Query::default() })?;
         Ok((answer.events, answer.next.is_some()))
@@ -373,9 +374,9 @@ impl Log {
             return Ok((effects, more));
         }
         let before = Query { cursor: Some(event.position), newest_first: true, limit: limit + 1, ..Query::default() };
-        let is_its = wrote(event);
+        let is_written = wrote(event);
         let before = self.reader.query(&before)?.events.into_iter().rev();
-        let all: Vec<_> = before.filter(|one| is_its(one)).chain(effects).collect();
+        let all: Vec<_> = before.filter(|one| is_written(one)).chain(effects).collect();
         Ok((all.iter().take(limit).cloned().collect(), more || all.len() > limit))
     }
 
@@ -400,13 +401,13 @@ impl Log {
         self.reader.of_key(key, after, limit)
     }
 
-    /// The event at which a lane stands.
+    /// The first event of a lane that is not done.
     pub(crate) fn first_open(&mut self, lane: &LaneRecord) -> Result<Option<Arc<Event>>, StoreError> {
         self.reader.first_open(lane)
     }
 
-    /// The refused requests that name an id, in order. No index has them, so only those are found that came just before
-    /// or after the event at `first`, or lately.
+    /// Returns the refused requests that name an id, in order. They have no index, so this finds only those that came shortly
+    /// before or after the event at `first`, and the most recent ones.
     pub(crate) fn refusals(&mut self, id: &str, first: Position) -> Result<Vec<Arc<Event>>, StoreError> {
         let requests = Query { types: vec![EventType::of(REQUEST_ANSWERED)], cursor: Some(first), ..Query::default() };
         let mut page = self.ask(&requests)?;
@@ -422,7 +423,7 @@ impl Log {
         Ok(events.split_off(events.len().saturating_sub(REFUSALS_MAX)))
     }
 
-    /// A key's events behind a position (before it, if backwards), and whether there are more.
+    /// Returns a key's events after a position (before it, if `backwards`), and whether there are more.
     pub fn on_key(
         &mut self,
         key: &Key,
@@ -441,7 +442,7 @@ impl Log {
         self.reader.completions_of(events)
     }
 
-    /// How services fared with events.
+    /// How services processed these events.
     pub fn outcomes(&mut self, events: &[Arc<Event>], standing: &Standing) -> Result<Outcomes, StoreError> {
         let completions = self.completions(events)?;
         let mut ended: BTreeMap<(Position, String), Completion> = completions
@@ -497,7 +498,7 @@ impl Log {
         }
     }
 
-    /// The positions of these events that are in the log: which links lead somewhere.
+    /// Returns those of the ids that are in the log, and so can be linked to.
     pub fn known(&mut self, ids: impl IntoIterator<Item = EventId>) -> Result<BTreeSet<EventId>, StoreError> {
         Ok(self.events(ids)?.into_keys().collect())
     }

@@ -19,14 +19,14 @@ use crate::{
     log::Log,
 };
 
-/// Events that are looked at.
+/// One search reads about this many events at most.
 pub const EVENTS_MAX: usize = 3_000;
-/// Events of one account that are looked at.
+/// At most this many events of one account are read.
 const PER_ACCOUNT: usize = 500;
-/// Effects of one cause among which the transfer is looked for.
+/// At most this many effects of one cause are searched for the transfer.
 pub(crate) const SIBLINGS_MAX: usize = 64;
 
-/// Which way.
+/// The direction in which money is traced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
     /// Where it went.
@@ -42,7 +42,7 @@ pub struct Start {
     pub account: String,
     /// Not before this position (forwards), or not after it (backwards).
     pub at: Position,
-    /// How much; none: everything.
+    /// The amount to trace. `None` means everything.
     pub amount: Option<u64>,
 }
 
@@ -53,7 +53,7 @@ pub struct Move {
     pub event: Arc<Event>,
     /// What moved.
     pub flow: Flow,
-    /// At most so much of it is the money in question; none if that is not known.
+    /// At most this much of it is the traced money. `None` if that is not known.
     pub traced: Option<u64>,
 }
 
@@ -62,14 +62,14 @@ pub struct Move {
 pub struct Trail {
     /// In order of position.
     pub moves: Vec<Move>,
-    /// Not everything was looked at.
+    /// The search reached a limit, so the trail may be incomplete.
     pub gave_up: bool,
 }
 
-/// Follows it.
+/// Traces money from `start` in the given direction.
 pub fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Result<Trail, StoreError> {
     let mut search = Search::new(log, declared, way);
-    search.reach(&start.account, start.at)?;
+    search.add_account(&start.account, start.at)?;
     search.traced.insert(start.account.clone(), start.amount.unwrap_or(u64::MAX));
     search.finish()
 }
@@ -82,13 +82,13 @@ pub(crate) fn follow_payments(
 ) -> Result<Trail, StoreError> {
     let mut search = Search::new(log, declared, Way::Forwards);
     search.starts = payments.iter().map(|event| event.position).collect();
-    search.open = payments.iter().map(|event| (event.position.0, Arc::clone(event))).collect();
+    search.queue = payments.iter().map(|event| (event.position.0, Arc::clone(event))).collect();
     search.finish()
 }
 
-/// The money that an event moves or books, and the event that says between whom: this one, its cause, or one that came
-/// with it. Where none says so, one end of the flow is missing.
-pub(crate) fn movement(
+/// Returns the money that an event moves or books, with the event that names both accounts: this one, its cause, or a
+/// sibling. If no event names both, one end of the flow is missing.
+pub(crate) fn find_transfer(
     log: &mut Log,
     declared: &Declared,
     event: &Arc<Event>,
@@ -98,20 +98,20 @@ pub(crate) fn movement(
     }
     let (Some(change), Some(account)) = (declared.change(event), declared.account(&event.key)) else { return Ok(None) };
     let (amount, account) = (change.unsigned_abs() as u64, Some(account.to_owned()));
-    let mut near = if let Some(cause) = &event.causation {
+    let mut nearby = if let Some(cause) = &event.causation {
         log.effects(cause, SIBLINGS_MAX)?.0.into_iter().chain(log.event(cause)?).collect()
     } else {
         let cursor = Some(Position(event.position.0.saturating_sub(SIBLINGS_MAX as u64)));
         let correlation = Some(event.correlation.clone());
         log.ask(&Query { cursor, correlation, limit: 2 * SIBLINGS_MAX, ..Query::default() })?.events
     };
-    near.sort_by_key(|other| other.position);
+    nearby.sort_by_key(|other| other.position);
     // Of several equal bookings, the first belongs to the first such transfer, and so on.
     let is_alike = |other: &&Arc<Event>| {
         other.key == event.key && declared.change(other) == Some(change) && declared.flow(other).is_none()
     };
-    let rank = near.iter().filter(|other| other.position < event.position).filter(is_alike).count();
-    let transfers = near.iter().filter_map(|other| Some((Arc::clone(other), declared.flow(other)?)));
+    let rank = nearby.iter().filter(|other| other.position < event.position).filter(is_alike).count();
+    let transfers = nearby.iter().filter_map(|other| Some((Arc::clone(other), declared.flow(other)?)));
     let mut fitting = transfers.filter(|(_, flow)| {
         let (own, other) = if change < 0 { (&flow.from, &flow.to) } else { (&flow.to, &flow.from) };
         flow.amount == amount && *own == account && other.is_some()
@@ -125,16 +125,16 @@ pub(crate) fn movement(
 /// Where traced money is in the end.
 #[derive(Debug, Default)]
 pub(crate) struct Whereabouts {
-    /// By account, the most first.
+    /// The amount in each account, the largest first.
     pub(crate) accounts: Vec<(String, i128)>,
     /// What has left the bank.
     pub(crate) outside: i128,
-    /// What has left an account without a transfer that says where to.
+    /// What has left an account without a transfer that names a destination.
     pub(crate) unknown: i128,
 }
 
 impl Whereabouts {
-    /// Of a trail that was followed forwards. Money that comes back and leaves again counts once.
+    /// Computes this from a trail that was followed forwards. Money that comes back and leaves again counts once.
     pub(crate) fn of(declared: &Declared, start: Option<&Start>, trail: &Trail) -> Self {
         let mut whereabouts = Self::default();
         let mut held: BTreeMap<_, _> =
@@ -161,26 +161,26 @@ impl Whereabouts {
 struct Search<'a> {
     log: &'a mut Log,
     declared: &'a Declared,
-    way: Way,
-    /// What is still to be looked at, in the order of the way.
-    open: BTreeMap<u64, Arc<Event>>,
-    /// Payments of which all is the money in question.
+    direction: Way,
+    /// The events that are still to be visited, in the order of the search.
+    queue: BTreeMap<u64, Arc<Event>>,
+    /// The payments whose whole amount is traced.
     starts: BTreeSet<Position>,
     reached: BTreeSet<String>,
-    /// How much of the money in question an account holds.
+    /// How much of the traced money each account holds.
     traced: BTreeMap<String, u64>,
-    looked_at: usize,
+    scanned: usize,
     trail: Trail,
 }
 
 impl<'a> Search<'a> {
-    fn new(log: &'a mut Log, declared: &'a Declared, way: Way) -> Self {
-        let (open, starts, reached, traced, trail) = Default::default();
-        Self { log, declared, way, open, starts, reached, traced, looked_at: 0, trail }
+    fn new(log: &'a mut Log, declared: &'a Declared, direction: Way) -> Self {
+        let (queue, starts, reached, traced, trail) = Default::default();
+        Self { log, declared, direction, queue, starts, reached, traced, scanned: 0, trail }
     }
 
     fn finish(mut self) -> Result<Trail, StoreError> {
-        while let Some((_, event)) = self.open.pop_first() {
+        while let Some((_, event)) = self.queue.pop_first() {
             self.visit(&event)?;
         }
         self.trail.moves.sort_by_key(|one| one.event.position);
@@ -188,34 +188,34 @@ impl<'a> Search<'a> {
         Ok(self.trail)
     }
 
-    /// Begins with an account's events on from a position.
-    fn reach(&mut self, account: &str, at: Position) -> Result<(), StoreError> {
+    /// Queues an account's events from a position on, unless the account was reached before.
+    fn add_account(&mut self, account: &str, at: Position) -> Result<(), StoreError> {
         if !self.reached.insert(account.to_owned()) {
             return Ok(());
         }
         let Some(key) = self.declared.key(account) else { return Ok(()) };
-        let backwards = self.way == Way::Backwards;
+        let backwards = self.direction == Way::Backwards;
         let (events, more) = self.log.on_key(&key, at, backwards, PER_ACCOUNT)?;
-        self.looked_at += events.len();
-        self.trail.gave_up |= more || self.looked_at > EVENTS_MAX;
+        self.scanned += events.len();
+        self.trail.gave_up |= more || self.scanned > EVENTS_MAX;
         for event in events {
             let order = if backwards { u64::MAX - event.position.0 } else { event.position.0 };
-            self.open.insert(order, event);
+            self.queue.insert(order, event);
         }
         Ok(())
     }
 
     fn visit(&mut self, event: &Arc<Event>) -> Result<(), StoreError> {
-        let (leaves, is_start) = (self.way == Way::Forwards, self.starts.contains(&event.position));
-        if !is_start && self.declared.change(event).is_none_or(|change| (change < 0) != leaves) {
+        let (is_forwards, is_start) = (self.direction == Way::Forwards, self.starts.contains(&event.position));
+        if !is_start && self.declared.change(event).is_none_or(|change| (change < 0) != is_forwards) {
             return Ok(());
         }
-        let movement = movement(self.log, self.declared, event)?;
+        let movement = find_transfer(self.log, self.declared, event)?;
         let Some((moved, flow)) = movement.filter(|(moved, _)| is_start || !self.starts.contains(&moved.position))
         else {
             return Ok(());
         };
-        let traced = leaves.then(|| {
+        let traced = is_forwards.then(|| {
             let held = self.traced.entry(flow.from.clone().unwrap_or_default()).or_default();
             let taken = flow.amount.min(*held);
             *held -= taken;
@@ -224,14 +224,14 @@ impl<'a> Search<'a> {
         if traced == Some(0) {
             return Ok(());
         }
-        let next = if leaves { flow.to.clone() } else { flow.from.clone() };
+        let next = if is_forwards { flow.to.clone() } else { flow.from.clone() };
         if let Some(next) = next {
             if let Some(traced) = traced {
                 let held = self.traced.entry(next.clone()).or_default();
                 *held = held.saturating_add(traced);
             }
-            if self.looked_at < EVENTS_MAX {
-                self.reach(&next, event.position)?;
+            if self.scanned < EVENTS_MAX {
+                self.add_account(&next, event.position)?;
             } else {
                 self.trail.gave_up |= !self.reached.contains(&next);
             }

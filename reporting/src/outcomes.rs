@@ -17,11 +17,11 @@ use crate::filter::{EventOutcomes, Status};
 pub struct Handling {
     /// The service.
     pub service: ServiceName,
-    /// How it stands.
+    /// How far the service has come with the event.
     pub state: State,
 }
 
-/// How a service stands with an event.
+/// How far a service has come with an event.
 #[derive(Debug, Clone, PartialEq)]
 pub enum State {
     /// Handled.
@@ -37,14 +37,14 @@ pub enum State {
         /// The positions of what it produced.
         produced: Vec<Position>,
     },
-    /// Passed over for ever.
+    /// Skipped permanently.
     Skipped {
         /// When.
         at: WallTime,
     },
     /// Its lane is parked at it.
     Parked {
-        /// After so many failures.
+        /// The number of failures before it was parked.
         failures: u32,
         /// Why.
         reason: String,
@@ -62,7 +62,7 @@ pub enum State {
 }
 
 impl Handling {
-    /// How a service stands with an event that it takes or has ended; `lane` is the event's, if it is on the list.
+    /// Computes the state of an event that a service takes or has ended. `lane` is the event's lane, if that is behind.
     pub fn of(
         service: &ServiceRecord,
         event: &Event,
@@ -91,7 +91,7 @@ impl Handling {
         Self { service: service.name.clone(), state }
     }
 
-    /// For the filter language.
+    /// The statuses that this handling has in the filter language.
     pub fn statuses(&self) -> &'static [Status] {
         match self.state {
             State::Completed { attempt, .. } if attempt > 1 => &[Status::Completed, Status::Redelivered],
@@ -111,36 +111,36 @@ pub struct Outcomes {
 }
 
 impl Outcomes {
-    /// Notes an event's.
+    /// Records how services handled an event.
     pub fn put(&mut self, position: Position, handlings: Vec<Handling>) {
         if !handlings.is_empty() {
             self.handlings.insert(position, handlings);
         }
     }
 
-    /// Of one event, by service.
+    /// How each service handled one event.
     pub fn of(&self, position: Position) -> &[Handling] {
         self.handlings.get(&position).map_or(&[], Vec::as_slice)
     }
 
-    /// Notes how often an event met a conflict.
+    /// Records how often the handling of an event met a conflict.
     pub fn put_conflicts(&mut self, position: Position, times: u64) {
         if times > 0 {
             self.conflicts.insert(position, times);
         }
     }
 
-    /// How often an event met a conflict, as far as a trace tells.
+    /// How often the handling of an event met a conflict, if a trace shows that.
     pub fn conflicts(&self, position: Position) -> u64 {
         self.conflicts.get(&position).copied().unwrap_or(0)
     }
 
-    /// As the filter language asks.
+    /// Returns the outcomes of an event in the form that a filter needs.
     pub fn for_filter(&self, position: Position) -> EventOutcomes {
-        let of = self.of(position);
+        let handlings = self.of(position);
         EventOutcomes {
-            services: of.iter().map(|handling| handling.service.to_string()).collect(),
-            statuses: of
+            services: handlings.iter().map(|handling| handling.service.to_string()).collect(),
+            statuses: handlings
                 .iter()
                 .flat_map(Handling::statuses)
                 .copied()

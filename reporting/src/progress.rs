@@ -6,12 +6,12 @@ pub(crate) use dacapo_check::history::progress::*;
 use dacapo_core::{Event, bookkeeping::is_bookkeeping};
 pub(crate) use dacapo_picture::causes::{called, step_name};
 
-/// The first event that is no bookkeeping, or else the first. There must be one.
+/// Returns the first event that is not bookkeeping, or else the first of all. `events` must not be empty.
 pub(crate) fn beginning(events: &[Arc<Event>]) -> &Arc<Event> {
     events.iter().find(|event| !is_bookkeeping(&event.event_type)).unwrap_or(&events[0])
 }
 
-/// The events that tell the end: the last one of the beginning's key, and the last of all if that came of a later step.
+/// Returns the events that show how it ended: the last one on the beginning's key, and the last of all if a later step wrote it.
 pub(crate) fn ending(events: &[Arc<Event>]) -> Vec<&Arc<Event>> {
     let first = beginning(events);
     let mut newest_first = events.iter().rev().filter(|event| !is_bookkeeping(&event.event_type));

@@ -1,4 +1,4 @@
-//! Recorded runs, with the writer of their directories: the manifest, the trace, and the log as a store.
+//! Opens recorded runs, and writes their directories: the manifest, the trace, and the log as a store.
 
 use std::{
     fs,
@@ -31,7 +31,7 @@ use crate::log::Log;
 /// The file with the verdicts of a run's declarations.
 const VERDICTS: &str = "check.db";
 
-/// Judges the log of a run that was just written. The viewer has no declarations of its own for it.
+/// Judges the log of a run that was just written, and saves the verdicts, since the viewer will not have the declarations.
 pub fn judge(run: &Run, declarations: Declarations) -> Result<(), dacapo_check::Error> {
     if !run.has_bus() || declarations.list().is_empty() {
         return Ok(());
@@ -50,17 +50,17 @@ pub(crate) fn judged_log(run: &Run) -> Result<Log, StoreError> {
     let monitor =
         Checker::of_run(&run.path.join(VERDICTS), &run.log(), end).and_then(|it| Monitor::start(it, || Ok(None)));
     let monitor = monitor.ok().inspect(|monitor| monitor.refresh(Duration::from_secs(5))).map(Arc::new);
-    let mut log = Log::of_run(run)?.judged_by(monitor);
+    let mut log = Log::of_run(run)?.with_monitor(monitor);
     let Some((violation, breach)) = run.manifest.violation.as_ref().zip(Detail::of(run).breach) else { return Ok(log) };
     let last = log.at(breach.positions.last().copied().unwrap_or_default())?;
     let problem = Problem::of_run(&violation.property, breach, last.map_or(end, |last| last.time));
     Ok(log.with_violation(Some(problem)))
 }
 
-/// Writes a run into a directory, in place of one that is there.
+/// Writes a run into a directory, replacing any run that is there.
 ///
 /// Two campaigns may find the same failure at the same time, and either may be killed meanwhile. So each process writes
-/// into a directory of its own, and moves the files when they are whole.
+/// into a directory of its own, and moves the files when they are complete.
 pub fn write(path: &Path, manifest: &Manifest, records: Vec<Record>) -> Result<Run, RunError> {
     write_with(path, manifest, records, Detail::NONE)
 }
@@ -69,39 +69,39 @@ pub fn write(path: &Path, manifest: &Manifest, records: Vec<Record>) -> Result<R
 #[doc(hidden)]
 pub fn write_with(path: &Path, manifest: &Manifest, records: Vec<Record>, detail: &Detail) -> Result<Run, RunError> {
     let io = |doing, source| RunError::Io { doing, path: path.to_owned(), source };
-    let own = path.join(format!("unfinished-{}", process::id()));
-    fs::create_dir_all(&own).map_err(|source| io("make", source))?;
-    let written = files(&own, manifest, &records, detail)
-        .and_then(|manifest| take_place(&own, path).map(|()| manifest).map_err(|source| io("write", source)));
+    let staging = path.join(format!("unfinished-{}", process::id()));
+    fs::create_dir_all(&staging).map_err(|source| io("make", source))?;
+    let written = write_files(&staging, manifest, &records, detail)
+        .and_then(|manifest| move_files(&staging, path).map(|()| manifest).map_err(|source| io("write", source)));
     // It is empty if all went well. Otherwise the disk may be full.
-    let _ = fs::remove_dir_all(&own);
+    let _ = fs::remove_dir_all(&staging);
     Ok(Run { id: id_of(path), path: path.to_owned(), manifest: written?, records: records.into() })
 }
 
 /// Writes the files of a run; returns the manifest with the note on its log.
-fn files(own: &Path, manifest: &Manifest, records: &[Record], detail: &Detail) -> Result<Manifest, RunError> {
+fn write_files(dir: &Path, manifest: &Manifest, records: &[Record], detail: &Detail) -> Result<Manifest, RunError> {
     let mut manifest = manifest.clone();
     if has_bus(records) {
-        manifest.log_note = store(&own.join(LOG), records)?;
+        manifest.log_note = write_store(&dir.join(LOG), records)?;
     }
     let text = serde_json::to_string_pretty(&manifest)
-        .map_err(|error| RunError::Malformed { path: own.join(MANIFEST), why: error.to_string() })?;
+        .map_err(|error| RunError::Malformed { path: dir.join(MANIFEST), why: error.to_string() })?;
     let lines = || {
-        let mut file = BufWriter::new(fs::File::create(own.join(TRACE))?);
+        let mut file = BufWriter::new(fs::File::create(dir.join(TRACE))?);
         for record in records {
             writeln!(file, "{}", trace::encode(record))?;
         }
         file.flush()?;
-        detail.write(own)?;
-        fs::write(own.join(MANIFEST), text + "\n")
+        detail.write(dir)?;
+        fs::write(dir.join(MANIFEST), text + "\n")
     };
-    lines().map_err(|source| RunError::Io { doing: "write", path: own.to_owned(), source })?;
+    lines().map_err(|source| RunError::Io { doing: "write", path: dir.to_owned(), source })?;
     Ok(manifest)
 }
 
-/// Moves the files to where the run belongs. The manifest goes first and comes last, since a directory with one is
-/// taken for a run. What a killed process left beside its store belongs to no other.
-fn take_place(own: &Path, path: &Path) -> io::Result<()> {
+/// Moves the files from `own` into the run's directory. The old manifest is removed first and the new one is moved last,
+/// since a directory with a manifest counts as a run. Files that a killed process left beside its store are removed too.
+fn move_files(own: &Path, path: &Path) -> io::Result<()> {
     let has_log = own.join(LOG).exists();
     for entry in fs::read_dir(path)? {
         let file = entry?.path();
@@ -122,9 +122,9 @@ fn take_place(own: &Path, path: &Path) -> io::Result<()> {
     names.try_for_each(|name| fs::rename(own.join(name), path.join(name)))
 }
 
-/// The commits that the log holds at the end of the run, each with its step; and when a backup last took the store's
-/// place, which left out what had become durable since it was made.
-fn commits(records: &[Record]) -> (Vec<(u64, &Arc<Commit>)>, Option<u64>) {
+/// Returns the commits that the log holds at the end of the run, each with its step, and the step at which a backup last
+/// replaced the store. Commits that became durable after that backup was made are left out.
+fn final_commits(records: &[Record]) -> (Vec<(u64, &Arc<Commit>)>, Option<u64>) {
     let (mut commits, mut replaced) = (Vec::new(), None);
     for record in records {
         match &record.what {
@@ -139,13 +139,13 @@ fn commits(records: &[Record]) -> (Vec<(u64, &Arc<Commit>)>, Option<u64>) {
     (commits, replaced)
 }
 
-/// The log that the run's commits make. A disk that lost something has two pasts; the store holds the first, up to
-/// where the second begins, and it is said why.
-fn store(path: &Path, records: &[Record]) -> Result<Option<String>, RunError> {
+/// Writes the run's commits into a store. If a disk lost data, the commits form two histories: the store then holds the
+/// first, up to where the second begins. Returns a note for the reader if the store lacks commits.
+fn write_store(path: &Path, records: &[Record]) -> Result<Option<String>, RunError> {
     let options = Options { synchronous: Synchronous::Off, ..Options::default() };
     let mut store = SqliteStore::open_with(path, options)?;
     let term = store.recover()?.term;
-    let (commits, replaced) = commits(records);
+    let (commits, replaced) = final_commits(records);
     for (step, commit) in commits {
         let commit = Commit { term, ..Commit::clone(commit) };
         match store.commit(&commit) {

@@ -43,9 +43,9 @@ use crate::{
     workflows::Campaigns,
 };
 
-/// Threads that make pages, so that a slow page does not block others.
+/// The number of threads that render pages, so that a slow page does not block others.
 const THREADS: usize = 2;
-/// The library that lays graphs out recurses once for each drawn node, of which there are at most 2,000.
+/// The layout library recurses once for each drawn node, of which there are at most 2,000.
 const STACK_BYTES: usize = 16 << 20;
 /// How many pages may show live events; each reads the store twice per second.
 const FOLLOWERS_MAX: usize = 64;
@@ -54,17 +54,17 @@ const CONNECTIONS_MAX: usize = 512;
 const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
 /// How often the store is checked for new events.
 const LIVE_EVERY: Duration = Duration::from_millis(500);
-/// Nothing from other origins, nothing inline, no frames.
+/// The content security policy: nothing from other origins, nothing inline, no frames.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// Why the viewer cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum ViewError {
-    /// What is to be shown cannot be opened.
+    /// The store cannot be opened.
     #[error("{0}")]
     Store(#[from] StoreError),
-    /// Threads or sockets.
+    /// A thread or a socket cannot be created.
     #[error("the viewer failed: {0}; free some resources and restart it")]
     Io(#[from] io::Error),
 }
@@ -74,7 +74,7 @@ enum Job {
     Live(Ask, Position, oneshot::Sender<Option<Live>>),
 }
 
-/// Who serves.
+/// The state that all request handlers share.
 #[derive(Clone)]
 struct ViewerState {
     jobs: mpsc::Sender<Job>,
@@ -82,18 +82,17 @@ struct ViewerState {
     followers: Arc<Semaphore>,
 }
 
-/// Makes the routes. `hosts` are names under which the viewer may be reached, besides `localhost` and addresses in
-/// digits.
+/// Builds the routes. `hosts` are names under which the viewer may be reached, besides `localhost` and IP addresses.
 pub fn router(shown: Shown, hosts: Vec<String>) -> Result<Router, ViewError> {
     router_with(shown, &Services::new(), hosts)
 }
 
-/// Makes routes that also show what keys held in these services.
+/// Builds routes that also show the states of keys in these services.
 pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Result<Router, ViewError> {
     router_with_bus(shown, services, None, hosts)
 }
 
-/// Makes the routes as [`router_with`] does. The overview asks this bus.
+/// Builds the routes as [`router_with`] does. The overview queries this bus.
 pub fn router_with_bus(
     shown: Shown,
     services: &Services,
@@ -133,15 +132,15 @@ pub fn router_with_monitor(
             .with_bus(bus.cloned())
             .with_campaigns(Arc::clone(&campaigns))
             .with_monitor(monitor.cloned())
-            .sharing(&scan);
+            .with_scan(&scan);
         let queue = Arc::clone(&queue);
         thread::Builder::new()
             .name(format!("viewer-{number}"))
             .stack_size(STACK_BYTES)
-            .spawn(move || work(&mut site, &queue))?;
+            .spawn(move || run_jobs(&mut site, &queue))?;
     }
     let state = ViewerState { jobs, hosts: hosts.into(), followers: Arc::new(Semaphore::new(FOLLOWERS_MAX)) };
-    Ok(Router::new().fallback(answer).with_state(state))
+    Ok(Router::new().fallback(handle).with_state(state))
 }
 
 /// Serves until the future is dropped.
@@ -156,11 +155,11 @@ pub async fn serve(listener: TcpListener, routes: Router) -> Result<(), ViewErro
     Ok(())
 }
 
-/// Takes jobs until nobody can give one any more. Whoever asked may have gone meanwhile.
-fn work(site: &mut Site, queue: &Mutex<mpsc::Receiver<Job>>) {
+/// Runs jobs until all senders are gone. The client of a job may have disconnected meanwhile.
+fn run_jobs(site: &mut Site, queue: &Mutex<mpsc::Receiver<Job>>) {
     loop {
         let Ok(job) = queue.lock().unwrap_or_else(PoisonError::into_inner).recv() else { return };
-        // A bug in one page must not take the thread from all others. The panic is printed, and the request gets a 500.
+        // A bug in one page must not kill the thread for all others. The panic is printed, and the request gets a 500.
         drop(catch_unwind(AssertUnwindSafe(|| match job {
             Job::Page(ask, reply) => drop(reply.send(site.answer(&ask))),
             Job::Live(ask, after, reply) => drop(reply.send(site.live(&ask, after).ok())),
@@ -168,7 +167,7 @@ fn work(site: &mut Site, queue: &Mutex<mpsc::Receiver<Job>>) {
     }
 }
 
-async fn answer(State(state): State<ViewerState>, request: Request) -> Response {
+async fn handle(State(state): State<ViewerState>, request: Request) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !is_ours(host, &state.hosts) {
         let refusal = "this host name is not allowed; use the IP address, or allow the name with --host\n";
@@ -182,12 +181,12 @@ async fn answer(State(state): State<ViewerState>, request: Request) -> Response 
         return guarded((StatusCode::BAD_REQUEST, "the URL is not valid UTF-8\n").into_response());
     };
     if ask.path == ["live"] {
-        return guarded(follow(state, ask));
+        return guarded(stream_rows(state, ask));
     }
-    let (reply, answered) = oneshot::channel();
+    let (reply, receiver) = oneshot::channel();
     let sent = state.jobs.send(Job::Page(ask, reply));
-    match (sent, answered.await) {
-        (Ok(()), Ok(reply)) => guarded(response(relative(reply, request.uri().path()))),
+    match (sent, receiver.await) {
+        (Ok(()), Ok(reply)) => guarded(to_response(make_relative(reply, request.uri().path()))),
         _ => guarded(
             (StatusCode::INTERNAL_SERVER_ERROR, "this page has met a bug in the viewer; see its output\n")
                 .into_response(),
@@ -195,7 +194,7 @@ async fn answer(State(state): State<ViewerState>, request: Request) -> Response 
     }
 }
 
-/// Whether a `Host` may be answered: digits, `localhost`, or a name that was given.
+/// Whether a `Host` is allowed: an IP address, `localhost`, or one of `hosts`.
 pub fn is_ours(host: &str, hosts: &[String]) -> bool {
     let hosts: Vec<String> = hosts.iter().filter_map(|host| names::host(host).ok()).collect();
     names::is_ours(host, &hosts)
@@ -203,26 +202,26 @@ pub fn is_ours(host: &str, hosts: &[String]) -> bool {
 
 /// Makes the addresses of a page relative to its path, so that it works below any path of a proxy. Templates escape the
 /// quotation marks in users' text, so only attributes are changed.
-fn relative(mut reply: Reply, path: &str) -> Reply {
+fn make_relative(mut reply: Reply, path: &str) -> Reply {
     let root = match path.matches('/').count() {
         0 | 1 => "./".to_owned(),
         slashes => "../".repeat(slashes - 1),
     };
     reply.location = reply.location.map(|location| location.replacen('/', &root, 1));
     if reply.kind == Kind::Html {
-        reply.body = rooted_at(&root, reply.body);
+        reply.body = rebase_links(&root, reply.body);
     }
     reply
 }
 
-fn rooted_at(root: &str, mut markup: String) -> String {
+fn rebase_links(root: &str, mut markup: String) -> String {
     for attribute in ["href", "src", "action"] {
         markup = markup.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
     }
     markup
 }
 
-fn response(reply: Reply) -> Response {
+fn to_response(reply: Reply) -> Response {
     let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = (status, [(header::CONTENT_TYPE, reply.kind.media_type())], reply.body).into_response();
     if let Some(location) = reply.location.and_then(|location| HeaderValue::from_str(&location).ok()) {
@@ -249,38 +248,38 @@ pub fn guarded(mut response: Response) -> Response {
     response
 }
 
-/// Rows as they come, until the page is closed.
-fn follow(state: ViewerState, ask: Ask) -> Response {
+/// Streams new rows of the event table as server-sent events, until the page is closed.
+fn stream_rows(state: ViewerState, ask: Ask) -> Response {
     let Ok(permit) = Arc::clone(&state.followers).try_acquire_owned() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "too many pages show live events; close some\n").into_response();
     };
     let after = Position(ask.get("after").and_then(|text| text.parse().ok()).unwrap_or(0));
-    let begin = Following { state, ask, after, _permit: permit };
+    let begin = Follower { state, ask, after, _permit: permit };
     let rows = stream::unfold(begin, |mut following| async move {
         let live = following.next().await?;
         following.after = live.reached;
-        // A carriage return, which a payload may hold between its parts, cannot be sent this way.
-        let data = rooted_at("./", live.rows.concat()).replace('\r', " ");
+        // A payload may contain a carriage return as white space, which a server-sent event cannot carry.
+        let data = rebase_links("./", live.rows.concat()).replace('\r', " ");
         let event = Event::default().event("rows").id(live.reached.to_string()).data(data);
         Some((Ok::<_, Infallible>(event), following))
     });
     Sse::new(rows).keep_alive(KeepAlive::default()).into_response()
 }
 
-struct Following {
+struct Follower {
     state: ViewerState,
     ask: Ask,
     after: Position,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Following {
-    /// Waits for rows; none when the store can no longer be read.
+impl Follower {
+    /// Waits for new rows. Returns `None` when the store can no longer be read.
     async fn next(&mut self) -> Option<Live> {
         loop {
-            let (reply, answered) = oneshot::channel();
+            let (reply, receiver) = oneshot::channel();
             self.state.jobs.send(Job::Live(self.ask.clone(), self.after, reply)).ok()?;
-            let live = answered.await.ok()??;
+            let live = receiver.await.ok()??;
             if !live.rows.is_empty() {
                 return Some(live);
             }

@@ -32,25 +32,25 @@ use crate::{
     workflows::Campaigns,
 };
 
-/// What is shown.
+/// What the viewer shows.
 #[derive(Debug, Clone, Default)]
 pub struct Shown {
-    /// A store, the one that addresses without a run are about.
+    /// The store that is shown by all URLs that name no run.
     pub store: Option<PathBuf>,
     /// A directory of recorded runs.
     pub runs: Option<PathBuf>,
     /// The run that is shown first, by the name of its directory.
     pub first: Option<String>,
-    /// What payloads mean.
+    /// The declarations of what payloads mean.
     pub declared: Option<Declared>,
 }
 
-/// The bus that runs on the store that is shown. It knows instances, and how the attempts of calls ended.
+/// The bus that runs on the store that is shown. It knows the instances, and how the attempts of calls ended.
 pub trait RunningBus: std::fmt::Debug + Send + Sync {
-    /// What waits now, or why it cannot tell. It may block.
+    /// Returns what is waiting now, or the reason why that is not known. It may block.
     fn overview(&self) -> Result<Overview, String>;
 
-    /// The types that each reader of the log has read, or why it cannot tell. It may block.
+    /// Returns the types that each reader of the log has read, or the reason why that is not known. It may block.
     fn readers(&self) -> Result<BTreeMap<String, BTreeSet<EventType>>, String> {
         Ok(BTreeMap::new())
     }
@@ -61,7 +61,7 @@ pub trait RunningBus: std::fmt::Debug + Send + Sync {
     }
 }
 
-/// What kind of answer it is.
+/// The kind of body that a response has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A page.
@@ -81,7 +81,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// For the header.
+    /// The value of the `Content-Type` header.
     pub const fn media_type(self) -> &'static str {
         match self {
             Self::Html | Self::File => "text/html; charset=utf-8",
@@ -99,7 +99,7 @@ impl Kind {
     }
 }
 
-/// An answer.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reply {
     /// The HTTP status.
@@ -108,7 +108,7 @@ pub struct Reply {
     pub kind: Kind,
     /// The body.
     pub body: String,
-    /// Where to go instead.
+    /// The target of a redirect.
     pub location: Option<String>,
 }
 
@@ -118,12 +118,12 @@ impl Reply {
         Self::of(Kind::Html, markup.into_string())
     }
 
-    /// Something else than a page.
+    /// A response with any kind of body.
     pub fn of(kind: Kind, body: String) -> Self {
         Self { status: 200, kind, body, location: None }
     }
 
-    pub(crate) fn to(location: String) -> Self {
+    pub(crate) fn redirect(location: String) -> Self {
         Self { status: 302, location: Some(location), ..Self::of(Kind::Html, String::new()) }
     }
 }
@@ -133,14 +133,14 @@ impl Reply {
 pub struct Live {
     /// As HTML, oldest first.
     pub rows: Vec<String>,
-    /// Everything up to here was looked at.
+    /// The log has been scanned up to this position.
     pub reached: Position,
 }
 
-/// New rows that are handed out at once.
+/// At most this many new rows are returned at once.
 const LIVE_ROWS_MAX: usize = 200;
-/// Runs that are kept in memory.
-const RUNS_KEPT: usize = 4;
+/// At most this many runs are cached in memory.
+const CACHED_RUNS_MAX: usize = 4;
 
 /// A run with its log.
 #[derive(Debug)]
@@ -150,7 +150,7 @@ struct RunWithLog {
     log: Option<Log>,
 }
 
-/// Answers.
+/// Answers the requests to the viewer.
 #[derive(Debug)]
 pub struct Site {
     shown: Arc<Shown>,
@@ -171,7 +171,7 @@ impl Site {
         Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default() })
     }
 
-    /// Lets it show what keys held in these services.
+    /// Lets the site show the states of keys in these services.
     #[must_use]
     pub fn with_services(self, services: Services) -> Self {
         Self { services, ..self }
@@ -186,18 +186,18 @@ impl Site {
     /// Lets it show the workflows and invariants that a monitor of the store judges.
     #[must_use]
     pub fn with_monitor(self, monitor: Option<Arc<Monitor>>) -> Self {
-        Self { log: self.log.map(|log| log.judged_by(monitor)), ..self }
+        Self { log: self.log.map(|log| log.with_monitor(monitor)), ..self }
     }
 
-    /// Lets it ask this bus what waits.
+    /// Lets the site ask this bus what is waiting.
     pub(crate) fn with_bus(self, bus: Option<Arc<dyn RunningBus>>) -> Self {
         Self { bus, ..self }
     }
 
-    /// Lets it share the search for forged payments with other sites. It begins now.
-    pub(crate) fn sharing(mut self, scan: &Scan) -> Self {
-        self.log = self.log.map(|log| log.sharing(scan.clone()));
-        // What fails here fails again for the first page, which tells it.
+    /// Lets the site share the search for forged payments with other sites, and starts that search.
+    pub(crate) fn with_scan(mut self, scan: &Scan) -> Self {
+        self.log = self.log.map(|log| log.with_scan(scan.clone()));
+        // An error here occurs again for the first page, which reports it.
         drop(self.context());
         self
     }
@@ -226,14 +226,14 @@ impl Site {
             ["viewer.css"] => Ok(Reply::of(Kind::Css, frame::STYLE.to_owned())),
             ["viewer.js"] => Ok(Reply::of(Kind::Script, frame::SCRIPT.to_owned())),
             ["help"] => Ok(Reply::page(page::help::page())),
-            [] if self.log.is_none() => Ok(Reply::to(match &self.shown.first {
+            [] if self.log.is_none() => Ok(Reply::redirect(match &self.shown.first {
                 Some(id) => format!("/run/{}", crate::words::encoded(id)),
                 None => "/runs".to_owned(),
             })),
             ["runs"] => {
                 let runs = self.shown.runs.as_deref().filter(|path| path.is_dir());
                 let unreadable = runs.map(run::unreadable).transpose()?.unwrap_or_default();
-                let readable = self.list()?;
+                let readable = self.list_runs()?;
                 let body = html! { (page::runs::list(&readable)) (page::runs::unreadable(&unreadable)) };
                 Ok(Reply::page(frame::alone("Runs", &body)))
             }
@@ -241,7 +241,7 @@ impl Site {
             ["run", id] => self.run_page(id, ask),
             ["in", id, ref rest @ ..] => {
                 let declared = self.shown.declared.clone();
-                let opened = self.opened(id)?;
+                let opened = self.open_run(id)?;
                 let name = format!("the log of {}", opened.run.manifest.name);
                 let base = format!("/in/{}", crate::words::encoded(id));
                 let log = opened.log.as_mut().ok_or_else(|| {
@@ -249,11 +249,11 @@ impl Site {
                 })?;
                 let mut context = PageContext::new(log, declared.as_ref(), &base, &name)?;
                 (context.has_runs, context.run) = (true, Some(Arc::clone(&opened.run)));
-                of_log(&mut context, &services, Sources::new(ask, &Campaigns::default(), None), rest)
+                route_log(&mut context, &services, Sources::new(ask, &Campaigns::default(), None), rest)
             }
             _ => {
                 let bus = self.bus.clone();
-                of_log(&mut self.context()?, &services, Sources::new(ask, &campaigns, bus.as_deref()), &path)
+                route_log(&mut self.context()?, &services, Sources::new(ask, &campaigns, bus.as_deref()), &path)
             }
         }
     }
@@ -266,17 +266,17 @@ impl Site {
         Ok(context)
     }
 
-    fn list(&self) -> Result<Vec<(String, Manifest)>, RunError> {
+    fn list_runs(&self) -> Result<Vec<(String, Manifest)>, RunError> {
         match &self.shown.runs {
             Some(path) if path.is_dir() => run::list(path),
             _ => Ok(Vec::new()),
         }
     }
 
-    /// A run by the name of its directory, read again if it was recorded anew.
-    fn opened(&mut self, id: &str) -> Result<&mut RunWithLog, PageError> {
+    /// Opens a run by the name of its directory. A cached run is read again if it was recorded anew.
+    fn open_run(&mut self, id: &str) -> Result<&mut RunWithLog, PageError> {
         let missing = || PageError::Missing(format!("there is no run {id:?} here"));
-        // A name of a directory, never a way to another one.
+        // Accept only the name of a directory, never a path that leads elsewhere.
         let is_name = !id.is_empty() && Path::new(id).components().count() == 1 && !id.starts_with('.');
         let path = self.shown.runs.as_ref().filter(|_| is_name).map(|runs| runs.join(id)).ok_or_else(missing)?;
         if !Run::is_at(&path) {
@@ -284,7 +284,7 @@ impl Site {
         }
         let manifest = run::manifest(&path)?;
         if self.runs.get(id).is_none_or(|opened| opened.run.manifest != manifest) {
-            if self.runs.len() >= RUNS_KEPT {
+            if self.runs.len() >= CACHED_RUNS_MAX {
                 self.runs.clear();
             }
             let run = Arc::new(Run::open(&path)?);
@@ -296,7 +296,7 @@ impl Site {
 
     fn run_page(&mut self, id: &str, ask: &Ask) -> Result<Reply, PageError> {
         let declared = self.shown.declared.clone();
-        let opened = self.opened(id)?;
+        let opened = self.open_run(id)?;
         let run = Arc::clone(&opened.run);
         match ask.get("as") {
             Some("html") => return Ok(Reply::of(Kind::File, export::html::run(&run, declared.as_ref())?)),
@@ -323,12 +323,12 @@ impl Site {
                 .map(str::to_owned)
         };
         let (a, b) = (named("a")?, named("b")?);
-        let one = Arc::clone(&self.opened(&a)?.run);
-        let other = Arc::clone(&self.opened(&b)?.run);
+        let one = Arc::clone(&self.open_run(&a)?.run);
+        let other = Arc::clone(&self.open_run(&b)?.run);
         Ok(Reply::page(frame::alone("Compare", &page::compare::show(&one, &other, self.shown.declared.as_ref(), ask)?)))
     }
 
-    /// What came into the log behind a position. It fails if a restore has left a shorter log.
+    /// Returns the rows of the events after a position. It fails if a restore has left a shorter log.
     pub fn live(&mut self, ask: &Ask, after: Position) -> Result<Live, PageError> {
         let filter = Filter::parse(&[ask.get("q").unwrap_or_default()]).map_err(LogError::Filter)?;
         let context = self.context()?;
@@ -343,8 +343,8 @@ impl Site {
     }
 }
 
-/// The pages of one log.
-fn of_log(
+/// Routes a request to the pages of one log.
+fn route_log(
     context: &mut PageContext<'_>,
     services: &Services,
     sources: Sources<'_>,
@@ -356,8 +356,8 @@ fn of_log(
     }
     let page = match path {
         [] | ["overview" | "waiting"] => page::overview::of(context, sources)?,
-        ["events"] => match one::searched(context, ask)? {
-            Some(id) => return Ok(Reply::to(id)),
+        ["events"] => match one::search_redirect(context, ask)? {
+            Some(id) => return Ok(Reply::redirect(id)),
             None => page::events::show(context, ask)?,
         },
         ["event", id] => page::event::show(context, id)?,
@@ -365,20 +365,20 @@ fn of_log(
             let at = position.parse().ok().map(Position);
             let event = at.map(|at| context.log.at(at)).transpose()?.flatten();
             let event = event.ok_or_else(|| PageError::Missing(format!("there is no event at position {position}")))?;
-            return Ok(Reply::to(context.event(&event)));
+            return Ok(Reply::redirect(context.event(&event)));
         }
         ["correlations"] => page::correlations::show(context, ask)?,
-        ["correlation", id] if ask.get("as").is_some() => return saved(context, id, ask),
+        ["correlation", id] if ask.get("as").is_some() => return export_correlation(context, id, ask),
         ["correlation", id] => page::correlation::show(context, id, ask)?,
         ["closure", id] => page::closure::show(context, id, ask)?,
         ["key", key] => page::key::with_states(context, services, key, ask)?,
         ["forms", name] => page::past::forms(context, name)?,
         ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
-        ["service", name] => page::service::with_code(context, services, bus, name)?,
+        ["service", name] => page::service::show_with_code(context, services, bus, name)?,
         ["workflows"] => return page::workflows::list::show(context, campaigns, ask),
         ["variant", id] => page::workflows::variant::show(context, campaigns, id, ask)?,
-        ["workflow"] => return one::of_id(context, sources),
-        ["workflow", id] => return one::of_event(context, sources, id),
+        ["workflow"] => return one::show_id(context, sources),
+        ["workflow", id] => return one::show_event(context, sources, id),
         ["map"] => return page::flow::show(context, ask, bus, None),
         ["map", "services"] => page::map::show(context)?,
         ["forged"] => page::forged::card(context),
@@ -391,8 +391,8 @@ fn of_log(
     Ok(Reply::page(page))
 }
 
-/// A correlation as a file.
-fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, PageError> {
+/// Exports a correlation as a file.
+fn export_correlation(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, PageError> {
     let missing = || PageError::Missing(format!("there is no correlation {id:?} in this log"));
     let correlation = CorrelationId::new(id.to_owned()).map_err(|_| missing())?;
     let filter = context.filter(ask.get("q").unwrap_or_default())?;

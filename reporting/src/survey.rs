@@ -13,10 +13,10 @@ use crate::{
     outcomes::{Outcomes, State},
 };
 
-/// Events of the window.
+/// The number of events in the *window*: the newest events, which a survey reads.
 pub const WINDOW_EVENTS: usize = 5_000;
 
-/// How services fared with one type.
+/// How a service has handled the events of one type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Handled {
     /// How often it was completed.
@@ -27,18 +27,18 @@ pub struct Handled {
     pub redelivered: u64,
     /// The largest attempt.
     pub attempts_max: u32,
-    /// Passed over for ever.
+    /// How many were skipped.
     pub skipped: u64,
-    /// Taken, and not ended.
+    /// How many were taken, and have not ended.
     pub pending: u64,
-    /// The lane is parked at it.
+    /// How many have parked their lanes.
     pub parked: u64,
-    /// What was emitted when it was heard, by type.
+    /// The number of events that the handler emitted, by type.
     pub emitted: BTreeMap<String, u64>,
 }
 
 impl Handled {
-    /// The time that a share of the completions did not exceed, in thousandths.
+    /// The duration that `permille` thousandths of the completions did not exceed.
     pub fn quantile_us(&self, permille: usize) -> Option<u64> {
         let last = self.took_us.len().checked_sub(1)?;
         self.took_us.get((last * permille).div_ceil(1_000)).copied()
@@ -48,7 +48,7 @@ impl Handled {
 /// A correlation that took long.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slow {
-    /// Which.
+    /// Its id.
     pub correlation: CorrelationId,
     /// From its first to its last event within the window, in microseconds.
     pub took_us: u64,
@@ -58,12 +58,12 @@ pub struct Slow {
     pub first: String,
 }
 
-/// What was seen.
+/// The statistics of the newest events of a log.
 #[derive(Debug, Clone)]
 pub struct Survey {
     /// Where the log ended.
     pub end: Position,
-    /// How many events were looked at.
+    /// How many events were read.
     pub looked_at: u64,
     /// Events by type.
     pub types: BTreeMap<String, u64>,
@@ -77,17 +77,17 @@ pub struct Survey {
     pub flows: Flows,
     /// The newest events, newest first.
     pub newest: Vec<Arc<Event>>,
-    /// How services fared with the newest.
+    /// How services processed the newest events.
     pub fares: Outcomes,
 }
 
-/// Slow correlations that are told.
+/// At most this many slow correlations are reported.
 const SLOW_MAX: usize = 6;
-/// Newest events that are told.
+/// At most this many of the newest events are reported.
 const NEWEST_MAX: usize = 14;
 
 impl Survey {
-    /// Looks at the newest events of a log.
+    /// Surveys the newest events of a log.
     pub fn of(log: &mut Log, standing: &Standing) -> Result<Self, StoreError> {
         let events = log.newest(WINDOW_EVENTS)?;
         let outcomes = log.outcomes(&events, standing)?;
@@ -107,7 +107,7 @@ impl Survey {
         for event in &events {
             *survey.types.entry(event.event_type.to_string()).or_default() += 1;
             *survey.sources.entry(event.source.to_string()).or_default() += 1;
-            survey.take(event, &outcomes, &type_at);
+            survey.add_event(event, &outcomes, &type_at);
         }
         for handled in survey.handled.values_mut() {
             handled.took_us.sort_unstable();
@@ -119,7 +119,7 @@ impl Survey {
         Ok(survey)
     }
 
-    fn take(&mut self, event: &Event, outcomes: &Outcomes, type_at: &BTreeMap<Position, String>) {
+    fn add_event(&mut self, event: &Event, outcomes: &Outcomes, type_at: &BTreeMap<Position, String>) {
         for handling in outcomes.of(event.position) {
             let service = handling.service.to_string();
             let event_type = event.event_type.to_string();

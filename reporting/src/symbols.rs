@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-/// Colours in the stylesheet: `.c0` to `.c7`.
+/// The number of colours in the stylesheet: `.c0` to `.c7`.
 const COLOURS: usize = 8;
-/// Shapes below.
+/// The number of shapes that `glyph` can draw.
 const SHAPES: usize = 6;
 
 /// The symbol of a service.
@@ -28,15 +28,15 @@ pub struct Symbol {
 pub struct Symbols(BTreeMap<String, Symbol>);
 
 impl Symbols {
-    /// These, by name.
+    /// Creates the symbols for these names.
     pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         Self(names.into_iter().map(|name| (name.to_owned(), symbol_of(name))).collect())
     }
 
     /// The symbol of this service; an unknown one gets a question mark.
     pub fn symbol(&self, name: &str) -> Symbol {
-        let stranger = || Symbol { colour: COLOURS - 1, shape: 0, letters: "?".to_owned() };
-        self.0.get(name).cloned().unwrap_or_else(stranger)
+        let unknown = || Symbol { colour: COLOURS - 1, shape: 0, letters: "?".to_owned() };
+        self.0.get(name).cloned().unwrap_or_else(unknown)
     }
 
     /// The former name of [`Self::symbol`].
@@ -53,13 +53,13 @@ impl Symbols {
 
 /// The name is read like a decimal number, so that names which differ only in a counter get different symbols.
 fn symbol_of(name: &str) -> Symbol {
-    // One less than there are pairs is a prime, with which every letter counts.
+    // The modulus, one less than the number of colour and shape pairs, is a prime, so every letter affects the result.
     let number = name.bytes().fold(0, |number, byte| (number * 10 + usize::from(byte)) % (COLOURS * SHAPES - 1));
     let letters = name.trim_start_matches('$').to_uppercase().chars().take(2).collect();
     Symbol { colour: number / SHAPES, shape: number % SHAPES, letters }
 }
 
-/// The shape with the letters in it, about a point of a picture.
+/// Draws the shape with its letters, centred on a point.
 pub fn glyph(symbol: &Symbol, x: i32, y: i32) -> Markup {
     let around = |offsets: &[(i32, i32)]| {
         let points: Vec<String> = offsets.iter().map(|(dx, dy)| format!("{},{}", x + dx, y + dy)).collect();

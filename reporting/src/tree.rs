@@ -7,21 +7,21 @@ use crate::{
     words::{grouped, signed},
 };
 
-/// Deeper lines name their depth instead, or a chain's text would grow with the square of its length.
+/// Lines are indented at most this deep, and deeper ones state their depth. Otherwise a chain's text would grow quadratically.
 const INDENT_MAX: usize = 24;
-/// Lines on a page. Its table has all events.
+/// A page shows at most this many lines. Its table has all events.
 const PAGE_LINES_MAX: usize = 2_000;
 
-/// The events in the order of the tree, each with its depth; each once, also where causes form a circle.
+/// Returns the index and depth of each event, in the order of the tree. Each appears once, even if causes form a cycle.
 pub fn order(graph: &Graph) -> Vec<(usize, usize)> {
     let mut seen = std::collections::BTreeSet::new();
     let mut order = Vec::with_capacity(graph.nodes().len());
-    // A stack of our own: a chain of causes may be longer than the thread's.
-    let mut open: Vec<(usize, usize)> = graph.roots().into_iter().rev().map(|root| (root, 0)).collect();
-    while let Some((index, depth)) = open.pop() {
+    // Use an explicit stack, since a long chain of causes could overflow the thread's.
+    let mut stack: Vec<(usize, usize)> = graph.roots().into_iter().rev().map(|root| (root, 0)).collect();
+    while let Some((index, depth)) = stack.pop() {
         if seen.insert(index) {
             order.push((index, depth));
-            open.extend(graph.effects(index).into_iter().rev().map(|effect| (effect, depth + 1)));
+            stack.extend(graph.effects(index).into_iter().rev().map(|effect| (effect, depth + 1)));
         }
     }
     order
@@ -56,8 +56,8 @@ pub(crate) fn folded_lines(graph: &Graph) -> Vec<String> {
         }
     }
     let mut lines = lines_of(graph, &shown);
-    for (place, note) in notes.into_iter().rev() {
-        lines.insert(place, note);
+    for (at, note) in notes.into_iter().rev() {
+        lines.insert(at, note);
     }
     lines
 }
@@ -66,23 +66,23 @@ pub(crate) fn folded_lines(graph: &Graph) -> Vec<String> {
 fn later_siblings(order: &[(usize, usize)]) -> Vec<bool> {
     let mut has_next = vec![false; order.len()];
     let mut above: Vec<(usize, usize)> = Vec::new();
-    for (place, &(_, depth)) in order.iter().enumerate() {
+    for (line, &(_, depth)) in order.iter().enumerate() {
         while let Some((earlier, its_depth)) = above.pop_if(|(_, its_depth)| *its_depth >= depth) {
             has_next[earlier] = its_depth == depth;
         }
-        above.push((place, depth));
+        above.push((line, depth));
     }
     has_next
 }
 
 fn lines_of(graph: &Graph, order: &[(usize, usize)]) -> Vec<String> {
     let mut lines = Vec::with_capacity(order.len());
-    // For each depth, whether another sibling is still to come: it decides whether a line goes on below.
-    let mut goes_on: Vec<bool> = Vec::new();
+    // For each depth, whether another sibling is still to come, so that the vertical line continues.
+    let mut continues: Vec<bool> = Vec::new();
     for ((index, depth), has_next) in order.iter().zip(later_siblings(order)) {
-        goes_on.resize(INDENT_MAX.min(*depth), false);
+        continues.resize(INDENT_MAX.min(*depth), false);
         let mut line = String::new();
-        for above in goes_on.iter().skip(1) {
+        for above in continues.iter().skip(1) {
             line.push_str(if *above { "│  " } else { "   " });
         }
         if *depth > 0 {
@@ -91,9 +91,9 @@ fn lines_of(graph: &Graph, order: &[(usize, usize)]) -> Vec<String> {
         if *depth > INDENT_MAX {
             line.extend(["(depth ", &depth.to_string(), ") "]);
         }
-        goes_on.push(has_next);
+        continues.push(has_next);
         let node = &graph.nodes()[*index];
-        line.push_str(&words(&node.event));
+        line.push_str(&describe(&node.event));
         if let Some(since) = node.since_cause_us {
             line.extend(["  ", &signed(since)]);
         }
@@ -101,11 +101,11 @@ fn lines_of(graph: &Graph, order: &[(usize, usize)]) -> Vec<String> {
         for problem in &node.problems {
             line.extend(["  !! ", &problem.to_string()]);
         }
-        let elsewhere = node.event.causation.as_ref().filter(|_| {
+        let hidden_cause = node.event.causation.as_ref().filter(|_| {
             graph.cause(*index).is_none()
                 && !node.problems.iter().any(|problem| matches!(problem, Problem::Orphan { .. }))
         });
-        if let Some(cause) = elsewhere {
+        if let Some(cause) = hidden_cause {
             line.extend(["  (its cause ", cause.as_str(), " is not shown)"]);
         }
         lines.push(line);
@@ -113,7 +113,7 @@ fn lines_of(graph: &Graph, order: &[(usize, usize)]) -> Vec<String> {
     lines
 }
 
-fn words(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     format!("{} {} {}@{}  {}", event.position, event.event_type, event.key, event.version, event.source)
 }
 

@@ -1,6 +1,6 @@
 //! The operations of clients that lead to a violation, as bars on a time line, with the faults among them.
 //!
-//! Operations take milliseconds and lie seconds apart. So the line keeps the order of moments, and not their distances.
+//! Operations take milliseconds but lie seconds apart, so the time line shows their order and is not to scale.
 
 use std::collections::BTreeSet;
 
@@ -16,15 +16,15 @@ use maud::{Markup, html};
 
 use crate::run::Run;
 
-/// Other operations on the same key that are drawn, and faults.
+/// At most this many other operations on the same key are drawn, and at most `FAULTS_MAX` faults.
 const OTHERS_MAX: usize = 8;
 const FAULTS_MAX: usize = 6;
 
 struct Bar {
-    who: String,
-    what: String,
+    actor: String,
+    text: String,
     class: &'static str,
-    /// Steps with their times. It has no end if it may still take effect.
+    /// Each is a step with its time. `ended` is `None` if the operation may still take effect.
     began: (u64, Timestamp),
     ended: Option<(u64, Timestamp)>,
 }
@@ -33,8 +33,8 @@ impl Bar {
     fn of(operation: &Operation, class: &'static str) -> Self {
         let ended = operation.ended.as_ref().filter(|_| operation.outcome() != EntryType::Info);
         Self {
-            who: operation.client.to_string(),
-            what: readable(&operation.to_string()).into_owned(),
+            actor: operation.client.to_string(),
+            text: readable(&operation.to_string()).into_owned(),
             class,
             began: (operation.began.step, operation.began.at),
             ended: ended.map(|(_, moment)| (moment.step, moment.at)),
@@ -42,21 +42,21 @@ impl Bar {
     }
 }
 
-/// The section; none if no client's operation leads to a violation.
+/// Renders the section, or returns `None` if no client's operation leads to a violation.
 pub fn section(run: &Run) -> Option<Markup> {
-    let bars = bars(run)?;
+    let bars = collect_bars(run)?;
     let steps: BTreeSet<u64> =
         bars.iter().flat_map(|bar| [Some(bar.began), bar.ended]).flatten().map(|it| it.0).collect();
-    let share = |step: Option<u64>| step.map_or(100, |step| steps.range(..step).count() * 100 / steps.len());
+    let percent = |step: Option<u64>| step.map_or(100, |step| steps.range(..step).count() * 100 / steps.len());
     Some(html! {
         section #operations {
             h2 { "Operations of the clients" }
             p.faint { "Time runs to the right, in order but not to scale. An operation takes effect somewhere within its bar; \
                        a bar with an open end may take effect later, or never. Those marked ● lead to the violation." }
             div.bars { @for bar in &bars {
-                @let (from, to) = (share(Some(bar.began.0)), share(bar.ended.map(|(step, _)| step)));
+                @let (from, to) = (percent(Some(bar.began.0)), percent(bar.ended.map(|(step, _)| step)));
                 div .(bar.class) {
-                    span { @if bar.class == "named" { "● " } b { (bar.who) } " " code { (bar.what) } }
+                    span { @if bar.class == "named" { "● " } b { (bar.actor) } " " code { (bar.text) } }
                     span.mono.faint { (bar.began.1) " – " @if let Some((_, at)) = bar.ended { (at) } @else { "?" } }
                     svg aria-hidden="true" {
                         rect .open-ended[bar.ended.is_none()] x={ (from) "%" } width={ ((to - from).max(1)) "%" } y="2" height="14" rx="3" {}
@@ -67,25 +67,25 @@ pub fn section(run: &Run) -> Option<Markup> {
     })
 }
 
-fn bars(run: &Run) -> Option<Vec<Bar>> {
+fn collect_bars(run: &Run) -> Option<Vec<Bar>> {
     let history = History::of(&run.records);
     let named: Vec<&Operation> = history.at(&run.manifest.violation.as_ref()?.steps).collect();
     let (first, last) = (named.first()?, named.iter().flat_map(|it| it.steps()).max()?);
-    let is_beside = |it: &&Operation| {
+    let overlaps = |it: &&Operation| {
         it.invoked.key == first.invoked.key
             && !named.contains(it)
             && it.began.step < last
             && it.steps().any(|step| step > first.began.step)
     };
-    let others = history.operations.iter().filter(is_beside).take(OTHERS_MAX);
+    let others = history.operations.iter().filter(overlaps).take(OTHERS_MAX);
     let mut bars: Vec<Bar> = named.iter().map(|it| Bar::of(it, "named")).collect();
     bars.extend(others.map(|it| Bar::of(it, "other")));
     let faults = run.records.iter().take_while(|record| record.step < last).filter_map(|record| {
         let What::FaultBegun { fault } = record.what else { return None };
         let end = run.records.iter().find(|it| it.step > record.step && it.what == What::FaultEnded { fault });
         Some(Bar {
-            who: "fault".to_owned(),
-            what: run.manifest.faults.iter().find(|it| it.id == fault)?.text.clone(),
+            actor: "fault".to_owned(),
+            text: run.manifest.faults.iter().find(|it| it.id == fault)?.text.clone(),
             class: "fault",
             began: (record.step, record.at),
             ended: Some(end.map_or((record.step, record.at), |end| (end.step, end.at))),

@@ -1,8 +1,8 @@
-//! The story of a run: a lane for each host, and beside it what happened there, who sent what to whom, and
-//! what programs wrote.
+//! Draws the story of a run: a vertical line (*lane*) for each host, and beside the lanes what happened there,
+//! who sent what to whom, and what programs printed.
 //!
-//! Each row is HTML, so that long lines wrap and open on demand. Lanes are drawn in shares of their column's width, which
-//! is another one on each screen.
+//! Each row is HTML, so that long lines wrap and expand on demand. Lanes are positioned in percent of their column's width,
+//! which differs from screen to screen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,14 @@ use crate::{
     diagram::mark,
     lanes::Lanes,
     run::{Fault, Message, Row, RowKind, Rows, Run, Violation, service_of},
-    said::{self, whole},
+    said::{self, full_text},
     words::span,
 };
 
-/// With more hosts, their names stand upright.
-const LEVEL_NAMES_MAX: usize = 6;
-/// Where marks and arrows stand, below a row's upper edge.
-const MIDDLE: i32 = 13;
+/// With more hosts than this, their names are written vertically.
+const FLAT_NAMES_MAX: usize = 6;
+/// The distance of marks and arrows from a row's upper edge, in pixels.
+const MARK_Y: i32 = 13;
 
 /// A run, ready to be drawn.
 pub struct ByHost<'a> {
@@ -35,12 +35,12 @@ pub struct ByHost<'a> {
     lanes: Lanes,
     has_bus: bool,
     faults: BTreeMap<u32, &'a Fault>,
-    /// Those that begin and end; customers are there all the time.
-    mortal: BTreeSet<&'a NodeName>,
-    /// What is drawn below each row.
+    /// The hosts that start and stop. Customers are not among them, since they are always there.
+    with_uptime: BTreeSet<&'a NodeName>,
+    /// The actions that are drawn below each row, by the row's index.
     actions: BTreeMap<usize, Vec<&'a Action>>,
-    /// What programs wrote before this step is folded.
-    begun: u64,
+    /// Program output before this step counts as start-up logs, and is collapsed.
+    first_step: u64,
 }
 
 impl<'a> ByHost<'a> {
@@ -52,20 +52,20 @@ impl<'a> ByHost<'a> {
             lanes: Lanes::of(run, rows),
             has_bus: run.has_bus(),
             faults: run.manifest.faults.iter().map(|fault| (fault.id, fault)).collect(),
-            mortal: rows.lives.iter().map(|uptime| &uptime.node).collect(),
+            with_uptime: rows.lives.iter().map(|uptime| &uptime.node).collect(),
             actions: BTreeMap::new(),
-            begun: 0,
+            first_step: 0,
         }
     }
 
-    /// Adds the actions that the story tells, and their replies. Messages of HTTP have records.
-    pub(crate) fn add(&mut self, detail: &'a Detail) {
+    /// Adds the file operations and calls that belong to the story, and their replies. HTTP messages already have records.
+    pub(crate) fn add_detail(&mut self, detail: &'a Detail) {
         let begun = self.run.records.iter().find(|it| matches!(it.what, What::Program(InProgram::Begun { .. })));
-        self.begun = begun.filter(|_| !self.has_bus && !detail.actions.is_empty()).map_or(0, |it| it.step);
+        self.first_step = begun.filter(|_| !self.has_bus && !detail.actions.is_empty()).map_or(0, |it| it.step);
         let is_drawn = |it: &Action| it.is_told && (it.is_on_file() || (it.kind == Kind::Call && !it.is_http()));
         for action in &detail.actions {
             let call = action.cause.filter(|_| action.kind == Kind::Reply).and_then(|id| detail.action(id));
-            if let Some(index) = self.index(action.step).filter(|_| is_drawn(call.unwrap_or(action))) {
+            if let Some(index) = self.row_of(action.step).filter(|_| is_drawn(call.unwrap_or(action))) {
                 self.actions.entry(index).or_default().push(action);
             }
         }
@@ -75,7 +75,7 @@ impl<'a> ByHost<'a> {
     pub fn head(&self) -> Markup {
         html! {
             div.hosthead {
-                div .names .upright[self.lanes.len() > LEVEL_NAMES_MAX] .some[self.lanes.len() > LEVEL_NAMES_MAX / 2] {
+                div .names .upright[self.lanes.len() > FLAT_NAMES_MAX] .some[self.lanes.len() > FLAT_NAMES_MAX / 2] {
                     @for name in self.lanes.names() { span { (name) } }
                 }
                 span.at { "time" }
@@ -85,41 +85,41 @@ impl<'a> ByHost<'a> {
         }
     }
 
-    /// The rows with these indices. `anchor` is the step that the reader stands at.
+    /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
     pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
-        let (point, anchor) = (self.index(self.run.point()), anchor.and_then(|anchor| self.index(anchor)));
+        let (point, anchor) = (self.row_of(self.run.point()), anchor.and_then(|anchor| self.row_of(anchor)));
         html! {
-            @if let Some(violation) = self.run.manifest.violation.as_ref().filter(|_| point.is_none() && from == 0) { (violated(violation)) }
+            @if let Some(violation) = self.run.manifest.violation.as_ref().filter(|_| point.is_none() && from == 0) { (violation_banner(violation)) }
             @for (index, row) in (from..to).zip(&self.rows.rows[from..to]) {
                 (self.row(row, anchor == Some(index)))
                 @for action in self.actions.get(&index).into_iter().flatten() { (self.action(row, action)) }
                 @if let Some(violation) = self.run.manifest.violation.as_ref().filter(|_| point == Some(index)) {
-                    (violated(violation))
+                    (violation_banner(violation))
                 }
             }
         }
     }
 
-    /// The row of a step, or the one before it: not every record has one.
-    fn index(&self, step: u64) -> Option<usize> {
+    /// Returns the index of the step's row, or of the row before it, since not every record has a row.
+    fn row_of(&self, step: u64) -> Option<usize> {
         self.rows.rows.partition_point(|row| row.step <= step).checked_sub(1)
     }
 
-    fn row(&self, row: &Row, here: bool) -> Markup {
+    fn row(&self, row: &Row, is_selected: bool) -> Markup {
         let record = self.run.at(row.step).filter(|_| row.kind != RowKind::Fold);
-        let is_start_up = row.step < self.begun
+        let is_start_up = row.step < self.first_step
             && !row.story
-            && !here
+            && !is_selected
             && record.is_some_and(|it| matches!(it.what, What::Said { .. }));
         html! {
             @if let Some(pause) = row.pause_us { div.later { span { (span(pause)) " later" } } }
-            div .row .story[row.story] .here[here] .start-up[is_start_up] .faulty[record.is_some_and(|record| matches!(record.what, What::FaultBegun { .. }))] data-step=(row.step) {
-                div.lines { (self.lines(row, self.ends(row))) }
+            div .row .story[row.story] .here[is_selected] .start-up[is_start_up] .faulty[record.is_some_and(|record| matches!(record.what, What::FaultBegun { .. }))] data-step=(row.step) {
+                div.lines { (self.draw_lanes(row, self.arrow_ends(row))) }
                 span.at title={ "step " (row.step) } { (row.at) }
                 @match record {
                     Some(record) => {
                         span.host { @if self.column(&row.node).is_some() { (row.node) } }
-                        div.what { (self.what(row, record)) @if row.step == self.begun { " " label.faint.nowrap { input type="checkbox"; " show start-up logs" } } }
+                        div.what { (self.describe(row, record)) @if row.step == self.first_step { " " label.faint.nowrap { input type="checkbox"; " show start-up logs" } } }
                     }
                     None => { span.host {} div.what.faint { (row.text) } }
                 }
@@ -130,7 +130,7 @@ impl<'a> ByHost<'a> {
     fn action(&self, above: &Row, action: &Action) -> Markup {
         let named = |name: &str| self.lanes.hosts.iter().flatten().find(|host| host.as_str() == name);
         let Some(node) = named(&action.host).cloned() else { return html! {} };
-        // It lies between two steps, so nothing begins or ends in it.
+        // The action lies between two steps, so its row covers no step, and no uptime, wait or fault begins or ends in it.
         let row = Row {
             step: action.step.saturating_add(1),
             through: action.step,
@@ -141,23 +141,23 @@ impl<'a> ByHost<'a> {
         let ends = self.column(&row.node).zip(named(&action.peer).and_then(|peer| self.column(peer)));
         html! {
             div .row .story[action.is_deciding] .action {
-                div.lines { (self.lines(&row, ends)) }
+                div.lines { (self.draw_lanes(&row, ends)) }
                 span.at { (action.at) }
                 span.host { (action.host) }
-                div.what { @if action.is_message() { "→ " b { (action.peer) } " " } code { (whole(&action.text)) } }
+                div.what { @if action.is_message() { "→ " b { (action.peer) } " " } code { (full_text(&action.text)) } }
             }
         }
     }
 
-    /// The lanes between which the arrow of a row goes.
-    fn ends(&self, row: &Row) -> Option<(usize, usize)> {
+    /// Returns the columns of the lanes at which the row's arrow starts and ends.
+    fn arrow_ends(&self, row: &Row) -> Option<(usize, usize)> {
         let ends = |message: &Message| Some((self.column(&message.from)?, self.column(message.to.as_ref()?)?));
-        // Events go from their writer to the bus, whose record it is.
+        // Without a message, the arrow goes from the row's node to the node that made the record: from an event's writer to the bus.
         let written = || Some((self.column(&row.node)?, self.column(&self.run.at(row.step)?.node)?));
         self.message(row).and_then(ends).or_else(written)
     }
 
-    /// What was sent at a row.
+    /// Returns the message that was sent at `row`.
     fn message(&self, row: &Row) -> Option<&Message> {
         let index = self.rows.messages.binary_search_by_key(&row.step, |message| message.sent).ok()?;
         self.rows.messages.get(index).filter(|_| row.kind != RowKind::Fold)
@@ -167,102 +167,102 @@ impl<'a> ByHost<'a> {
         self.lanes.column(node)
     }
 
-    /// The middle of a lane.
-    fn x(&self, column: usize) -> String {
-        share(2 * column + 1, 2 * self.lanes.len())
+    /// Returns the horizontal position of a lane's centre, as a percentage.
+    fn lane_x(&self, column: usize) -> String {
+        percentage(2 * column + 1, 2 * self.lanes.len())
     }
 
-    /// What lanes look like at a row: who lives, who waits, what is broken, and what happens there.
-    fn lines(&self, row: &Row, ends: Option<(usize, usize)>) -> Markup {
-        // Something that is on from one step up to another.
-        let part = |from: u64, to: u64| {
+    /// Draws the lanes for one row: which hosts run, wait or are hit by a fault, and the row's arrow and mark.
+    fn draw_lanes(&self, row: &Row, ends: Option<(usize, usize)>) -> Markup {
+        // Returns the top and the height of the part of the row that the steps `from..=to` cover, if any.
+        let extent = |from: u64, to: u64| {
             let begins = row.step <= from && from <= row.through;
-            let ends = row.step <= to && to <= row.through && to < self.last();
+            let ends = row.step <= to && to <= row.through && to < self.last_step();
             (from <= row.through && row.step <= to).then_some(match (begins, ends) {
-                (true, true) => (MIDDLE - 6, "12".to_owned()),
-                (true, false) => (MIDDLE, "100%".to_owned()),
-                (false, true) => (0, MIDDLE.to_string()),
+                (true, true) => (MARK_Y - 6, "12".to_owned()),
+                (true, false) => (MARK_Y, "100%".to_owned()),
+                (false, true) => (0, MARK_Y.to_string()),
                 (false, false) => (0, "100%".to_owned()),
             })
         };
         let bar = |class: &str, column: usize, tenths: usize, (y, height): &(i32, String)| {
             let (width, lanes) = (tenths, 20 * self.lanes.len());
-            html! { rect .(class) x=(share(20 * column + 10 - width, lanes)) width=(share(2 * width, lanes)) y=(y) height=(height) {} }
+            html! { rect .(class) x=(percentage(20 * column + 10 - width, lanes)) width=(percentage(2 * width, lanes)) y=(y) height=(height) {} }
         };
         html! {
             svg width="100%" height="100%" aria-hidden="true" {
                 @for (fault, from, to) in &self.rows.faults {
-                    @if let Some(part) = part(*from, *to) {
-                        @for column in self.columns_hit_by(*fault) { (bar("struck", column, 8, &part)) }
+                    @if let Some(extent) = extent(*from, *to) {
+                        @for column in self.columns_hit_by(*fault) { (bar("struck", column, 8, &extent)) }
                     }
                 }
                 @for (column, hosts) in self.lanes.hosts.iter().enumerate() {
-                    @let x = self.x(column);
-                    line .(if self.mortal.contains(&hosts[0]) { "dead" } else { "alive" }) x1=(x) x2=(x) y1="0" y2="100%" {}
+                    @let x = self.lane_x(column);
+                    line .(if self.with_uptime.contains(&hosts[0]) { "dead" } else { "alive" }) x1=(x) x2=(x) y1="0" y2="100%" {}
                 }
                 @for uptime in &self.rows.lives {
-                    @if let (Some(column), Some((y, height))) = (self.column(&uptime.node), part(uptime.from, uptime.to)) {
-                        @let x = self.x(column);
+                    @if let (Some(column), Some((y, height))) = (self.column(&uptime.node), extent(uptime.from, uptime.to)) {
+                        @let x = self.lane_x(column);
                         line.alive x1=(x) x2=(x) y1=(y) y2=(height) {}
                     }
                 }
                 @for open in &self.rows.open {
-                    @if let (Some(column), Some(part)) = (self.column(&open.node), part(open.from, open.to)) {
-                        (bar("open operation", column, 1, &part))
+                    @if let (Some(column), Some(extent)) = (self.column(&open.node), extent(open.from, open.to)) {
+                        (bar("open operation", column, 1, &extent))
                     }
                 }
                 @if let Some((from, to)) = ends.filter(|(from, to)| from != to) {
                     @let side = if from < to { -1 } else { 1 };
-                    line.message x1=(self.x(from)) x2=(self.x(to)) y1=(MIDDLE) y2=(MIDDLE) {}
-                    svg.spot x=(self.x(to)) y=(MIDDLE) { path.head d=(format!("M0 0l{} -5v10z", side * 8)) {} }
+                    line.message x1=(self.lane_x(from)) x2=(self.lane_x(to)) y1=(MARK_Y) y2=(MARK_Y) {}
+                    svg.spot x=(self.lane_x(to)) y=(MARK_Y) { path.head d=(format!("M0 0l{} -5v10z", side * 8)) {} }
                 }
                 @if let Some(column) = self.column(&row.node).filter(|_| row.kind != RowKind::Fold) {
-                    svg.spot x=(self.x(column)) y=(MIDDLE) { g .(class_of(row)) { (mark(row)) } }
+                    svg.spot x=(self.lane_x(column)) y=(MARK_Y) { g .(class_of(row)) { (mark(row)) } }
                 }
             }
         }
     }
 
-    fn last(&self) -> u64 {
+    fn last_step(&self) -> u64 {
         self.run.records.last().map_or(0, |record| record.step)
     }
 
-    /// The columns that a fault hits: all, if it is about none in particular.
+    /// Returns the columns that a fault hits. A fault that names no host hits all of them.
     fn columns_hit_by(&self, fault: u32) -> Vec<usize> {
         let hosts = self.faults.get(&fault).map(|fault| fault.hosts.as_slice()).unwrap_or_default();
         let named = |lane: &NodeName| hosts.is_empty() || hosts.iter().any(|host| host == lane.as_str());
         (0..).zip(&self.lanes.hosts).filter(|(_, lane)| lane.iter().any(named)).map(|(column, _)| column).collect()
     }
 
-    /// A record in words, with the message that carried it.
-    fn what(&self, row: &Row, record: &Record) -> Markup {
+    /// Describes a record in words, with the message that carried it.
+    fn describe(&self, row: &Row, record: &Record) -> Markup {
         let message = self.message(row);
         let fault = |id: &u32| self.faults.get(id).map_or_else(|| format!("fault {id}"), |fault| fault.text.clone());
         match &record.what {
-            What::Said { .. } if record.node.as_str() == "simulator" => whole(&narrate::line(record).text),
-            What::Said { .. } if self.has_bus => html! { code { (said::line(&row.text, record.at)) } },
-            What::Said { text } => html! { code { (said::line(text, record.at)) } },
-            What::Message { to, text } => html! { "→ " b { (to) } " " code { (whole(text)) } },
+            What::Said { .. } if record.node.as_str() == "simulator" => full_text(&narrate::line(record).text),
+            What::Said { .. } if self.has_bus => html! { code { (said::log_line(&row.text, record.at)) } },
+            What::Said { text } => html! { code { (said::log_line(text, record.at)) } },
+            What::Message { to, text } => html! { "→ " b { (to) } " " code { (full_text(text)) } },
             What::Started { incarnation: 0 | 1 } if !self.has_bus => html! { "starts" },
             What::Started { .. } if !self.has_bus => html! { "starts again" },
             What::OperationSent { attempt, service, method, path, body, .. } => html! {
                 "asks " b { @match message.and_then(|message| message.to.as_ref()) { Some(host) => (host), None => (service) } } @if *attempt > 1 { ", attempt " (attempt) } ": "
-                code { (whole(format!("{method} {path} {body}").trim_end())) }
+                code { (full_text(format!("{method} {path} {body}").trim_end())) }
             },
             What::OperationAnswered { attempt, status, body, .. } => html! {
-                "gets a response" @if self.has_bus && *attempt > 1 { " at attempt " (attempt) } @if let Some(message) = message { " from " b { (message.from) } } ": " b { (status) } " " code { (whole(body)) }
+                "gets a response" @if self.has_bus && *attempt > 1 { " at attempt " (attempt) } @if let Some(message) = message { " from " b { (message.from) } } ": " b { (status) } " " code { (full_text(body)) }
             },
-            What::OperationUnknown { error, .. } => html! { "gets no response: " (whole(error)) },
+            What::OperationUnknown { error, .. } => html! { "gets no response: " (full_text(error)) },
             What::FaultBegun { fault: id } => html! { b { "Fault begins: " } (fault(id)) },
             What::FaultEnded { fault: id } => html! { b { "Fault ends: " } (fault(id)) },
             What::Healed { .. } => html! { b { "All faults have ended." } " From here on, everything must recover." },
-            _ if self.has_bus => html! { @for line in row.text.lines() { div { (whole(line)) } } },
-            _ => html! { (whole(&narrate::line(record).text)) },
+            _ if self.has_bus => html! { @for line in row.text.lines() { div { (full_text(line)) } } },
+            _ => html! { (full_text(&narrate::line(record).text)) },
         }
     }
 }
 
-fn violated(violation: &Violation) -> Markup {
+fn violation_banner(violation: &Violation) -> Markup {
     html! {
         div.violated data-problem-mark="" {
             b { (violation.property) " is violated" @if violation.has_sentence() { ": " (reworded(&violation.sentence)) } }
@@ -271,7 +271,7 @@ fn violated(violation: &Violation) -> Markup {
     }
 }
 
-/// The form that filters rows. It asks the viewer at `action`; in a file there is none, and the script filters.
+/// Renders the form that filters rows. It is submitted to the viewer at `action`. A file has `None`, and filters by script.
 pub fn filter(run: &Run, action: Option<&str>, host: Option<&str>, text: Option<&str>) -> Markup {
     let mut services: BTreeMap<NodeName, Vec<NodeName>> = BTreeMap::new();
     for node in crate::run::lanes(&run.records) {
@@ -307,7 +307,7 @@ pub fn legend() -> Markup {
     }
 }
 
-/// The look of what stands on the lane.
+/// Returns the CSS class of the row's mark on its lane.
 fn class_of(row: &Row) -> &'static str {
     match row.kind {
         RowKind::Life if row.text.starts_with("stops") => "stop",
@@ -318,8 +318,8 @@ fn class_of(row: &Row) -> &'static str {
     }
 }
 
-/// A part of the whole width.
-fn share(part: usize, of: usize) -> String {
-    let thousandths = part * 100_000 / of.max(1);
+/// Formats `part / whole` as a CSS percentage.
+fn percentage(part: usize, whole: usize) -> String {
+    let thousandths = part * 100_000 / whole.max(1);
     format!("{}.{:03}%", thousandths / 1_000, thousandths % 1_000)
 }

@@ -1,6 +1,6 @@
 //! Wall times as people read them: RFC 3339 in UTC.
 //!
-//! Events bear microseconds since 1970. Only reading them happens here, and nothing is decided by a date.
+//! Events carry microseconds since 1970. This module only formats and parses them: no decision depends on a date.
 
 use dacapo_core::{
     WallTime,
@@ -10,10 +10,10 @@ use dacapo_core::{
 /// `2026-11-21T08:15:30.250Z`, to the millisecond.
 pub use dacapo_core::calendar::rfc3339_millis as show;
 
-/// The beginning of the year 10000, which a zone can reach. From there on, what [`show`] writes cannot be read back.
+/// The start of the year 10000, which a zone offset can reach. From there on, the output of [`show`] cannot be parsed.
 const END: WallTime = WallTime(253_402_300_800_000_000);
 
-/// Reads a day such as `2026-11-21`, or a time with its zone such as `2026-11-21T08:15:30.25Z`. A number is no time.
+/// Parses a day such as `2026-11-21`, or a time with its zone such as `2026-11-21T08:15:30.25Z`. A bare number is rejected.
 pub fn parse(text: &str) -> Option<WallTime> {
     calendar::parse(text).filter(|it| it.form != TimeForm::Microseconds && it.time < END).map(|it| it.time)
 }

@@ -17,7 +17,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// None unless the event asks for a call.
+    /// Returns `None` unless the event asks for a call.
     pub fn of(event: &Event) -> Option<Self> {
         let outside = called(event.event_type.as_str())?.to_owned();
         let data: Value = event.data.to().unwrap_or_default();
@@ -27,24 +27,24 @@ impl Call {
     }
 }
 
-/// For each of these events, which are in order: the index of its cause, or of the record of the request that wrote it.
+/// Returns for each of `events`, which are in log order, the index of its cause, or of the record of the request that wrote it.
 pub fn among(events: &[Arc<Event>]) -> Vec<Option<usize>> {
     let by_id: BTreeMap<&EventId, usize> = events.iter().enumerate().map(|(index, event)| (&event.id, index)).collect();
     let mut causes: Vec<_> = events.iter().map(|event| by_id.get(event.causation.as_ref()?).copied()).collect();
-    // No request has written the events from here on.
+    // The events from this index on are not yet attributed to a request.
     let mut unclaimed = 0;
     for (index, event) in events.iter().enumerate() {
-        let (is_its, candidates) = (wrote(event), unclaimed..index);
-        for written in candidates.rev().take_while(|before| is_its(&events[*before])) {
+        let (was_written, candidates) = (wrote(event), unclaimed..index);
+        for written in candidates.rev().take_while(|before| was_written(&events[*before])) {
             (causes[written], unclaimed) = (Some(index), index);
         }
     }
     causes
 }
 
-/// Tells whether an event was written by the request that `answer` records. Such events stand just before it.
+/// Returns a test for whether an event was written by the request that `answer` records. Such events come just before it.
 pub fn wrote(answer: &Event) -> impl Fn(&Event) -> bool {
-    // Older versions did not keep the number; the events of a batch have one time.
+    // Older versions did not record the number of emitted events. Then the time decides: all events of a batch share it.
     let emitted = Answered::of(answer).map(|answered| answered.request.map(|asked| asked.emitted));
     move |event| {
         event.position < answer.position
@@ -67,7 +67,7 @@ pub fn called(event_type: &str) -> Option<&str> {
     Some(names.split_once('.').map_or(names, |(_, outside)| outside))
 }
 
-/// A type as a step: `OrderPaid`, or `call to psp`.
+/// Formats an event type as the name of a step: `OrderPaid`, or `call to psp`.
 pub fn step_name(event_type: &str) -> String {
     called(event_type).map_or_else(|| event_type.to_owned(), |outside| format!("call to {outside}"))
 }

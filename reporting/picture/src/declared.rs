@@ -9,9 +9,9 @@ use crate::words::grouped;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Declared {
-    /// What one of an amount is: `pence`, or `£0.01`, with which 3050 are written as `£30.50`.
+    /// The unit of amounts: a name such as `pence`, or a value such as `£0.01`, with which 3050 is shown as `£30.50`.
     pub unit: String,
-    /// How an account's key begins: `acc-`. The account's name is the rest.
+    /// The prefix of an account's key, such as `acc-`. The rest of the key is the account's name.
     pub account_key: String,
     /// Events that move money from one account to another.
     #[serde(default)]
@@ -48,13 +48,13 @@ pub struct Change {
     pub event_type: String,
     /// The field that holds the amount.
     pub amount: String,
-    /// The field that says why.
+    /// The field that holds the reason for the change.
     pub why: String,
-    /// What it says where money comes from outside or leaves: not from, or to, another account.
+    /// The value of that field when money comes from or goes to the outside world, rather than another account.
     pub outside: String,
 }
 
-/// Money that moves. An end that is none is the world outside.
+/// A movement of money. A payer or recipient of `None` is the outside world.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flow {
     /// Who pays.
@@ -66,21 +66,21 @@ pub struct Flow {
 }
 
 impl Declared {
-    /// An amount for people: `£30.50`, or `3,050 pence`.
+    /// Formats an amount: `£30.50`, or `3,050 pence`.
     pub fn shown(&self, amount: i128) -> String {
         let sign = if amount < 0 { "-" } else { "" };
         let amount = amount.unsigned_abs();
-        // `£0.01` is a symbol and a hundredth.
+        // A unit such as `£0.01` gives the symbol and the number of decimal places.
         let fraction = self.unit.split_once("0.").filter(|(_, zeros)| zeros.strip_suffix('1').is_some_and(is_zeros));
         let Some((symbol, places)) = fraction.map(|(symbol, zeros)| (symbol, zeros.len())) else {
             return format!("{sign}{} {}", grouped(u64::try_from(amount).unwrap_or(u64::MAX)), self.unit);
         };
-        let one = 10_u128.pow(places as u32);
-        let whole = grouped(u64::try_from(amount / one).unwrap_or(u64::MAX));
-        format!("{sign}{symbol}{whole}.{:0places$}", amount % one)
+        let divisor = 10_u128.pow(places as u32);
+        let whole = grouped(u64::try_from(amount / divisor).unwrap_or(u64::MAX));
+        format!("{sign}{symbol}{whole}.{:0places$}", amount % divisor)
     }
 
-    /// An event that tells of money, in words: `£30.50 from ada to ben, lunch`.
+    /// Describes an event about money: `£30.50 from ada to ben, lunch`.
     pub fn title(&self, event: &Event) -> Option<String> {
         let payload = payload(event);
         let text = |field: &str| payload.get(field)?.as_str();
@@ -94,19 +94,19 @@ impl Declared {
             return Some(note.map_or_else(|| title.clone(), |note| format!("{title}, {note}")));
         }
         let (change, account) = (self.change(event)?, self.account(&event.key)?);
-        let way = if change < 0 { "out of" } else { "into" };
+        let direction = if change < 0 { "out of" } else { "into" };
         let why = self.why(event).map(|why| format!(", {why}")).unwrap_or_default();
-        Some(format!("{} {way} {account}{why}", self.shown(change.abs())))
+        Some(format!("{} {direction} {account}{why}", self.shown(change.abs())))
     }
 
-    /// The amount of money that an event tells of.
+    /// Formats the amount of money that an event holds.
     pub fn amount(&self, event: &Event) -> Option<String> {
         let payload = payload(event);
         self.amount_fields().find_map(|field| amount(&payload, field)).map(|amount| self.shown(amount.into()))
     }
 
-    /// A sentence about money up to its first semicolon, with amounts for people: `holds £54.99, £116.12 are needed`.
-    /// None if it has no number that is followed by the name of an amount's field, as in `5499 pence`.
+    /// Cuts a sentence at its first semicolon and formats its amounts: `holds £54.99, £116.12 are needed`.
+    /// Returns `None` unless it has a number that is followed by the name of an amount field, as in `5499 pence`.
     pub fn reworded(&self, sentence: &str) -> Option<String> {
         let words: Vec<&str> = sentence.split(';').next()?.split(' ').collect();
         let (mut rest, mut reworded, mut has_amount) = (&words[..], Vec::new(), false);
@@ -118,7 +118,7 @@ impl Declared {
                     (rest, has_amount) = (&after[1..], true);
                     self.shown(amount.into()) + stop
                 }
-                // The unit is not said twice. Before other words, a number may count something else.
+                // A sentence names the unit only once. A later number is an amount only before these words, since others may be counts.
                 (Ok(amount), _) if has_amount && matches!(after, ["are", "needed"] | ["more"]) => {
                     self.shown(amount.into())
                 }
@@ -144,7 +144,7 @@ impl Declared {
         self.paying_types().any(|name| name == event_type) || self.credits.iter().any(|it| it.event_type == event_type)
     }
 
-    /// Why an event changes a balance, in its own word.
+    /// Returns the reason that an event gives for changing a balance.
     pub fn why(&self, event: &Event) -> Option<String> {
         let payload = payload(event);
         self.credits.iter().chain(&self.debits).find_map(|change| Some(payload.get(&change.why)?.as_str()?.to_owned()))
@@ -155,22 +155,22 @@ impl Declared {
         key.as_str().strip_prefix(self.account_key.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// The key of an account; none if the name can be no key.
+    /// Returns the key of an account, or `None` if that would not be a valid key.
     pub fn key(&self, account: &str) -> Option<Key> {
         Key::new(format!("{}{account}", self.account_key)).ok()
     }
 
     /// By how much an event changes the balance of its key.
     pub fn change(&self, event: &Event) -> Option<i128> {
-        let of = |changes: &[Change]| {
+        let amount_in = |changes: &[Change]| {
             let change = changes.iter().find(|change| change.event_type == event.event_type.as_str())?;
             amount(&payload(event), &change.amount)
         };
         self.account(&event.key)?;
-        of(&self.credits).map(i128::from).or_else(|| of(&self.debits).map(|amount| -i128::from(amount)))
+        amount_in(&self.credits).map(i128::from).or_else(|| amount_in(&self.debits).map(|amount| -i128::from(amount)))
     }
 
-    /// The money that an event moves by itself: a transfer, or something from or to outside.
+    /// Returns the money that an event moves by itself: a transfer, or a payment from or to the outside world.
     pub fn flow(&self, event: &Event) -> Option<Flow> {
         let payload = payload(event);
         let text = |field: &str| payload.get(field).and_then(|value| value.as_str()).map(str::to_owned);

@@ -1,4 +1,4 @@
-//! Records in words, where each write says which versions it demanded.
+//! Describes records in words, including the key versions that each write demands by its expectations and guards.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use dacapo_core::{
     wire::{Only, ToBus},
 };
 
-/// A record in words. What a write demands comes before its details, since long rows are cut at their end.
+/// Describes a record. A write's demands come before its details, since long rows are cut off at the end.
 pub fn words(record: &Record) -> String {
     let text = narrate::line(record).text;
     let What::FrameSent { frame: Frame::ToBus(frame), .. } = &record.what else { return text };
     let demanded = match &**frame {
-        ToBus::Publish(publish) => demanded(&publish.events, &publish.guards),
-        ToBus::Complete(complete) => demanded(&complete.events, &complete.guards),
+        ToBus::Publish(publish) => format_demands(&publish.events, &publish.guards),
+        ToBus::Complete(complete) => format_demands(&complete.events, &complete.guards),
         _ => None,
     };
     let Some(demanded) = demanded else { return text };
@@ -23,8 +23,8 @@ pub fn words(record: &Record) -> String {
     format!("{what}, demands {} ·{details}", readable(&demanded))
 }
 
-/// `nothing of acc-1; only trans-7@1, acc-2@3`. None if nothing is written.
-pub(crate) fn demanded(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
+/// Lists the versions that a write demands: `nothing of acc-1; only trans-7@1, acc-2@3`. `None` if it writes no event.
+pub(crate) fn format_demands(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
     let mut keys: BTreeMap<&Key, Option<Version>> =
         Only::guards(guards).iter().map(|guard| (&guard.key, Some(guard.version))).collect();
     for event in events {
@@ -58,8 +58,8 @@ mod tests {
         let events =
             [write("a", Expectation::Version(Version(3))), write("a", Expectation::Any), write("b", Expectation::Any)];
         let guards = [Guard { key: Key::of("c"), version: Version(1) }];
-        assert_eq!(demanded(&events, &guards).as_deref(), Some("nothing of b; only a@3, c@1"));
-        assert_eq!(demanded(&events[..1], &[]).as_deref(), Some("a@3"));
-        assert_eq!(demanded(&[], &guards), None);
+        assert_eq!(format_demands(&events, &guards).as_deref(), Some("nothing of b; only a@3, c@1"));
+        assert_eq!(format_demands(&events[..1], &[]).as_deref(), Some("a@3"));
+        assert_eq!(format_demands(&[], &guards), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Draws the space-time diagram: a lane for each node, time downwards, messages as lines between lanes.
 //!
-//! It is drawn in windows of rows, so that a run may have any length. Each window is an SVG with its own coordinates;
-//! what extends beyond it ends at its edge.
+//! The diagram is drawn in *windows*, which are ranges of rows, so that a run may have any length. Each window is an SVG with
+//! its own coordinates, and whatever extends beyond it is cut off at its edge. All sizes are in pixels.
 
 use std::collections::BTreeMap;
 
@@ -13,25 +13,27 @@ use crate::{
     words::{clipped, shortened, span},
 };
 
+/// The height of a row of one line.
 const ROW: i32 = 20;
-/// A fold is told in smaller letters.
+/// A row that stands for collapsed records is lower, because its font is smaller.
 const FOLD: i32 = 15;
 const PAUSE: i32 = 24;
-/// Below the last row, for the line of a violation.
+/// The space below the last row, for the line that marks a violation.
 const BOTTOM: i32 = 32;
-/// Names stand in two lines by turns, so that a lane may be half as wide as its name.
+/// Names alternate between two lines, so that a lane may be half as wide as its name.
 const LANE_MIN: i32 = 44;
-const SLOT: i32 = 13;
-const TOP: i32 = 10;
+const SLOT_WIDTH: i32 = 13;
+const TOP_MARGIN: i32 = 10;
+/// The widths of the columns that show the step and the time.
 const STEP: i32 = 58;
 const AT: i32 = 72;
-/// What a window of 1440 pixels shows. Words that do not fit go on in the next line.
+/// The width that is visible in a browser window of 1440 pixels. Text that does not fit wraps to the next line.
 const WIDTH: i32 = 1_340;
-/// The least room for words, however many lanes there are.
-const WORDS_MIN: i32 = 320;
-/// Each further line of a row.
+/// The minimum width of the text column, however many lanes there are.
+const TEXT_WIDTH_MIN: i32 = 320;
+/// The height of each further line of a row.
 const LINE: i32 = 15;
-/// Bands of faults beside each other; those beyond share the last slot.
+/// At most this many bands of faults are drawn side by side, each in a *slot*. Any others share the last slot.
 const SLOTS_MAX: usize = 14;
 
 /// A run, ready to be drawn.
@@ -39,73 +41,74 @@ pub struct Diagram<'a> {
     run: &'a Run,
     rows: &'a Rows,
     lanes: Vec<NodeName>,
-    column: BTreeMap<NodeName, i32>,
+    lane_x: BTreeMap<NodeName, i32>,
     /// The slot of each of `rows.faults`.
     slots: Vec<usize>,
     /// Indices into `rows.messages` by the step of either end.
     by_step: BTreeMap<u64, usize>,
-    /// The middle of each row, if the whole run were one picture.
+    /// The vertical centre of each row, if the whole run were one picture.
     middles: Vec<i32>,
+    /// The width of a lane.
     lane: i32,
-    /// The characters of a line.
-    words_max: usize,
+    /// The number of characters that fit in a line.
+    chars_max: usize,
 }
 
-/// From, to, what it is, and how many it stands for.
+/// A bar's top, its bottom, its label, and how many overlapping items it stands for.
 type Bar = (i32, i32, String, usize);
 
-/// Where the rows of a window stand.
+/// The positions of the rows of one window.
 struct Window<'a> {
     rows: &'a [Row],
-    /// The middle of every row of the run, and of the window's first.
-    all: &'a [i32],
+    /// The vertical centre of every row of the run. `first` is the index of the window's first row.
+    middles: &'a [i32],
     first: usize,
-    words_max: usize,
+    chars_max: usize,
     height: i32,
 }
 
 impl Window<'_> {
-    fn tops(&self) -> impl Iterator<Item = i32> {
+    fn row_middles(&self) -> impl Iterator<Item = i32> {
         let offset = self.offset();
-        self.all[self.first..self.first + self.rows.len()].iter().map(move |y| y - offset)
+        self.middles[self.first..self.first + self.rows.len()].iter().map(move |y| y - offset)
     }
 
     fn offset(&self) -> i32 {
-        top_of(self.rows.first(), self.all.get(self.first).copied().unwrap_or_default(), self.words_max)
+        top_of(self.rows.first(), self.middles.get(self.first).copied().unwrap_or_default(), self.chars_max)
     }
 
-    fn first(&self) -> u64 {
+    fn first_step(&self) -> u64 {
         self.rows.first().map_or(0, |row| row.step)
     }
 
-    fn last(&self) -> u64 {
+    fn last_step(&self) -> u64 {
         self.rows.last().map_or(0, |row| row.through)
     }
 
     /// Whether a step is within the window.
-    fn holds(&self, step: u64) -> bool {
-        self.first() <= step && step <= self.last()
+    fn contains(&self, step: u64) -> bool {
+        self.first_step() <= step && step <= self.last_step()
     }
 }
 
 /// The upper edge of a row whose middle is known.
-fn top_of(row: Option<&Row>, middle: i32, words_max: usize) -> i32 {
+fn top_of(row: Option<&Row>, middle: i32, chars_max: usize) -> i32 {
     let pause = row.and_then(|row| row.pause_us).map_or(0, |_| PAUSE);
-    middle - height_of(row, words_max) / 2 - pause - TOP
+    middle - height_of(row, chars_max) / 2 - pause - TOP_MARGIN
 }
 
-fn height_of(row: Option<&Row>, words_max: usize) -> i32 {
+fn height_of(row: Option<&Row>, chars_max: usize) -> i32 {
     row.map_or(ROW, |row| {
-        (if row.kind == RowKind::Fold { FOLD } else { ROW }) + LINE * (lines(row, words_max).len() as i32 - 1)
+        (if row.kind == RowKind::Fold { FOLD } else { ROW }) + LINE * (wrap_text(row, chars_max).len() as i32 - 1)
     })
 }
 
-/// A row's actor and its words, broken after spaces where there are any.
-fn lines(row: &Row, words_max: usize) -> Vec<String> {
+/// Returns a row's node and text as lines, which are broken after spaces where possible.
+fn wrap_text(row: &Row, chars_max: usize) -> Vec<String> {
     let has_actor = !matches!(row.kind, RowKind::Fold | RowKind::Fault);
     let text = if has_actor { format!("{} {}", row.node, row.text) } else { row.text.clone() };
     let (mut lines, mut rest) = (Vec::new(), text.as_str());
-    while let Some((end, _)) = rest.char_indices().nth(words_max) {
+    while let Some((end, _)) = rest.char_indices().nth(chars_max) {
         let (line, after) = rest.split_at(rest[..end].rfind(' ').map_or(end, |space| space + 1));
         lines.push(line.to_owned());
         rest = after;
@@ -118,27 +121,27 @@ impl<'a> Diagram<'a> {
     /// Prepares a run.
     pub fn of(run: &'a Run, rows: &'a Rows) -> Self {
         let lanes = crate::run::lanes(&run.records);
-        let slots = slots(&rows.faults);
+        let slots = assign_slots(&rows.faults);
         let used = slots.iter().max().map_or(0, |slot| slot + 1) as i32;
-        let left = 10 + used * SLOT + 8;
-        let lane = lanes.iter().map(|node| text_width(&short(node)) as i32 / 2 + 10).max().unwrap_or(0);
+        let left = 10 + used * SLOT_WIDTH + 8;
+        let lane_width = lanes.iter().map(|node| text_width(&lane_label(node)) as i32 / 2 + 10).max().unwrap_or(0);
         let free = WIDTH - (left + 12 + STEP + AT + 10);
-        let lane = lane.min((free - WORDS_MIN) / lanes.len().max(1) as i32).max(LANE_MIN);
-        let room = free - lane * lanes.len() as i32;
-        let words_max = (room.max(WORDS_MIN) * 10 / 76) as usize;
-        let mut y = TOP;
+        let lane_width = lane_width.min((free - TEXT_WIDTH_MIN) / lanes.len().max(1) as i32).max(LANE_MIN);
+        let room = free - lane_width * lanes.len() as i32;
+        let chars_max = (room.max(TEXT_WIDTH_MIN) * 10 / 76) as usize;
+        let mut y = TOP_MARGIN;
         let middles = rows
             .rows
             .iter()
             .map(|row| {
-                let height = height_of(Some(row), words_max);
+                let height = height_of(Some(row), chars_max);
                 y += height + row.pause_us.map_or(0, |_| PAUSE);
                 y - height / 2
             })
             .collect();
-        let column = (0..)
+        let lane_x = (0..)
             .zip(&lanes)
-            .map(|(index, node): (i32, &NodeName)| (node.clone(), left + lane / 2 + index * lane))
+            .map(|(index, node): (i32, &NodeName)| (node.clone(), left + lane_width / 2 + index * lane_width))
             .collect();
         let by_step = rows
             .messages
@@ -152,7 +155,7 @@ impl<'a> Diagram<'a> {
                 [Some((message.sent, index)), received].into_iter().flatten()
             })
             .collect();
-        Self { run, rows, lanes, column, slots, by_step, middles, lane, words_max }
+        Self { run, rows, lanes, lane_x, slots, by_step, middles, lane: lane_width, chars_max }
     }
 
     /// Returns the diagram unchanged.
@@ -163,11 +166,11 @@ impl<'a> Diagram<'a> {
     }
 
     fn text_x(&self) -> i32 {
-        self.column.values().max().copied().unwrap_or(20) + self.lane / 2 + 12
+        self.lane_x.values().max().copied().unwrap_or(20) + self.lane / 2 + 12
     }
 
     fn width(&self) -> i32 {
-        self.text_x() + STEP + AT + 10 + (self.words_max as i32 * 76) / 10
+        self.text_x() + STEP + AT + 10 + (self.chars_max as i32 * 76) / 10
     }
 
     /// The names over the lanes.
@@ -175,18 +178,18 @@ impl<'a> Diagram<'a> {
         let width = self.width();
         html! {
             svg.spacehead xmlns="http://www.w3.org/2000/svg" width=(width) height=(Self::HEAD) viewBox={ "0 0 " (width) " " (Self::HEAD) } {
-                @for (index, node) in self.lanes.iter().enumerate() { text.lanename x=(self.column[node]) y=(if index % 2 == 0 { 15 } else { 33 }) { (shortened(node.as_str(), (self.lane as usize * 2 / 7).min(16))) } }
+                @for (index, node) in self.lanes.iter().enumerate() { text.lanename x=(self.lane_x[node]) y=(if index % 2 == 0 { 15 } else { 33 }) { (shortened(node.as_str(), (self.lane as usize * 2 / 7).min(16))) } }
                 text.lanename.faint x=(self.text_x() + STEP - 8) y="33" { "step" }
                 text.lanename.faint x=(self.text_x() + STEP + AT - 10) y="33" { "time" }
             }
         }
     }
 
-    fn rows_of(&self, from: usize, to: usize) -> Window<'_> {
+    fn layout(&self, from: usize, to: usize) -> Window<'_> {
         let rows = &self.rows.rows[from..to];
-        let mut window = Window { rows, all: &self.middles, first: from, words_max: self.words_max, height: 0 };
-        let end = window.tops().last().unwrap_or_default() + height_of(rows.last(), self.words_max) / 2;
-        window.height = end + if window.holds(self.run.point()) { BOTTOM } else { 0 };
+        let mut window = Window { rows, middles: &self.middles, first: from, chars_max: self.chars_max, height: 0 };
+        let end = window.row_middles().last().unwrap_or_default() + height_of(rows.last(), self.chars_max) / 2;
+        window.height = end + if window.contains(self.run.point()) { BOTTOM } else { 0 };
         window
     }
 
@@ -200,15 +203,15 @@ impl<'a> Diagram<'a> {
 
     /// How high a window is.
     pub fn height(&self, from: usize, to: usize) -> i32 {
-        self.rows_of(from, to).height
+        self.layout(from, to).height
     }
 
-    /// Where a step stands, or just beyond the edge that is nearer: for what stretches over rows.
+    /// Like `y`, but clamped to just beyond the window's edges. It is for shapes that stretch over several rows.
     fn edge(&self, window: &Window<'_>, step: u64) -> i32 {
         self.y(window, step).clamp(-8, window.height + 8)
     }
 
-    /// Where a step stands, also one that is beyond the window.
+    /// Returns a step's vertical position in the window, even if the step lies outside it.
     fn y(&self, window: &Window<'_>, step: u64) -> i32 {
         let index = self.rows.rows.partition_point(|row| row.through < step).min(self.middles.len().saturating_sub(1));
         self.middles.get(index).copied().unwrap_or_default() - window.offset()
@@ -216,53 +219,53 @@ impl<'a> Diagram<'a> {
 
     /// The lower edge of a step's row.
     fn below(&self, window: &Window<'_>, step: u64) -> i32 {
-        self.y(window, step) + height_of(window.rows.iter().find(|row| step <= row.through), self.words_max) / 2
+        self.y(window, step) + height_of(window.rows.iter().find(|row| step <= row.through), self.chars_max) / 2
     }
 
-    /// The rows with these indices. `anchor` is the step that the reader stands at.
+    /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
     pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
-        let window = self.rows_of(from, to);
+        let window = self.layout(from, to);
         let width = self.width();
         html! {
             svg.spacetime xmlns="http://www.w3.org/2000/svg" width=(width) height=(window.height)
                 viewBox={ "0 0 " (width) " " (window.height) } role="img"
-                aria-label={ "Steps " (window.first()) " to " (window.last()) } {
-                (self.faults(&window))
-                (self.lives(&window))
-                (self.owners(&window))
-                (self.open(&window))
-                (self.messages(&window))
-                @for (row, y) in window.rows.iter().zip(window.tops()) { (self.row(row, y, anchor)) }
-                (self.blamed(&window))
-                (self.violation(&window))
+                aria-label={ "Steps " (window.first_step()) " to " (window.last_step()) } {
+                (self.draw_faults(&window))
+                (self.draw_uptimes(&window))
+                (self.draw_owners(&window))
+                (self.draw_open(&window))
+                (self.draw_messages(&window))
+                @for (row, y) in window.rows.iter().zip(window.row_middles()) { (self.draw_row(row, y, anchor)) }
+                (self.draw_blamed(&window))
+                (self.draw_violation(&window))
             }
         }
     }
 
-    fn faults(&self, window: &Window<'_>) -> Markup {
+    fn draw_faults(&self, window: &Window<'_>) -> Markup {
         let texts: BTreeMap<u32, &crate::run::Fault> =
             self.run.manifest.faults.iter().map(|fault| (fault.id, fault)).collect();
         html! {
             @for ((fault, from, to), slot) in self.rows.faults.iter().zip(&self.slots) {
-                @if *from <= window.last() && window.first() <= *to {
+                @if *from <= window.last_step() && window.first_step() <= *to {
                     @let (y1, y2) = (self.edge(window, *from), self.edge(window, *to));
-                    @let x = 10 + *slot as i32 * SLOT;
+                    @let x = 10 + *slot as i32 * SLOT_WIDTH;
                     @let known = texts.get(fault);
                     g .fault .needed[known.is_some_and(|fault| fault.needed == Some(true))] {
                         @if let Some(known) = known { title { "#" (fault) " " (known.text) } }
-                        rect x=(x) y=(y1) width=(SLOT - 3) height=((y2 - y1).max(6)) rx="3" {}
+                        rect x=(x) y=(y1) width=(SLOT_WIDTH - 3) height=((y2 - y1).max(6)) rx="3" {}
                         @for host in known.map(|fault| fault.hosts.as_slice()).unwrap_or_default() {
-                            @if let Some(column) = self.column_of(host) {
+                            @if let Some(column) = self.host_x(host) {
                                 rect.struck x=(column - 16) y=(y1) width="32" height=((y2 - y1).max(6)) {}
                             }
                         }
-                        @if window.holds(*from) {
+                        @if window.contains(*from) {
                             text transform={ "translate(" (x + 8) " " (y1 + 4) ") rotate(90)" } { "#" (fault) }
                             @for (index, way) in (0..).zip(known.map(|fault| fault.cut.as_slice()).unwrap_or_default()) {
-                                (self.cut(way, y1 + 6 + index * 9))
+                                (self.draw_cut(way, y1 + 6 + index * 9))
                             }
                             @if let Some((known, clock)) = known.and_then(|fault| Some((fault, fault.clock.as_ref()?))) {
-                                @for x in known.hosts.iter().filter_map(|host| self.column_of(host)) { (wrong_clock(x, y1 + 10, clock)) }
+                                @for x in known.hosts.iter().filter_map(|host| self.host_x(host)) { (wrong_clock(x, y1 + 10, clock)) }
                             }
                         }
                     }
@@ -271,13 +274,13 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn column_of(&self, host: &str) -> Option<i32> {
-        NodeName::new(host.to_owned()).ok().and_then(|node| self.column.get(&node)).copied()
+    fn host_x(&self, host: &str) -> Option<i32> {
+        NodeName::new(host.to_owned()).ok().and_then(|node| self.lane_x.get(&node)).copied()
     }
 
-    /// A way on which nothing passes: an arrow that a bar stops, between the two that stand closest.
-    fn cut(&self, way: &Way, y: i32) -> Markup {
-        let columns = |hosts: &[String]| -> Vec<i32> { hosts.iter().filter_map(|host| self.column_of(host)).collect() };
+    /// Draws a direction in which the network is cut: an arrow crossed by a bar, between the two closest hosts.
+    fn draw_cut(&self, way: &Way, y: i32) -> Markup {
+        let columns = |hosts: &[String]| -> Vec<i32> { hosts.iter().filter_map(|host| self.host_x(host)).collect() };
         let (from, to) = (columns(&way.from), columns(&way.to));
         let pairs = from.iter().flat_map(|x1| to.iter().map(move |x2| (*x1, *x2)));
         let closest = pairs.filter(|(x1, x2)| x1 != x2).min_by_key(|(x1, x2)| (x1 - x2).abs());
@@ -291,13 +294,13 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    /// Who owned the keys in question: beside the lane, on its right.
-    fn owners(&self, window: &Window<'_>) -> Markup {
+    /// Draws who owned the selected keys, as a bar to the right of the owner's lane.
+    fn draw_owners(&self, window: &Window<'_>) -> Markup {
         html! {
             @for owner in &self.rows.owners {
-                @if owner.from <= window.last() && window.first() <= owner.to {
+                @if owner.from <= window.last_step() && window.first_step() <= owner.to {
                     @let (y1, y2) = (self.edge(window, owner.from), self.edge(window, owner.to));
-                    @if let Some(x) = self.column.get(&owner.node).filter(|_| y1 < y2) {
+                    @if let Some(x) = self.lane_x.get(&owner.node).filter(|_| y1 < y2) {
                         rect.owner x=(x + 12) y=(y1) width="3" height=(y2 - y1) rx="1" {
                             title { (owner.node) " owns " (owner.key) ", epoch " (owner.epoch) }
                         }
@@ -307,27 +310,27 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn lives(&self, window: &Window<'_>) -> Markup {
+    fn draw_uptimes(&self, window: &Window<'_>) -> Markup {
         html! {
             @for node in &self.lanes {
-                @let x = self.column[node];
+                @let x = self.lane_x[node];
                 line.dead x1=(x) y1="0" x2=(x) y2=(window.height) {}
             }
             @for uptime in &self.rows.lives {
-                @if uptime.from <= window.last() && window.first() <= uptime.to {
-                    @let x = self.column.get(&uptime.node).copied().unwrap_or_default();
+                @if uptime.from <= window.last_step() && window.first_step() <= uptime.to {
+                    @let x = self.lane_x.get(&uptime.node).copied().unwrap_or_default();
                     line.alive x1=(x) y1=(self.edge(window, uptime.from)) x2=(x) y2=(self.edge(window, uptime.to)) {}
                 }
             }
         }
     }
 
-    /// What is open at the same time at the same node is one bar.
-    fn open(&self, window: &Window<'_>) -> Markup {
+    /// Draws what is in progress at each node. Items of the same class that overlap in time are merged into one bar.
+    fn draw_open(&self, window: &Window<'_>) -> Markup {
         let mut bars: BTreeMap<(&NodeName, &str), Vec<Bar>> = BTreeMap::new();
         for open in &self.rows.open {
             let (y1, y2) = (self.edge(window, open.from), self.edge(window, open.to));
-            if y2 <= y1 || open.to < window.first() || window.last() < open.from {
+            if y2 <= y1 || open.to < window.first_step() || window.last_step() < open.from {
                 continue;
             }
             let bars = bars.entry((&open.node, open.class)).or_default();
@@ -341,7 +344,7 @@ impl<'a> Diagram<'a> {
         }
         html! {
             @for ((node, class), bars) in &bars {
-                @let x = self.column.get(*node).copied().unwrap_or_default();
+                @let x = self.lane_x.get(*node).copied().unwrap_or_default();
                 @let (dx, w) = match *class { "delivery" => (-6, 5), "rebuild" => (-11, 4), "commit" => (3, 7), _ => (2, 4) };
                 @for (y1, y2, text, number) in bars {
                     rect class={ "open " (class) } x=(x + dx) y=(y1) width=(w) height=(y2 - y1) rx="2" {
@@ -352,7 +355,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn messages(&self, window: &Window<'_>) -> Markup {
+    fn draw_messages(&self, window: &Window<'_>) -> Markup {
         let mut seen: Vec<usize> = Vec::new();
         for row in window.rows.iter().filter(|row| row.kind != RowKind::Fold) {
             seen.extend(self.by_step.get(&row.step));
@@ -360,18 +363,18 @@ impl<'a> Diagram<'a> {
         seen.sort_unstable();
         seen.dedup();
         html! {
-            g.messages { @for index in seen { (self.message(window, &self.rows.messages[index])) } }
+            g.messages { @for index in seen { (self.draw_message(window, &self.rows.messages[index])) } }
         }
     }
 
-    fn message(&self, window: &Window<'_>, message: &Message) -> Markup {
-        let x1 = self.column.get(&message.from).copied().unwrap_or_default();
-        let towards = message.to.as_ref().and_then(|to| self.column.get(to)).copied();
+    fn draw_message(&self, window: &Window<'_>, message: &Message) -> Markup {
+        let x1 = self.lane_x.get(&message.from).copied().unwrap_or_default();
+        let towards = message.to.as_ref().and_then(|to| self.lane_x.get(to)).copied();
         let y1 = self.y(window, message.sent);
         let again = self.rows.again.get(&message.sent);
         let (x2, y2) = match (message.fate, towards) {
             (Fate::Received { step }, Some(x2)) => (x2, self.y(window, step)),
-            // Halfway to where it was to go, or a short way towards the middle.
+            // A message that has not arrived ends halfway to its target, or, without a target, a short way towards the middle.
             (_, Some(x2)) => (i32::midpoint(x1, x2), y1 + ROW / 2),
             (_, None) => (x1 + if x1 > self.lane * 3 { -self.lane / 2 } else { self.lane / 2 }, y1 + ROW / 2),
         };
@@ -390,12 +393,12 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    /// A row's own coordinates begin at its middle, so that rows differ in as little as possible.
-    fn row(&self, row: &Row, y: i32, anchor: Option<u64>) -> Markup {
-        let x = self.column.get(&row.node).copied();
+    /// Draws a row. Its own coordinates begin at its centre, so that the markup of rows differs as little as possible.
+    fn draw_row(&self, row: &Row, y: i32, anchor: Option<u64>) -> Markup {
+        let x = self.lane_x.get(&row.node).copied();
         let text_x = self.text_x();
-        let lines = lines(row, self.words_max);
-        let height = height_of(Some(row), self.words_max);
+        let lines = wrap_text(row, self.chars_max);
+        let height = height_of(Some(row), self.chars_max);
         let here = anchor.is_some_and(|anchor| row.step <= anchor && anchor <= row.through);
         html! {
             g .row .story[row.story] .here[here] .(class_of(row.kind)) data-step=(row.step) transform={ "translate(0 " (y) ")" } {
@@ -415,9 +418,9 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    /// From here on the run was lost.
-    fn blamed(&self, window: &Window<'_>) -> Markup {
-        let Some(blamed) = self.run.manifest.blamed.as_ref().filter(|blamed| window.holds(blamed.step)) else {
+    /// Marks the step from which the run was bound to fail.
+    fn draw_blamed(&self, window: &Window<'_>) -> Markup {
+        let Some(blamed) = self.run.manifest.blamed.as_ref().filter(|blamed| window.contains(blamed.step)) else {
             return html! {};
         };
         let y = self.below(window, blamed.step);
@@ -430,15 +433,15 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    fn violation(&self, window: &Window<'_>) -> Markup {
+    fn draw_violation(&self, window: &Window<'_>) -> Markup {
         let Some(violation) = &self.run.manifest.violation else { return html! {} };
-        if !window.holds(self.run.point()) {
+        if !window.contains(self.run.point()) {
             return html! {};
         }
         let words = if violation.has_sentence() { &violation.sentence } else { violation.seen() };
         let label = clipped(&format!("{}: {words}", violation.property), (WIDTH / 8) as usize);
         let y = self.below(window, self.run.point()) + 12;
-        // In bold letters.
+        // Bold text is a tenth wider.
         let width = text_width(&label) as i32 * 11 / 10 + 30;
         html! {
             g.violation data-problem-mark="" {
@@ -466,7 +469,7 @@ fn class_of(kind: RowKind) -> &'static str {
     }
 }
 
-/// What stands on the lane of a row's node.
+/// Draws the mark that a row has on its node's lane.
 pub(crate) fn mark(row: &Row) -> Markup {
     html! {
         @match row.kind {
@@ -481,7 +484,7 @@ pub(crate) fn mark(row: &Row) -> Markup {
     }
 }
 
-/// A clock whose hands are wrong, and by how much.
+/// Draws a clock symbol, with a label that says by how much the clock is wrong.
 fn wrong_clock(x: i32, y: i32, clock: &str) -> Markup {
     html! {
         g.wrong-clock transform={ "translate(" (x) " " (y) ")" } {
@@ -493,25 +496,25 @@ fn wrong_clock(x: i32, y: i32, clock: &str) -> Markup {
 }
 
 /// A node's name over its lane.
-fn short(node: &NodeName) -> String {
+fn lane_label(node: &NodeName) -> String {
     shortened(node.as_str(), 16)
 }
 
-/// Side by side where they overlap.
-fn slots(faults: &[(u32, u64, u64)]) -> Vec<usize> {
-    let mut free: Vec<u64> = Vec::new();
+/// Assigns a slot to each fault, so that faults that overlap in time stand side by side.
+fn assign_slots(faults: &[(u32, u64, u64)]) -> Vec<usize> {
+    let mut busy_until: Vec<u64> = Vec::new();
     let place = |(_, from, to): &(u32, u64, u64)| {
-        let slot = free.iter().position(|until| until < from).unwrap_or(free.len()).min(SLOTS_MAX - 1);
-        match free.get_mut(slot) {
+        let slot = busy_until.iter().position(|until| until < from).unwrap_or(busy_until.len()).min(SLOTS_MAX - 1);
+        match busy_until.get_mut(slot) {
             Some(until) => *until = (*until).max(*to),
-            None => free.push(*to),
+            None => busy_until.push(*to),
         }
         slot
     };
     faults.iter().map(place).collect()
 }
 
-/// About how wide a text is, in pixels of the pictures' letters.
+/// Estimates the width of a text in pixels, in the font of the pictures.
 pub fn text_width(text: &str) -> u32 {
     (text.chars().count() as u32 * 69).div_ceil(10)
 }

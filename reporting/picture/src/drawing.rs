@@ -1,4 +1,4 @@
-//! The picture of a run: messages and events of a bus, or hosts and what they said where there is none.
+//! The picture of a run: the messages and events of a bus, or, without a bus, the hosts and their output.
 
 use maud::Markup;
 
@@ -10,14 +10,14 @@ use crate::{
     sections,
 };
 
-/// About the height of a row of [`ByHost`], for those that are not drawn yet.
-const ROW: usize = 27;
+/// The approximate height of a row of [`ByHost`], used for rows that are not drawn yet.
+const ROW_HEIGHT: usize = 27;
 
 /// A run, ready to be drawn in windows of rows.
 pub enum Drawing<'a> {
     /// The records of a bus.
     Spacetime(Diagram<'a>),
-    /// The story, and all of a run without a bus.
+    /// The story of a run, or all records of a run without a bus.
     ByHost(ByHost<'a>),
 }
 
@@ -36,7 +36,7 @@ impl<'a> Drawing<'a> {
     #[must_use]
     pub fn with_detail(mut self, detail: &'a Detail) -> Self {
         if let Self::ByHost(hosts) = &mut self {
-            hosts.add(detail);
+            hosts.add_detail(detail);
         }
         self
     }
@@ -66,7 +66,7 @@ impl<'a> Drawing<'a> {
         }
     }
 
-    /// The rows with these indices. `anchor` is the step that the reader stands at.
+    /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
     pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
         match self {
             Self::Spacetime(diagram) => diagram.window(from, to, anchor),
@@ -78,7 +78,7 @@ impl<'a> Drawing<'a> {
     pub fn height(&self, from: usize, to: usize) -> usize {
         match self {
             Self::Spacetime(diagram) => diagram.height(from, to) as usize,
-            Self::ByHost(_) => (to - from) * ROW,
+            Self::ByHost(_) => (to - from) * ROW_HEIGHT,
         }
     }
 

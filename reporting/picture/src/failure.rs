@@ -1,6 +1,6 @@
-//! The rails of the id that has failed in a run. They are drawn from its records, so a test needs no store for them.
+//! Lists the events of the id that has failed in a run. The list is drawn from the run's records, so a test needs no store.
 //!
-//! Among the events stand the faults, the jumps of the clocks, and the requests that wrote no event. One row is red: the event
+//! Faults, clock jumps and requests that wrote no event are shown between the events. One row is red: the event
 //! or the response that breaks the rule, or else a last row that says what is wrong.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -22,7 +22,7 @@ use crate::{
     words::{clipped, count, encoded},
 };
 
-/// The newest faults, jumps and requests that are shown, of each kind.
+/// At most this many faults, clock jumps and requests are shown: the newest of each kind.
 const OTHERS_MAX: usize = 6;
 const BODY_CHARS_MAX: usize = 200;
 
@@ -34,7 +34,7 @@ struct Failure<'a> {
     records: &'a [Record],
 }
 
-/// `base` is what the addresses of the run's log begin with, if it has pages.
+/// Renders the section. `base` is the URL prefix of the pages of the run's log, if it has any.
 pub(crate) fn section(run: &Run, breach: &Breach, declared: Option<&Declared>, base: Option<&str>) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let records = &run.records[..run.records.partition_point(|record| record.step <= run.point())];
@@ -52,7 +52,7 @@ impl Failure<'_> {
         let (causes, time_of) = (causes::among(&events), |event: &Event| WallTime(commits[&event.position].1.at.0));
         let event_rows = EventRows::new(&events, &causes, declared, &time_of);
         let first_step = commits.values().next().map_or(0, |(_, record)| record.step);
-        let (mut others, mut rows, mut row_of_line) = (self.others(first_step), Vec::new(), Vec::new());
+        let (mut others, mut rows, mut row_of_line) = (self.non_event_rows(first_step), Vec::new(), Vec::new());
         for line in rails::outline(&events, &causes, &self.breach.positions.last().copied().into_iter().collect()) {
             let (Line::Event { index, .. } | Line::Fold { first: index, .. }) = line;
             let later = others.split_off(&commits[&events[index].position].1.step);
@@ -69,12 +69,12 @@ impl Failure<'_> {
         }
         rows.extend(others.into_values());
         if rows.iter().all(|row| row.tone != Tone::Wrong) {
-            rows.push(Row::new(Some(Shape::Awaited), Tone::Wrong, self.error()));
+            rows.push(Row::new(Some(Shape::Awaited), Tone::Wrong, self.error_note()));
         }
         rows
     }
 
-    /// The events that are shown, each with the record of its commit. After a restore, a position has its later event.
+    /// Returns the events to show, each with its commit's record. If a restore has reused a position, the later event wins.
     fn commits(&self) -> BTreeMap<Position, (&Arc<Event>, &Record)> {
         let mut commits = BTreeMap::new();
         for record in self.records {
@@ -97,7 +97,7 @@ impl Failure<'_> {
             @if is_stuck_here { span.chip.warn { "its last step" } }
         };
         let errors = if self.breach.violating() == Some(event.position) {
-            self.error()
+            self.error_note()
         } else {
             html! {}
         };
@@ -109,7 +109,7 @@ impl Failure<'_> {
         }
     }
 
-    fn error(&self) -> Markup {
+    fn error_note(&self) -> Markup {
         let Breach { message, line, read, ending, .. } = self.breach;
         html! {
             p.error {
@@ -120,10 +120,10 @@ impl Failure<'_> {
         }
     }
 
-    /// The rows that are no events, by their steps. A fault that has ended before the first event is left out, unless it is needed.
-    fn others(&self, first_step: u64) -> BTreeMap<u64, Row> {
+    /// Returns the rows that are not events, by step. A fault that ended before `first_step` is left out, unless it is needed.
+    fn non_event_rows(&self, first_step: u64) -> BTreeMap<u64, Row> {
         let (mut faults, mut jumps, mut requests, mut sent) = (Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
-        let disturbance =
+        let fault_row =
             |kind: &str, text: &str| Row::new(None, Tone::Fault, html! { p { span.kind { (kind) } " " (text) } });
         for record in self.records {
             match &record.what {
@@ -134,7 +134,7 @@ impl Failure<'_> {
                     faults.retain(|(_, it)| it.id != *fault || it.needed == Some(true));
                 }
                 What::Said { text } if record.step > first_step && self.breach.jumps.contains(&record.step) => {
-                    jumps.push((record, disturbance("Clock", &format!("The simulator {text}"))));
+                    jumps.push((record, fault_row("Clock", &format!("The simulator {text}"))));
                 }
                 What::OperationSent { operation, method, path, body, .. } => {
                     sent.insert(operation, [method, path, body]);
@@ -144,13 +144,13 @@ impl Failure<'_> {
                     if let Some(asked) =
                         sent.get(operation).filter(|_| is_wrong || self.breach.requests.contains(operation))
                     {
-                        requests.push((record, self.request(*asked, *status, body, is_wrong)));
+                        requests.push((record, self.request_row(*asked, *status, body, is_wrong)));
                     }
                 }
                 _ => {}
             }
         }
-        let faults = faults.into_iter().map(|(record, fault)| (record, disturbance("Fault", &fault.text))).collect();
+        let faults = faults.into_iter().map(|(record, fault)| (record, fault_row("Fault", &fault.text))).collect();
         let mut others = BTreeMap::new();
         for (record, row) in
             [faults, jumps, requests].into_iter().flat_map(|rows| rows.into_iter().rev().take(OTHERS_MAX))
@@ -160,14 +160,14 @@ impl Failure<'_> {
         others
     }
 
-    fn request(&self, [method, path, asked]: [&String; 3], status: u16, response: &str, is_wrong: bool) -> Row {
+    fn request_row(&self, [method, path, asked]: [&String; 3], status: u16, response: &str, is_wrong: bool) -> Row {
         let brief = |text: &str| clipped(&readable(text), BODY_CHARS_MAX);
         let content = html! {
             p {
                 span.kind { @if status >= 400 { "Refused" } @else { "Request" } } " " strong { (method) " " (brief(path)) } " "
                 span.data { bdi { (brief(asked)) } " → " (status) " " bdi { (brief(response)) } }
             }
-            @if is_wrong { (self.error()) }
+            @if is_wrong { (self.error_note()) }
         };
         Row::new(Some(Shape::Request), if is_wrong { Tone::Wrong } else { Tone::Plain }, content)
     }

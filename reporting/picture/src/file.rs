@@ -1,7 +1,7 @@
 //! A run as a single HTML page, which needs no network and no other file. The same run gives the same bytes.
 //!
-//! It contains the whole diagram: the part around the violation as it is, the other parts packed; the script unpacks them
-//! when they are scrolled into view. Everything but these other parts is readable without the script.
+//! The page contains the whole diagram. The part around the violation is plain markup. The other parts are compressed,
+//! and the script unpacks them when they are scrolled into view. Everything else is readable without the script.
 
 use std::{collections::BTreeSet, io::Read as _};
 
@@ -22,19 +22,19 @@ use crate::{
     words::grouped,
 };
 
-/// Rows of a window.
+/// The diagram is split into windows of this many rows.
 const ROWS: usize = 80;
-/// Only what is in the file.
+/// The content security policy, which allows only what is in the file.
 pub const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
 
-/// Makes the page.
+/// Renders the page.
 ///
-/// `causes` are drawings of what caused the events that the violation is about, for those who have the log.
+/// `causes` are drawings of what caused the violation's events. Only a caller that has the log can provide them.
 pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String {
     page_with(run, &Detail::of(run), declared, causes)
 }
 
-/// The page of a run whose detail is not in its directory.
+/// Like `page`, for a run whose detail is not stored in its directory.
 pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[Markup]) -> String {
     let title = match &run.manifest.violation {
         Some(violation) => format!("{}: {} is violated", run.manifest.name, violation.property),
@@ -70,7 +70,7 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
             @let rows = Rows::of(run, true);
             details.closed #records {
                 summary { "Messages and events: the bus's own records" }
-                (named_records(run))
+                (violation_records(run))
                 (diagram(run, &rows, &Drawing::of(run, &rows)))
             }
         }
@@ -85,7 +85,7 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
     alone(&title, &parts.into_iter().flatten().collect::<Vec<_>>(), &body)
 }
 
-/// A page with its stylesheet and its script in it. `parts` are the ids and names that its head leads to.
+/// Renders a standalone page with its stylesheet and script inlined. `parts` are the ids and names that its header links to.
 pub fn alone(title: &str, parts: &[(&str, &str)], body: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
@@ -111,7 +111,7 @@ pub fn alone(title: &str, parts: &[(&str, &str)], body: &Markup) -> String {
     page.into_string() + "\n"
 }
 
-fn named_records(run: &Run) -> Markup {
+fn violation_records(run: &Run) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let steps = violation.steps.iter().copied().chain([violation.step]);
     let mut seen = BTreeSet::new();
@@ -131,7 +131,7 @@ fn named_records(run: &Run) -> Markup {
 fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
     let at = rows.rows.partition_point(|row| row.through < run.point()).min(rows.rows.len().saturating_sub(1));
     let windows = rows.rows.len().div_ceil(ROWS).max(1);
-    // What can be read from its beginning is.
+    // A story that fits in one window gets no anchor, so that it is read from its beginning.
     let anchor = Some(run.point()).filter(|_| windows > 1 || !diagram.is_by_host());
     let shown = at / ROWS;
     let window = |number: usize| diagram.window(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()), anchor);
@@ -147,7 +147,7 @@ fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
                 @for number in 0..windows {
                     @if number == shown { div.chunk { (window(number)) } }
                     @else {
-                        div.chunk.packed data-packed=(packed(&window(number)))
+                        div.chunk.packed data-packed=(compress(&window(number)))
                             data-first=(first(number)) data-last=(last(number))
                             style={ "height:" (diagram.height(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()))) "px" } { "steps " (first(number)) " to " (last(number)) }
                     }
@@ -158,8 +158,8 @@ fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
     }
 }
 
-/// In the form that browsers call `deflate`, as Base64.
-fn packed(markup: &Markup) -> String {
+/// Compresses markup in the format that browsers call `deflate`, and encodes it as Base64.
+fn compress(markup: &Markup) -> String {
     let mut bytes = Vec::new();
     let read = ZlibEncoder::new(markup.0.as_bytes(), Compression::default()).read_to_end(&mut bytes);
     debug_assert!(read.is_ok(), "it reads from memory");

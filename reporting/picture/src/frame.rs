@@ -1,4 +1,4 @@
-//! What all pages have: the stylesheet, the script, the head, and the list of keys.
+//! The parts that all pages share: the stylesheet, the script, the head, and the list of keyboard shortcuts.
 
 use dacapo_core::WallTime;
 use maud::{Markup, PreEscaped, html};
@@ -12,8 +12,8 @@ pub const STYLE: &str = concat!(include_str!("../assets/tokens.css"), include_st
 /// The script.
 pub const SCRIPT: &str = include_str!("../assets/viewer.js");
 
-/// Key and meaning.
-const KEYS: &[(&str, &str)] = &[
+/// The keyboard shortcuts, each with its meaning.
+const SHORTCUTS: &[(&str, &str)] = &[
     ("/", "filter"),
     ("?", "show this list"),
     ("j k", "next and previous row or node; Enter opens it"),
@@ -64,7 +64,7 @@ pub fn buttons() -> Markup {
     }
 }
 
-/// The place for messages of the script, and its list of keys.
+/// Renders the area for the script's messages, and the dialog that lists the keyboard shortcuts.
 pub fn notice() -> Markup {
     html! {
         div #notice role="status" aria-live="polite" {}
@@ -76,11 +76,11 @@ pub fn notice() -> Markup {
     }
 }
 
-/// The table of keys.
+/// Renders the table of keyboard shortcuts.
 pub fn keys() -> Markup {
     html! {
         table.keys { tbody {
-            @for (key, meaning) in KEYS {
+            @for (key, meaning) in SHORTCUTS {
                 tr { th scope="row" { @for one in key.split(' ') { kbd { (one) } " " } } td { (meaning) } }
             }
         } }
@@ -92,7 +92,7 @@ pub fn figure(name: &str, value: &str) -> Markup {
     html! { div.figure { dt { (name) } dd { (value) } } }
 }
 
-/// A time, with its day apart.
+/// Renders a time, with its day in a separate element.
 pub fn time(time: WallTime) -> Markup {
     let (day, clock) = day_and_clock(time);
     html! { time datetime={ (day) "T" (clock) "Z" } { span.day { (day) " " } (clock) } }
@@ -108,8 +108,8 @@ pub fn zoomable(label: &str, drawing: &Markup) -> Markup {
     }
 }
 
-/// Writes the characters that change the reading direction as escapes, so that no key turns a sentence round. Attributes keep
-/// them, so links and copied commands stay right. Templates escape `<` and `>` in both.
+/// Escapes the characters that change the reading direction, so that no key can reverse a sentence. Attributes keep them,
+/// so links and copied commands stay correct. Tags are easy to find, since templates escape `<` and `>` in text and attributes.
 pub fn without_direction_marks(markup: &Markup) -> Markup {
     let is_mark = |letter| matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let (mut shown, mut is_in_tag) = (String::with_capacity(markup.0.len()), false);

@@ -1,6 +1,6 @@
 //! The lanes of a run's story: one for each host, or for each service where there are many hosts.
 //!
-//! Instances that race keep lanes of their own. They are those that act in the steps of the violation: one may race with itself.
+//! Instances that race keep their own lanes. These are all that act in the violation's steps, as one may race with itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,22 +8,22 @@ use dacapo_core::{NodeName, trace::What};
 
 use crate::run::{self, Row, Rows, Run, service_of};
 
-/// More hosts than this share the lanes of their services.
-const UNFOLDED_MAX: usize = 8;
+/// With more hosts than this, the hosts of each service share one lane.
+const SEPARATE_MAX: usize = 8;
 
-/// Racing instances of one service that are drawn apart: those that act last. More would not fit a phone.
+/// At most this many racing instances of a service get their own lanes: those that act last. More would not fit a phone.
 const RACING_MAX: usize = 4;
 
 /// The columns of a picture.
 pub(crate) struct Lanes {
-    /// The hosts of each.
+    /// The hosts of each column.
     pub(crate) hosts: Vec<Vec<NodeName>>,
     columns: BTreeMap<NodeName, usize>,
 }
 
 impl Lanes {
-    /// Customers, then programs in the order in which they begin, then the bus. Hosts that have no part in these rows
-    /// get no lane.
+    /// Orders the lanes: customers, then programs in the order in which they start, then the bus. Hosts that have no part
+    /// in `rows` get no lane.
     pub(crate) fn of(run: &Run, rows: &Rows) -> Self {
         let mut hosts = run::lanes(&run.records);
         if !run.has_bus() {
@@ -34,7 +34,7 @@ impl Lanes {
         }
         let involved: BTreeSet<&NodeName> = rows.rows.iter().flat_map(|row| hosts_of(run, rows, row)).collect();
         hosts.retain(|host| involved.contains(host));
-        let (folds, racing) = (hosts.len() > UNFOLDED_MAX, racing(run, rows));
+        let (folds, racing) = (hosts.len() > SEPARATE_MAX, racing_hosts(run, rows));
         let mut lanes = Self { hosts: Vec::new(), columns: BTreeMap::new() };
         let mut shared = BTreeMap::new();
         for host in hosts {
@@ -58,7 +58,7 @@ impl Lanes {
         self.columns.get(host).copied()
     }
 
-    /// `shop-0`, or `shop ×3`.
+    /// Returns the lanes' labels, such as `shop-0` or `shop ×3`.
     pub(crate) fn names(&self) -> impl Iterator<Item = String> {
         self.hosts.iter().map(|hosts| match &hosts[..] {
             [host] => host.to_string(),
@@ -78,7 +78,7 @@ fn hosts_of<'a>(run: &'a Run, rows: &'a Rows, row: &'a Row) -> Vec<&'a NodeName>
     hosts
 }
 
-fn racing<'a>(run: &'a Run, rows: &'a Rows) -> BTreeSet<&'a NodeName> {
+fn racing_hosts<'a>(run: &'a Run, rows: &'a Rows) -> BTreeSet<&'a NodeName> {
     let mut by_service: BTreeMap<_, BTreeSet<&NodeName>> = BTreeMap::new();
     for host in rows.rows.iter().rev().filter(|row| row.story).flat_map(|row| hosts_of(run, rows, row)) {
         let instances = by_service.entry(service_of(host)).or_default();

@@ -1,7 +1,7 @@
 //! Recorded runs as pictures: what happened on which node, as a diagram and as a page.
 //!
-//! For those who work on `dacapo view` and on the reports of tests. It needs the records of a run and no store, so tests
-//! can draw what they found without SQLite. `dacapo-reporting` adds what only a log can tell.
+//! `dacapo view` and the reports of tests use this crate. It needs only the records of a run and no store, so tests
+//! can draw what they found without SQLite. `dacapo-reporting` adds the pages that need a log.
 //!
 //! | module | content |
 //! |---|---|
@@ -14,7 +14,7 @@
 //! | [`bars`] | the operations of clients that lead to a violation |
 //! | [`detail`], [`requests`] | the messages and file calls of programs; the graph of each request |
 //! | [`file`](mod@file) | the page of a run as a single file |
-//! | [`sections`], [`frame`] | what pages consist of; what all pages have |
+//! | [`sections`], [`frame`] | the sections of a run's page; the layout that all pages share |
 //! | [`demands`] | records in words, with what each write demanded |
 //! | [`declared`] | which events move money |
 //! | [`words`], [`calendar`] | how numbers and times are shown |

@@ -4,12 +4,12 @@
 
 use std::ops::Range;
 
-/// Items of one round.
+/// A round has at most this many items.
 const PERIOD_MAX: usize = 24;
-/// Fewer rounds are easier to read than a fold.
+/// A stretch with fewer rounds is easier to read in full than collapsed.
 const ROUNDS_MIN: usize = 6;
 
-/// The middles of the repeating stretches, in order.
+/// Returns the range of each repeating stretch without its first and last round, in order.
 pub fn middles<T: PartialEq>(items: &[T]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut start = 0;
@@ -25,7 +25,7 @@ pub fn middles<T: PartialEq>(items: &[T]) -> Vec<Range<usize>> {
     found
 }
 
-/// The length of a round, and the number of rounds.
+/// If `items` begins with a repeating stretch, returns the length of a round and the number of rounds.
 fn repeat_at_start<T: PartialEq>(items: &[T]) -> Option<(usize, usize)> {
     for period in 1..=PERIOD_MAX.min(items.len() / ROUNDS_MIN) {
         let equal = items.iter().zip(&items[period..]).take_while(|(one, other)| one == other).count();

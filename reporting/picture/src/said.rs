@@ -1,4 +1,4 @@
-//! What programs wrote, as text of a page.
+//! Renders the output of programs as text of a page.
 
 use dacapo_core::{Timestamp, readable::readable};
 use maud::{Markup, html};
@@ -7,12 +7,12 @@ use crate::{calendar, words::clipped};
 
 /// Longer lines are cut; a click shows the rest.
 const CHARS_MAX: usize = 180;
-/// A program may have looked at its clock so long before it wrote.
-const STAMP_US: u64 = 50_000;
+/// A program may have read its clock up to this long before it printed a line.
+const TOLERANCE_US: u64 = 50_000;
 const DAY_US: u64 = 86_400_000_000;
 
-/// A text of a program; the rest of a long one on demand.
-pub(crate) fn whole(text: &str) -> Markup {
+/// Renders a program's text. A long text is cut, and expands on a click.
+pub(crate) fn full_text(text: &str) -> Markup {
     let text = readable(text);
     let short = clipped(&text, CHARS_MAX);
     html! {
@@ -21,12 +21,12 @@ pub(crate) fn whole(text: &str) -> Markup {
     }
 }
 
-/// A line of a log, without its time if that is the run's, which stands beside it. Runs begin at midnight.
-pub(crate) fn line(text: &str, at: Timestamp) -> Markup {
+/// Renders a log line without its timestamp if that matches `at`, which is shown beside it. Runs begin at midnight.
+pub(crate) fn log_line(text: &str, at: Timestamp) -> Markup {
     let text = readable(text);
     let stamped = text.trim_start().split_once(' ').and_then(|(stamp, rest)| {
         let time = calendar::parse(stamp).filter(|_| stamp.contains('T'))?;
-        ((time.0 % DAY_US).abs_diff(at.0 % DAY_US) <= STAMP_US).then(|| rest.trim_start())
+        ((time.0 % DAY_US).abs_diff(at.0 % DAY_US) <= TOLERANCE_US).then(|| rest.trim_start())
     });
-    whole(stamped.unwrap_or(&text))
+    full_text(stamped.unwrap_or(&text))
 }

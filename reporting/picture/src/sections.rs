@@ -1,4 +1,4 @@
-//! What the page of a run consists of: what was violated, the states of nodes, the faults, the plan.
+//! The sections of a run's page: what was violated, the states of nodes, the faults and the plan.
 
 use dacapo_core::{
     Key,
@@ -17,9 +17,9 @@ use crate::{
     words::{count, encoded, grouped, span},
 };
 
-/// Keys of which it is told who knew what.
+/// Each node's state is shown for at most this many keys.
 const KEYS_MAX: usize = 3;
-/// Changes of what was known, the last ones before the step.
+/// At most this many changes of state are shown: the last ones before the selected step.
 const CHANGES_MAX: usize = 40;
 
 /// The verdict and the facts of a run.
@@ -27,17 +27,17 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
     html! { (verdict(run)) (facts(run, base)) }
 }
 
-/// What is said of a run before anything is shown of it.
+/// Renders the verdict of a run, which comes before everything else on its page.
 pub fn verdict(run: &Run) -> Markup {
     verdict_with(run, &Detail::of(run))
 }
 
-/// The verdict of a run whose detail is at hand.
+/// Like `verdict`, for a caller that already has the run's detail.
 pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
     opening(run, detail, None, None)
 }
 
-/// What the page of a run begins with. If an id has failed, that is the line to look at and its rails, and the story is closed.
+/// Renders the top of a run's page. If an id has failed, it shows the suspect line and the id's events, and collapses the story.
 pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Option<&str>) -> Markup {
     let manifest = &run.manifest;
     let Some(violation) = &manifest.violation else {
@@ -46,8 +46,8 @@ pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Op
     let (diagnosis, timeline) = (Diagnosis::of_run(&run.records, &detail.story), violation.timeline());
     let story = html! {
         (story::of_run(run, detail, None))
-        // The story of a comparison with calm runs says what was seen.
-        @if violation.has_sentence() && !story::is_of_comparison(run) { p { (reworded(violation.seen())) } }
+        // If a trial differs from calm runs, its story already says what was seen.
+        @if violation.has_sentence() && !story::is_trial_difference(run) { p { (reworded(violation.seen())) } }
         @if !timeline.is_empty() { details.twin { summary { "Requests and faults as text" } ul.told { @for line in timeline { li { (line) } } } } }
         p.faint { "What leads to it is marked below." }
     };
@@ -72,20 +72,20 @@ pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Op
 
 fn suspects(diagnosis: &Diagnosis) -> Markup {
     html! {
-        @for (place, suspect) in diagnosis.suspects.iter().enumerate() { p.suspect {
-            @if place == 0 { "Look at " } @else { "Or at " } strong { (suspect.source) } ", which " (suspect.role.words())
+        @for (index, suspect) in diagnosis.suspects.iter().enumerate() { p.suspect {
+            @if index == 0 { "Look at " } @else { "Or at " } strong { (suspect.source) } ", which " (suspect.role.words())
             @if suspect.source.text.is_empty() { "." } @else { ": " code { (suspect.source.text.trim()) } }
         } }
         @if let Some(pattern) = &diagnosis.pattern { p.faint { (story::with_code(&reworded(pattern))) } }
     }
 }
 
-/// A part of a page, which may be closed behind its title. An empty part has no title.
+/// Renders `part`, collapsed behind `title` if `is_closed`. An empty part gets no title.
 pub fn closed(is_closed: bool, title: &str, part: &Markup) -> Markup {
     html! { @if is_closed && !part.0.is_empty() { details.closed { summary { (title) } (part) } } @else { (part) } }
 }
 
-/// Its figures, and the commands that repeat it.
+/// Renders a run's figures, and the commands that repeat it.
 pub fn facts(run: &Run, base: Option<&str>) -> Markup {
     let manifest = &run.manifest;
     html! {
@@ -148,7 +148,7 @@ pub fn legend() -> Markup {
     }
 }
 
-/// Who knew what of the key that was chosen, or of those that the violation is about.
+/// Renders each node's state of the `chosen` key over time, or else of the keys that the violation is about.
 pub fn knowledge(
     run: &Run,
     declared: Option<&Declared>,
@@ -163,7 +163,7 @@ pub fn knowledge(
     html! {
         @for key in keys.iter().take(KEYS_MAX) {
             @let knew = Knew::of(&run.records, key, declared);
-            // A chosen key is shown as it was at the step; what the violation is about, up to where it was seen.
+            // A chosen key is shown up to `step`. The violation's keys are shown at least up to the violation.
             @let until = if is_chosen { step } else { step.max(run.point()) };
             @let end = knew.changes.partition_point(|change| change.step <= until);
             @let from = end.saturating_sub(CHANGES_MAX);
@@ -193,7 +193,7 @@ pub fn knowledge(
     }
 }
 
-/// A cell with what is known of a key.
+/// Renders a table cell with a key's version and balance.
 pub fn known(known: &Known, changed: bool, declared: Option<&Declared>) -> Markup {
     html! {
         td .number .mono .changed[changed] .bad[known.balance.is_some_and(|balance| balance < 0)] {
@@ -204,7 +204,7 @@ pub fn known(known: &Known, changed: bool, declared: Option<&Declared>) -> Marku
 
 /// The faults of the plan.
 pub fn faults(manifest: &Manifest) -> Markup {
-    // A test tells how to repeat it as a whole.
+    // The run of a test has no replay command from which a fault could be left out: the test is repeated as a whole.
     let can_leave_out = !manifest.replay.is_empty();
     html! {
         @if !manifest.faults.is_empty() {
@@ -229,7 +229,7 @@ pub fn faults(manifest: &Manifest) -> Markup {
     }
 }
 
-/// What customers were to do, and what had to hold.
+/// Renders the operations that customers were to send, and the properties that had to hold.
 pub fn plan(run: &Run) -> Markup {
     let manifest = &run.manifest;
     html! {

@@ -10,10 +10,10 @@ use crate::{
     run::Run,
 };
 
-/// A longer table shows its end.
+/// Of a longer table, only the last rows are shown.
 const ROWS_MAX: usize = 40;
 
-/// Up to a step: each state of the chosen key, or else of those that the violation names, or else the latest state of every key.
+/// Shows, up to `step`, each state of the `chosen` key, or else of the violation's keys, or else the latest of every key.
 pub fn section(run: &Run, detail: &Detail, step: u64, chosen: Option<&Key>) -> Markup {
     let reported = detail.invocations.iter().filter(|fold| fold.state.is_some() && fold.step <= step);
     let seen = run.manifest.violation.as_ref().map_or("", |violation| violation.seen());

@@ -1,6 +1,6 @@
-//! What led to a violation, on a page: its sentences, and the steps of a race side by side.
+//! Renders the story of a violation: its sentences, and the steps of a race side by side.
 //!
-//! The lines of a story are those of the terminal. The steps are drawn from the actions that the story tells.
+//! The lines of a story are the ones printed in the terminal. The steps are drawn from the actions that the story mentions.
 
 mod evidence;
 mod released;
@@ -22,32 +22,32 @@ use crate::{
     run::Run,
 };
 
-/// Of a statement, and of its reply, on the page of a campaign. The page of the run has them whole.
+/// On a campaign's page, a statement and its reply are cut to this length. The run's own page shows them in full.
 const TEXT_CHARS_MAX: usize = 300;
-/// So many different statements of a run can be searched on the page of its campaign.
+/// At most this many distinct statements of a run can be searched on its campaign's page.
 const STATEMENTS_MAX: usize = 400;
 
-/// Whose step it is.
+/// The request or host to which a step belongs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Side<'a> {
     /// The request that began at this step.
     Request(u64),
-    /// A host that works for none of the told requests.
+    /// A host that acts for none of the story's requests.
     Host(&'a str),
 }
 
-/// The told steps of a run.
+/// The steps of a run that its story mentions.
 struct Steps<'a> {
     actions: Vec<&'a Action>,
     /// The first two have a column each. The steps of others lie across both.
     sides: Vec<Side<'a>>,
     requests: BTreeMap<u64, Request<'a>>,
     replies: BTreeMap<u64, &'a Action>,
-    /// The page of the run, if this is another one.
-    address: Option<&'a str>,
+    /// The URL of the run's page, if the steps are shown on another page.
+    run_url: Option<&'a str>,
 }
 
-/// A story of which only the text is known.
+/// Renders a story of which only the text is known.
 pub fn of_lines(lines: &[impl AsRef<str>]) -> Markup {
     without_run(&lines_of(lines, false))
 }
@@ -58,10 +58,10 @@ pub fn without_run(story: &[Line]) -> Markup {
     story_markup(story, None)
 }
 
-/// The story of a run. On another page than its own, each step leads to the `address` of that.
+/// Renders the story of a run. On another page than the run's own, each step links to the run's page at `address`.
 pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
-    let (is_trial, steps) = (is_of_comparison(run), Steps::of(run, detail, address));
+    let (is_trial, steps) = (is_trial_difference(run), Steps::of(run, detail, address));
     let story = if detail.story.is_empty() { &lines_of(&violation.story(), is_trial) } else { &detail.story };
     let is_drawn = match steps.sides[..] {
         [] => false,
@@ -71,7 +71,7 @@ pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
     story_markup(story, is_drawn.then_some(&steps))
 }
 
-/// The statements, commands and calls of a run, for a search. Those nearest to its story are kept.
+/// Lists a run's statements, commands and calls for searching. If there are too many, those nearest to the story are kept.
 pub fn statements(run: &Run, detail: &Detail) -> Markup {
     let first = detail.actions.iter().find(|it| it.is_told).map_or(run.point(), |it| it.step);
     let is_statement = |it: &&Action| matches!(it.kind, Kind::Call | Kind::Message | Kind::File) && !it.is_routine();
@@ -86,11 +86,11 @@ pub fn statements(run: &Run, detail: &Detail) -> Markup {
             "The statements and commands of its run"
             @if seen.len() > actions.len() { " (the nearest " (actions.len()) " of " (seen.len()) ")" }
         }
-        @for action in actions { p.mono data-line { span.faint { (who(action)) } " " (readable(&action.text)) } }
+        @for action in actions { p.mono data-line { span.faint { (actor(action)) } " " (readable(&action.text)) } }
     } } }
 }
 
-/// A sentence of the terminal, with what it has between backticks as code. If one has no partner, all stay.
+/// Renders a sentence from the terminal, with text between backticks as code. With unpaired backticks, it stays as it is.
 #[doc(hidden)]
 pub fn with_code(sentence: &str) -> Markup {
     let parts: Vec<&str> = sentence.split('`').collect();
@@ -101,7 +101,7 @@ pub fn with_code(sentence: &str) -> Markup {
 }
 
 /// Whether its violation is a trial's difference from calm runs.
-pub(crate) fn is_of_comparison(run: &Run) -> bool {
+pub(crate) fn is_trial_difference(run: &Run) -> bool {
     run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
 }
 
@@ -115,23 +115,23 @@ fn story_markup(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
         @for block in story.chunk_by(is_one_block) {
             @if let Some(steps) = drawn.filter(|_| block[0].kind == LineKind::Step) {
                 (steps.draw())
-                details.twin { summary { "The steps as text" } (lines(block)) }
-            } @else { (lines(block)) }
+                details.twin { summary { "The steps as text" } (render_block(block)) }
+            } @else { (render_block(block)) }
         }
-        (evidence::code(&story))
+        (evidence::excerpts(&story))
     } }
 }
 
-/// Lines of one kind.
-fn lines(block: &[Line]) -> Markup {
+/// Renders a block of lines of the same kind.
+fn render_block(block: &[Line]) -> Markup {
     match block[0].kind {
         _ if block[0].comparison.is_some() => evidence::comparisons(block),
         LineKind::Step | LineKind::Detail => html! { @for text in finding::as_text(block) { p.detail { (text) } } },
-        _ => html! { @for one in block { (line(one)) } },
+        _ => html! { @for one in block { (render_line(one)) } },
     }
 }
 
-fn line(line: &Line) -> Markup {
+fn render_line(line: &Line) -> Markup {
     match line.kind {
         LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (with_code(&line.text)) } },
         kind => html! { p .pattern[kind == LineKind::Pattern] data-line {
@@ -141,7 +141,7 @@ fn line(line: &Line) -> Markup {
     }
 }
 
-fn who(action: &Action) -> String {
+fn actor(action: &Action) -> String {
     if action.is_message() { format!("{} → {}", action.host, action.peer) } else { action.host.clone() }
 }
 
@@ -152,7 +152,7 @@ impl<'a> Side<'a> {
 }
 
 impl<'a> Steps<'a> {
-    fn of(run: &Run, detail: &'a Detail, address: Option<&'a str>) -> Self {
+    fn of(run: &Run, detail: &'a Detail, run_url: Option<&'a str>) -> Self {
         let mut actions: Vec<&Action> =
             detail.actions.iter().filter(|it| it.is_told && it.kind != Kind::Undone).collect();
         let sides: BTreeSet<Side<'_>> = actions.iter().map(|action| Side::of(action)).collect();
@@ -163,17 +163,17 @@ impl<'a> Steps<'a> {
         } else {
             (Vec::from_iter(sides), detail.requests(&run.records))
         };
-        Self { actions, sides, requests, replies: detail.replies(), address }
+        Self { actions, sides, requests, replies: detail.replies(), run_url }
     }
 
     fn draw(&self) -> Markup {
         html! { div .steps .race[self.sides.len() > 1] {
-            div.sides-of { @for column in 0..self.sides.len().min(2) { div { (self.heading(column)) } } }
-            @for action in &self.actions { (self.step(action)) }
+            div.sides-of { @for column in 0..self.sides.len().min(2) { div { (self.draw_heading(column)) } } }
+            @for action in &self.actions { (self.draw_step(action)) }
         } }
     }
 
-    fn heading(&self, column: usize) -> Markup {
+    fn draw_heading(&self, column: usize) -> Markup {
         html! { @match self.sides[column] {
             Side::Request(step) => {
                 @if self.sides.len() > 1 { b { (Request::letter(column)) } " " }
@@ -185,13 +185,13 @@ impl<'a> Steps<'a> {
         } }
     }
 
-    fn step(&self, action: &Action) -> Markup {
+    fn draw_step(&self, action: &Action) -> Markup {
         let column = self.sides.iter().position(|side| *side == Side::of(action)).unwrap_or_default();
-        let chars_max = if self.address.is_some() { TEXT_CHARS_MAX } else { usize::MAX };
+        let chars_max = if self.run_url.is_some() { TEXT_CHARS_MAX } else { usize::MAX };
         let reply = self.replies.get(&action.id);
         let is_wrong = action.is_error || action.kind == Kind::Stop || reply.is_some_and(|reply| reply.is_error);
         let id = format!("step-{}", action.id);
-        let link = self.address.map(|address| format!("{address}#{id}"));
+        let link = self.run_url.map(|address| format!("{address}#{id}"));
         html! {
             a .step-of .(["left", "right", "across"][column.min(2)]) .deciding[action.is_deciding] .failing[is_wrong]
                 id=[link.is_none().then_some(&id)] href=[&link] data-line {
@@ -204,7 +204,7 @@ impl<'a> Steps<'a> {
                 small {
                     @if action.is_deciding { b { "part of the cause" } " · " }
                     @if action.request.is_some() && self.sides.len() > 1 { (Request::letter(column)) " · " }
-                    (who(action)) " · " (action.at)
+                    (actor(action)) " · " (action.at)
                     @if let Some(source) = &action.source { " · " span.mono { (outermost(source)) } }
                     @if action.is_guess { " · its request is a guess" }
                 }

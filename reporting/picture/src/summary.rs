@@ -1,4 +1,4 @@
-//! What an event says, in a line of a table.
+//! Summarises an event in one line of a table.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use crate::{declared::Declared, words::clipped};
 
 /// Longer lines are cut; the event's page has all of the payload.
 const CHARS_MAX: usize = 120;
-/// Plain fields say less than a sentence, and get less room.
+/// A list of raw fields is less informative than a sentence, so it gets less room.
 const FIELDS_CHARS_MAX: usize = 70;
-/// Fields in which programs write for people what happened.
-const SENTENCES: [&str; 3] = ["message", "reason", "error"];
+/// The fields in which programs usually describe what happened.
+const SENTENCE_FIELDS: [&str; 3] = ["message", "reason", "error"];
 
-/// The event's money and its sentence for people; the payload's fields if it has neither.
+/// Describes the money that an event moves and quotes its message. If it has neither, lists the payload's fields.
 pub fn summary(declared: Option<&Declared>, event: &Event) -> String {
     if let Some(Answered { status, request: Some(asked), .. }) = Answered::of(event) {
         return format!("{} → {status}", clipped(&asked.to_string(), FIELDS_CHARS_MAX));
@@ -24,7 +24,7 @@ pub fn summary(declared: Option<&Declared>, event: &Event) -> String {
         return clipped(event.data.as_str(), CHARS_MAX);
     };
     let text = |value: &RawValue| serde_json::from_str::<String>(value.get()).ok();
-    let sentence = SENTENCES.iter().find_map(|name| text(fields.get(*name)?).filter(|text| text.contains(' ')));
+    let sentence = SENTENCE_FIELDS.iter().find_map(|name| text(fields.get(*name)?).filter(|text| text.contains(' ')));
     if event.event_type.as_str() == "$OwnerLeft" && sentence.as_deref() == Some("it sent `bye`") {
         return "an instance of the service shut down cleanly".to_owned();
     }
@@ -36,7 +36,7 @@ pub fn summary(declared: Option<&Declared>, event: &Event) -> String {
         parts.extend(
             fields.iter().map(|(name, value)| format!("{name}: {}", text(value).as_deref().unwrap_or(value.get()))),
         );
-        // Else one long field would leave no room for the others.
+        // Short fields come first, or one long field would leave no room for the others.
         parts.sort_by_key(String::len);
         return clipped(&parts.join(" · "), FIELDS_CHARS_MAX);
     }

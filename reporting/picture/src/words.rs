@@ -1,4 +1,4 @@
-//! Numbers, times and names as text for people.
+//! Formats numbers, times and names for people.
 
 use dacapo_core::{WallTime, uri};
 pub use uri::encoded;
@@ -35,7 +35,7 @@ pub fn span(us: u64) -> String {
     }
 }
 
-/// A span of time. A long one is in days.
+/// Formats a duration like `span`, but in days and hours from 48 hours on.
 pub fn lasting(us: u64) -> String {
     match us / 3_600_000_000 {
         0..48 => span(us),
@@ -48,7 +48,7 @@ pub fn signed(us: i64) -> String {
     format!("{}{}", if us < 0 { "−" } else { "+" }, span(us.unsigned_abs()))
 }
 
-/// The day and the time of it: `2026-11-21` and `08:15:30.250`.
+/// Splits a time into its date and its time of day: `2026-11-21` and `08:15:30.250`.
 pub fn day_and_clock(time: WallTime) -> (String, String) {
     let text = calendar::show(time);
     match text.trim_end_matches('Z').split_once('T') {
@@ -57,7 +57,7 @@ pub fn day_and_clock(time: WallTime) -> (String, String) {
     }
 }
 
-/// At most so many characters, the last one being `…` if there were more.
+/// Cuts `text` to at most `chars_max` characters, the last being `…` if there were more.
 pub fn clipped(text: &str, chars_max: usize) -> String {
     match text.char_indices().nth(chars_max) {
         None => text.to_owned(),
@@ -65,7 +65,7 @@ pub fn clipped(text: &str, chars_max: usize) -> String {
     }
 }
 
-/// A long name by its beginning and its end, which is where names of one kind differ.
+/// Shortens a long name to its beginning and its end, which is where similar names differ.
 pub fn shortened(text: &str, chars_max: usize) -> String {
     let all = text.chars().count();
     if all <= chars_max {
@@ -80,7 +80,7 @@ pub fn says_more(sentence: &str, property: &str) -> bool {
     !sentence.contains(&format!("invariant {property}")) && !sentence.starts_with(&format!("{property} holds"))
 }
 
-/// The reverse of [`encoded`]; a `+` is a space where forms write addresses. None if it is not UTF-8.
+/// The reverse of [`encoded`]. If `form` is set, `+` is a space. Returns `None` if the result is not UTF-8.
 #[deprecated(note = "use `dacapo_core::uri::decoded`, or `decoded_field` for forms")]
 pub fn decoded(text: &str, form: bool) -> Option<String> {
     if form { uri::decoded_field(text) } else { uri::decoded(text) }

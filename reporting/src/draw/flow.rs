@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::{
-    graph::arrows,
+    graph::arrow_defs,
     grid,
     routes::{self, Rectangle},
     text_width,
@@ -25,7 +25,7 @@ const LINES_APART: i32 = 6;
 const NAME_CHARS_MAX: usize = 24;
 const SERVICES_CHARS_MAX: usize = 30;
 
-/// Draws it. A file has a caption. `link` gives the address of a node's page.
+/// Draws the map. An exported file has a caption. `link` gives the address of a node's page.
 pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
     let cells = grid::cells(flow);
     let boxes: Vec<Rectangle> = cells
@@ -41,24 +41,24 @@ pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> O
     reading_order.sort_by_key(|node| cells[*node]);
     let edges: Vec<_> = flow.arrows.iter().map(|arrow| (arrow.from, arrow.to)).collect();
     let labels: Vec<String> = flow.arrows.iter().map(label).collect();
-    let (routes, mut all) = routes::between(&boxes, &edges, &labels, LINES_APART);
+    let (routes, mut bounds) = routes::between(&boxes, &edges, &labels, LINES_APART);
     if let Some(caption) = caption {
-        all.height += 2 * MARGIN;
-        all.width = all.width.max(text_width(caption) as i32);
+        bounds.height += 2 * MARGIN;
+        bounds.width = bounds.width.max(text_width(caption) as i32);
     }
-    let (width, height) = (all.width + 2 * MARGIN, all.height + 2 * MARGIN);
-    let most = flow.arrows.first().map_or(0, |arrow| arrow.count);
+    let (width, height) = (bounds.width + 2 * MARGIN, bounds.height + 2 * MARGIN);
+    let max_count = flow.arrows.first().map_or(0, |arrow| arrow.count);
     html! {
         svg.map.flow xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
-            viewBox={ (all.x - MARGIN) " " (all.y - MARGIN) " " (width) " " (height) } role="group"
+            viewBox={ (bounds.x - MARGIN) " " (bounds.y - MARGIN) " " (width) " " (height) } role="group"
             aria-label="Types of events, from causes to effects" {
-            (arrows())
+            (arrow_defs())
             @if let Some(caption) = caption {
-                rect.paper x=(all.x - MARGIN) y=(all.y - MARGIN) width=(width) height=(height) {}
-                text.services x=(all.x) y=(all.y + all.height) { (caption) }
+                rect.paper x=(bounds.x - MARGIN) y=(bounds.y - MARGIN) width=(width) height=(height) {}
+                text.services x=(bounds.x) y=(bounds.y + bounds.height) { (caption) }
             }
             @for (arrow, route) in flow.arrows.iter().zip(&routes) {
-                path.edge.timer[arrow.kind == ArrowKind::Timer].order[arrow.kind == ArrowKind::Order].read[arrow.kind == ArrowKind::Read].main[arrow.count * 3 > most]
+                path.edge.timer[arrow.kind == ArrowKind::Timer].order[arrow.kind == ArrowKind::Order].read[arrow.kind == ArrowKind::Read].main[arrow.count * 3 > max_count]
                     d=(route.path) data-from=(arrow.from) data-to=(arrow.to) marker-end="url(#arrow)" {
                     title { (flow.nodes[arrow.from].name) " → " (flow.nodes[arrow.to].name) " " (label(arrow)) }
                 }
@@ -91,9 +91,9 @@ pub(crate) fn label(arrow: &Arrow) -> String {
 
 fn card(node: &Node, Rectangle { x, y, .. }: Rectangle) -> Markup {
     let service = node.sources.first().unwrap_or(&node.name).as_str();
-    let mut marks = node.marks();
+    let mut marks = node.badges();
     let total = if marks.is_empty() { count(node.count, "event", "events") } else { grouped(node.count) };
-    // The title has the marks that do not fit.
+    // Badges that do not fit are left out. The tooltip has them all.
     let mut used = text_width(&total) + 20;
     marks.retain(|(_, words)| {
         used += text_width(words) + 10;

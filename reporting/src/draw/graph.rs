@@ -20,56 +20,56 @@ const NODE_HEIGHT: u32 = 48;
 const NODE_WIDTH_MIN: u32 = 140;
 /// Longer names are clipped; the whole one is in the node's title.
 const NAME_CHARS_MAX: usize = 26;
-/// Around the picture.
+/// The margin around the picture.
 const MARGIN: i32 = 16;
 
 /// What a graph is drawn with.
 pub struct Picture<'a> {
     /// The graph.
     pub graph: &'a Graph,
-    /// What of it is drawn.
+    /// Which events are drawn, and which are collapsed into a *fold*, a single node.
     pub folded: &'a Folded,
     /// The symbols of services.
     pub cast: &'a Symbols,
-    /// How services fared.
+    /// How services processed the events.
     pub fares: &'a Outcomes,
     /// The address of an event's page.
     pub event: &'a dyn Fn(&Node) -> Option<String>,
-    /// The address at which a fold is open.
+    /// The address of the page on which a fold is expanded.
     pub open: &'a dyn Fn(Position) -> Option<String>,
     /// The event that the picture is about.
     pub selected: Option<Position>,
 }
 
 impl<'a> Picture<'a> {
-    /// One without links, as in a file.
-    pub(crate) fn still(graph: &'a Graph, folded: &'a Folded, cast: &'a Symbols, fares: &'a Outcomes) -> Self {
+    /// Creates a picture without links, as for a file.
+    pub(crate) fn without_links(graph: &'a Graph, folded: &'a Folded, cast: &'a Symbols, fares: &'a Outcomes) -> Self {
         Self { graph, folded, cast, fares, event: &|_| None, open: &|_| None, selected: None }
     }
 }
 
-/// A word on a node: something that is not as usual.
+/// A label on a node that points out something unusual.
 struct Badge {
     class: &'static str,
     text: String,
 }
 
-/// Draws it.
+/// Draws the graph.
 pub fn draw(picture: &Picture<'_>) -> Markup {
     draw_with(picture, None)
 }
 
-/// Draws a graph with the usual folds, and without how services fared.
+/// Draws a graph with the default folds, and without the outcomes of services.
 pub fn draw_plainly(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
     let (folded, fares) = (&graph.fold(&Folding::default()), &Outcomes::default());
-    draw(&Picture { event: link, ..Picture::still(graph, folded, symbols, fares) })
+    draw(&Picture { event: link, ..Picture::without_links(graph, folded, symbols, fares) })
 }
 
-/// If it is said what payloads mean, amounts of money stand on their cards.
+/// Draws the graph. If `declared` says what payloads mean, nodes also show amounts of money.
 pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
     let Picture { graph, folded, .. } = picture;
     let sizes: Vec<(u32, u32)> =
-        folded.drawn.iter().map(|drawn| (width(picture, declared, drawn), NODE_HEIGHT)).collect();
+        folded.drawn.iter().map(|drawn| (node_width(picture, declared, drawn), NODE_HEIGHT)).collect();
     let layout = layout::layers(&sizes, &folded.edges);
     let (width, height) = (layout.width + 2 * MARGIN, layout.height + 2 * MARGIN);
     let events = graph.nodes().len() as u64;
@@ -82,18 +82,18 @@ pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> M
         svg .causation xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
             viewBox={ (-MARGIN) " " (-MARGIN) " " (width) " " (height) }
             role="group" aria-label={ "Causation graph of " (count(events, "event", "events")) "; the same as text stands below it" } {
-            (arrows())
+            (arrow_defs())
             g.edges {
                 (key_edges(picture, &layout, &sizes))
                 @for (from, to) in &folded.edges {
                     @let critical = is_critical(picture, *from) && is_critical(picture, *to);
-                    path .edge .critical[critical] d=(edge(&layout, &sizes, *from, *to))
-                        data-from=(id(picture, *from)) data-to=(id(picture, *to)) marker-end="url(#arrow)" {}
+                    path .edge .critical[critical] d=(edge_path(&layout, &sizes, *from, *to))
+                        data-from=(node_id(picture, *from)) data-to=(node_id(picture, *to)) marker-end="url(#arrow)" {}
                 }
             }
             @for (place, drawn) in order {
                 @match drawn {
-                    Drawn::Event(index) => (event(picture, declared, &graph.nodes()[*index], layout.places[place], sizes[place].0)),
+                    Drawn::Event(index) => (draw_event(picture, declared, &graph.nodes()[*index], layout.places[place], sizes[place].0)),
                     Drawn::Fold { kind, members, at } =>
                         (fold(picture, *kind, members, *at, layout.places[place], sizes[place].0)),
                 }
@@ -102,7 +102,7 @@ pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> M
     }
 }
 
-pub(super) fn arrows() -> Markup {
+pub(super) fn arrow_defs() -> Markup {
     html! {
         defs {
             marker #arrow viewBox="0 0 8 8" refX="7" refY="4" markerUnits="userSpaceOnUse" markerWidth="9" markerHeight="9" orient="auto-start-reverse" {
@@ -119,8 +119,8 @@ fn is_critical(picture: &Picture<'_>, place: usize) -> bool {
     }
 }
 
-/// What ties a line to its ends: an event's position, or that of a fold's first event.
-fn id(picture: &Picture<'_>, place: usize) -> u64 {
+/// Returns the id by which a line names its ends: an event's position, or that of a fold's first event.
+fn node_id(picture: &Picture<'_>, place: usize) -> u64 {
     let index = match &picture.folded.drawn[place] {
         Drawn::Event(index) => *index,
         Drawn::Fold { members, .. } => members.first().copied().unwrap_or_default(),
@@ -128,11 +128,11 @@ fn id(picture: &Picture<'_>, place: usize) -> u64 {
     picture.graph.nodes()[index].event.position.0
 }
 
-fn edge(layout: &Layout, sizes: &[(u32, u32)], from: usize, to: usize) -> String {
+fn edge_path(layout: &Layout, sizes: &[(u32, u32)], from: usize, to: usize) -> String {
     let (a, b) = (layout.places[from], layout.places[to]);
     let middle = |place: Place, node: usize| place.x + sizes[node].0 as i32 / 2;
     if b.y <= a.y {
-        // Back up, around the right side: a circle, or an effect before its cause.
+        // The edge leads back up, around the right side. It closes a cycle, or its effect precedes its cause.
         let (x1, x2) = (a.x + sizes[from].0 as i32, b.x + sizes[to].0 as i32);
         let (y1, y2) = (a.y + NODE_HEIGHT as i32 / 2, b.y + NODE_HEIGHT as i32 / 2);
         let out = x1.max(x2) + 36;
@@ -156,14 +156,14 @@ fn key_edges(picture: &Picture<'_>, layout: &Layout, sizes: &[(u32, u32)]) -> Ma
                     let (x1, x2) = (a.x + 10, b.x + 10);
                     format!("M{x1} {}C{} {} {} {} {x2} {}", a.y + 48, x1 - 30, a.y + 70, x2 - 30, b.y - 22, b.y)
                 };
-                path.same-key d=(d) data-from=(id(picture, *from)) data-to=(id(picture, *to)) {}
+                path.same-key d=(d) data-from=(node_id(picture, *from)) data-to=(node_id(picture, *to)) {}
             }
         }
     }
 }
 
 /// The type, and the amount of money that the event is about.
-fn name(declared: Option<&Declared>, node: &Node) -> String {
+fn node_title(declared: Option<&Declared>, node: &Node) -> String {
     let name = node.name(NAME_CHARS_MAX);
     match declared.and_then(|declared| declared.amount(&node.event)) {
         Some(amount) => format!("{name} {amount}"),
@@ -203,12 +203,12 @@ fn badge_width(badges: &[Badge]) -> u32 {
     badges.iter().map(|badge| text_width(&badge.text) + 16).sum()
 }
 
-fn width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u32 {
+fn node_width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u32 {
     match drawn {
         Drawn::Event(index) => {
             let node = &picture.graph.nodes()[*index];
             // Bold letters are wider.
-            let name = text_width(&name(declared, node)) * 11 / 10 + 8;
+            let name = text_width(&node_title(declared, node)) * 11 / 10 + 8;
             let since = node.since_cause_us.map_or(0, |since| text_width(&signed(since)) + 12);
             let below = text_width(&shortened(&subtitle(node), NAME_CHARS_MAX)) + since;
             (44 + name.max(below)).max(badge_width(&badges(picture, node)) + 16).max(NODE_WIDTH_MIN)
@@ -217,7 +217,7 @@ fn width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u
     }
 }
 
-fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Markup {
+fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Markup {
     let event = &node.event;
     let symbol = picture.cast.symbol(event.source.as_str());
     let Place { x, y } = place;
@@ -248,7 +248,7 @@ fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place:
             title { (label) @if let Some(mark) = picture.graph.mark(node) { ", " (mark) } }
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
             (glyph(&symbol, x + 20, y + 24))
-            text.name x=(x + 40) y=(y + 20) { (name(declared, node)) }
+            text.name x=(x + 40) y=(y + 20) { (node_title(declared, node)) }
             text.sub x=(x + 40) y=(y + 37) { (shortened(&subtitle(node), NAME_CHARS_MAX)) }
             @if let Some(since) = &since { text.since x=(right - 8) y=(y + 37) { (since) } }
             @for (left, width, badge) in &badges {
@@ -261,6 +261,7 @@ fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place:
     }
 }
 
+/// Draws the node that stands for the events of a fold.
 fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, place: Place, width: u32) -> Markup {
     let Place { x, y } = place;
     let nodes = || members.iter().map(|index| &picture.graph.nodes()[*index]);

@@ -1,7 +1,7 @@
 //! Places the nodes of a flow on a grid of few columns, so that a large map grows downwards and needs no zoom.
 //!
-//! * A node stands below its causes, in the free cell nearest to the commonest one. An arrow that closes a loop leads up.
-//! * Of the effects of a node, that from which most follows chooses first. So the main path is straight.
+//! * A node is placed below its causes, in the free cell nearest to the commonest one. An arrow that closes a loop leads up.
+//! * Among the effects of a node, the one with the most events downstream is placed first. So the main path is straight.
 //! * Unconnected parts do not mix. Each takes the first free rectangle, the largest first.
 
 use std::{
@@ -19,7 +19,7 @@ use crate::{
     layout,
 };
 
-/// So many boxes fit side by side on a laptop's screen.
+/// This many boxes fit side by side on a laptop's screen.
 const COLUMNS: usize = 5;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,33 +32,33 @@ pub(super) struct Cell {
 pub(super) fn cells(flow: &Flow) -> Vec<Cell> {
     let ranking = Ranking::of(flow);
     let edges: Vec<_> = flow.arrows.iter().map(|arrow| (arrow.from, arrow.to)).collect();
-    let mut parts = layout::parts(flow.nodes.len(), &edges);
+    let mut parts = layout::components(flow.nodes.len(), &edges);
     parts.sort_by_key(|part| Reverse(part.len()));
     let mut cells = vec![Cell::default(); flow.nodes.len()];
     // The first free row of each column.
     let mut free = [0; COLUMNS];
     for part in parts {
-        let own = ranking.place(part);
-        let left = own.values().map(|cell| cell.column).min().unwrap_or_default();
-        let width = own.values().map(|cell| cell.column - left + 1).max().unwrap_or(1);
-        let height = own.values().map(|cell| cell.row + 1).max().unwrap_or(1);
+        let part_cells = ranking.place(part);
+        let left = part_cells.values().map(|cell| cell.column).min().unwrap_or_default();
+        let width = part_cells.values().map(|cell| cell.column - left + 1).max().unwrap_or(1);
+        let height = part_cells.values().map(|cell| cell.row + 1).max().unwrap_or(1);
         let corners = free.windows(width).enumerate();
         let corners = corners.map(|(column, rows)| Cell { row: rows.iter().copied().fold(0, usize::max), column });
         let corner = corners.min().unwrap_or_default();
         free[corner.column..corner.column + width].fill(corner.row + height);
-        for (node, cell) in own {
+        for (node, cell) in part_cells {
             cells[node] = Cell { row: corner.row + cell.row, column: corner.column + cell.column - left };
         }
     }
     cells
 }
 
-/// What decides the places, by node.
+/// The data that decides where each node is placed. Each vector is indexed by node.
 struct Ranking<'a> {
-    /// The arrows that lead down to it, the commonest first.
+    /// The arrows that lead down to the node, the commonest first.
     incoming: Vec<Vec<&'a Arrow>>,
     depths: Vec<usize>,
-    /// The events on the heaviest path that begins at it.
+    /// The number of events on the heaviest path that begins at the node.
     weights: Vec<u64>,
 }
 

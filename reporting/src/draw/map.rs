@@ -18,28 +18,28 @@ use crate::{
 const HEIGHT: i32 = 52;
 const MARGIN: i32 = 20;
 const LINES_APART: i32 = 12;
-/// More lines cannot be told apart, and each is routed around all others.
+/// A map has at most this many edges. More cannot be told apart, and each is routed around all others.
 const EDGES_MAX: usize = 400;
 
-/// From whom, to whom, and how many events of each type.
+/// For each source and receiver, the number of events of each type.
 pub type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
 
-/// What an edge has besides its sum.
+/// What an edge shows besides its total.
 #[derive(Default)]
 pub(crate) struct Edge {
     /// The address of its events.
     pub(crate) link: Option<String>,
-    /// How much of it is forged, in words.
+    /// A label that says how much of it is forged.
     pub(crate) mark: Option<String>,
 }
 
-/// Draws it. `link` is the address of a service's page.
+/// Draws the map. `link` gives the address of a service's page.
 pub fn draw(flows: &Flows, symbols: &Symbols, link: &dyn Fn(&str) -> Option<String>) -> Markup {
-    of_services(flows, symbols, link, &|_| Edge::default())
+    draw_services(flows, symbols, link, &|_| Edge::default())
 }
 
 /// Draws the map of services, with marks and links on its edges.
-pub(crate) fn of_services(
+pub(crate) fn draw_services(
     flows: &Flows,
     symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,
@@ -51,15 +51,15 @@ pub(crate) fn of_services(
     let mut names: Vec<&str> = flows.keys().flat_map(|(from, to)| [from.as_str(), to.as_str()]).collect();
     names.sort_unstable();
     names.dedup();
-    // Two services that talk to each other would be a circle: the first in the order of names leads.
+    // Two services that send to each other would form a cycle. The one whose name sorts first is placed above.
     let all = edges(flows, &names);
     let downwards: Vec<_> =
         all.iter().copied().filter(|(from, to)| from < to || !all.contains(&(*to, *from))).collect();
-    drawn(flows, &names, &downwards, symbols, link, &grouped, edge)
+    draw_map(flows, &names, &downwards, symbols, link, &grouped, edge)
 }
 
-/// Draws the map of accounts, which stand from top to bottom in the order of `names`. `shown` writes an amount.
-pub(crate) fn of_money(
+/// Draws the map of accounts, from top to bottom in the order of `names`. `shown` formats an amount.
+pub(crate) fn draw_accounts(
     flows: &Flows,
     names: &[&str],
     symbols: &Symbols,
@@ -79,7 +79,7 @@ pub(crate) fn of_money(
         downwards.sort_unstable_by_key(|(from, to)| (*to, *from));
         downwards.dedup_by_key(|(_, to)| *to);
     }
-    drawn(flows, names, &downwards, symbols, link, shown, edge)
+    draw_map(flows, names, &downwards, symbols, link, shown, edge)
 }
 
 fn too_many(flows: &Flows) -> Markup {
@@ -91,7 +91,7 @@ fn edges(flows: &Flows, names: &[&str]) -> Vec<(usize, usize)> {
     flows.keys().map(|(from, to)| (place(from), place(to))).collect()
 }
 
-fn drawn(
+fn draw_map(
     flows: &Flows,
     names: &[&str],
     downwards: &[(usize, usize)],
@@ -101,34 +101,34 @@ fn drawn(
     edge: &dyn Fn(&(String, String)) -> Edge,
 ) -> Markup {
     let widths: Vec<u32> = names.iter().map(|name| (text_width(name) * 11 / 10 + 72).max(140)).collect();
-    let spread: Vec<(u32, u32)> = widths.iter().map(|width| (width + 30, HEIGHT as u32 + 24)).collect();
-    let places = layout::layers(&spread, downwards).places;
+    let padded: Vec<(u32, u32)> = widths.iter().map(|width| (width + 30, HEIGHT as u32 + 24)).collect();
+    let places = layout::layers(&padded, downwards).places;
     let boxes: Vec<Rectangle> = places
         .iter()
         .zip(widths)
         .map(|(place, width)| Rectangle { x: place.x, y: place.y, width: width as i32, height: HEIGHT })
         .collect();
-    let looks: Vec<Edge> = flows.keys().map(edge).collect();
+    let extras: Vec<Edge> = flows.keys().map(edge).collect();
     let total = |(types, look): (&BTreeMap<String, u64>, &Edge)| {
         shown(types.values().sum()) + &look.mark.as_ref().map(|mark| format!(" · {mark}")).unwrap_or_default()
     };
-    let totals: Vec<String> = flows.values().zip(&looks).map(total).collect();
-    let (routes, all) = routes::between(&boxes, &edges(flows, names), &totals, LINES_APART);
-    let (width, height) = (all.width + 2 * MARGIN, all.height + 2 * MARGIN);
+    let totals: Vec<String> = flows.values().zip(&extras).map(total).collect();
+    let (routes, bounds) = routes::between(&boxes, &edges(flows, names), &totals, LINES_APART);
+    let (width, height) = (bounds.width + 2 * MARGIN, bounds.height + 2 * MARGIN);
     html! {
         svg.map xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
-            viewBox={ (all.x - MARGIN) " " (all.y - MARGIN) " " (width) " " (height) } role="group"
+            viewBox={ (bounds.x - MARGIN) " " (bounds.y - MARGIN) " " (width) " " (height) } role="group"
             aria-label={ "Map of " (count(names.len() as u64, "participant", "participants")) "; the same as a table stands below it" } {
-            (super::graph::arrows())
-            @for ((route, types), look) in routes.iter().zip(flows.values()).zip(&looks) {
+            (super::graph::arrow_defs())
+            @for ((route, types), look) in routes.iter().zip(flows.values()).zip(&extras) {
                 a href=[&look.link] {
                     path.edge.forged[look.mark.is_some()] d=(route.path) marker-end="url(#arrow)" {
                         title { @for (name, number) in types { (shown(*number)) " " (name) "\n" } }
                     }
                 }
             }
-            // Each sum has a ground of its own above all lines, so that no line passes for a digit or hides a point.
-            @for ((route, total), look) in routes.iter().zip(&totals).zip(&looks) {
+            // Each total has its own background above all lines, so that no line looks like a digit or hides a decimal point.
+            @for ((route, total), look) in routes.iter().zip(&totals).zip(&extras) {
                 @if let Some(Rectangle { x, y, width, height }) = route.label {
                     a.sum.forged[look.mark.is_some()] href=[&look.link] tabindex="-1" {
                         rect x=(x) y=(y) width=(width) height=(height) rx="6" {}

@@ -12,13 +12,13 @@ mod routes;
 pub use dacapo_picture::diagram as spacetime;
 pub(crate) use dacapo_picture::diagram::text_width;
 
-/// The former lanes. It draws the graph.
+/// Deprecated: draws the graph instead of lanes.
 #[deprecated(note = "use `graph`")]
 pub mod lanes {
     pub use super::graph::draw_plainly as draw;
 }
 
-/// The former timeline. It draws the graph.
+/// Deprecated: draws the graph instead of a timeline.
 #[deprecated(note = "use `graph`")]
 pub mod timeline {
     pub use super::graph::draw_plainly as draw;

@@ -1,11 +1,11 @@
-//! Lines between boxes that stand in rows. A line bends only between two rows, and crosses a row straight, through a
-//! gap. So it runs behind no box. All boxes have the same height.
+//! Routes lines between boxes that are arranged in rows. A line bends only between two rows, and crosses a row straight,
+//! through a gap. So it never runs behind a box. All boxes have the same height.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
 use super::text_width;
 
-/// How far a line between boxes of one row is pulled below it; less than there is between rows.
+/// How far a line between boxes of one row is pulled below that row. It is less than the space between rows.
 const DIP: i32 = 64;
 const LABEL_HEIGHT: i32 = 18;
 
@@ -13,7 +13,7 @@ type Point = (i32, i32);
 /// A cubic curve.
 type Curve = [Point; 4];
 
-/// By its upper left corner and its size.
+/// A rectangle, given by its upper left corner and its size.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Rectangle {
     pub(super) x: i32,
@@ -24,14 +24,14 @@ pub(super) struct Rectangle {
 
 /// A line.
 pub(super) struct Route {
-    /// As SVG writes it.
+    /// The `d` attribute of an SVG path.
     pub(super) path: String,
-    /// The place of its label; none if it would cover something wherever it stood.
+    /// The position of its label. `None` if the label would cover something at every position.
     pub(super) label: Option<Rectangle>,
 }
 
-/// A line for each edge, and the rectangle that holds boxes, lines and labels. Lines that cross a row keep `apart` from
-/// each other and from its boxes.
+/// Returns a line for each edge, and the bounds of all boxes, lines and labels. Lines that cross a row keep the distance
+/// `apart` from each other and from its boxes.
 pub(super) fn between(
     boxes: &[Rectangle],
     edges: &[(usize, usize)],
@@ -39,7 +39,7 @@ pub(super) fn between(
     apart: i32,
 ) -> (Vec<Route>, Rectangle) {
     let (mut crossings, mut covered) = (BTreeSet::new(), boxes.to_vec());
-    let (mut routes, mut passed) = (Vec::new(), Vec::new());
+    let (mut routes, mut extents) = (Vec::new(), Vec::new());
     let lines: Vec<Vec<Curve>> =
         (0..edges.len()).map(|edge| curves(boxes, edges, edge, apart, &mut crossings)).collect();
     let mut points = BTreeSet::new();
@@ -70,13 +70,13 @@ pub(super) fn between(
         let label =
             places.filter(|place| !covered.iter().any(|other| other.overlaps(around(*place)))).min_by_key(others_below);
         covered.extend(label.map(around));
-        passed.extend(curves.iter().flatten().map(|point| Rectangle::around(*point, 0, 0)));
+        extents.extend(curves.iter().flatten().map(|point| Rectangle::around(*point, 0, 0)));
         routes.push(Route { path, label: label.map(around) });
     }
-    (routes, covered.into_iter().chain(passed).reduce(Rectangle::with).unwrap_or_default())
+    (routes, covered.into_iter().chain(extents).reduce(Rectangle::enclose).unwrap_or_default())
 }
 
-/// The bends of an edge, one between each two rows. `crossings` are the places where lines cross rows.
+/// Returns the curves of an edge, one between each two rows. `crossings` are the points where lines cross rows.
 fn curves(
     boxes: &[Rectangle],
     edges: &[(usize, usize)],
@@ -95,8 +95,8 @@ fn curves(
     for y in rows {
         let wanted = points[points.len() - 1].0.midpoint(bottom.0) / apart * apart;
         let is_free = |x: &i32| {
-            let way = Rectangle { x: x - apart, y, width: 2 * apart, height: from.height };
-            !crossings.contains(&(*x, y)) && !boxes.iter().any(|one| one.overlaps(way))
+            let corridor = Rectangle { x: x - apart, y, width: 2 * apart, height: from.height };
+            !crossings.contains(&(*x, y)) && !boxes.iter().any(|one| one.overlaps(corridor))
         };
         let mut near = (0..i32::MAX / 2).step_by(apart as usize).flat_map(|away| [wanted + away, wanted - away]);
         let x = near.find(is_free).unwrap_or(wanted);
@@ -111,7 +111,7 @@ fn curves(
     points.as_chunks().0.iter().map(bend).collect()
 }
 
-/// Where an end of an edge touches its box. The lines on one side are spread over it, in the order of their other ends.
+/// Returns where an end of an edge touches its box. The lines on one side are spread out in the order of their other ends.
 fn port(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, end: usize) -> Point {
     let seen_from = |edge: usize, end: usize| {
         let ends: [usize; 2] = edges[edge].into();
@@ -120,13 +120,13 @@ fn port(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, end: usize) 
     };
     let (side, order) = seen_from(edge, end);
     let all = (0..edges.len()).flat_map(|edge| [seen_from(edge, 0), seen_from(edge, 1)]);
-    let beside: Vec<_> = all.filter(|(other, _)| *other == side).collect();
-    let before = beside.iter().filter(|(_, other)| *other < order).count() as i32;
+    let same_side: Vec<_> = all.filter(|(other, _)| *other == side).collect();
+    let before = same_side.iter().filter(|(_, other)| *other < order).count() as i32;
     let (own, is_top) = (boxes[side.0], side.1);
-    (own.x + own.width * (before + 1) / (beside.len() as i32 + 1), if is_top { own.y } else { own.y + own.height })
+    (own.x + own.width * (before + 1) / (same_side.len() as i32 + 1), if is_top { own.y } else { own.y + own.height })
 }
 
-/// The point after a share of a curve.
+/// Returns the point of a Bézier curve at the parameter `share`, which runs from 0 to 1.
 fn at(curve: &Curve, share: f64) -> Point {
     let rest = 1.0 - share;
     let weights = [rest * rest * rest, 3.0 * rest * rest * share, 3.0 * rest * share * share, share * share * share];
@@ -142,12 +142,12 @@ impl Rectangle {
     }
 
     fn overlaps(self, other: Self) -> bool {
-        let both = self.with(other);
+        let both = self.enclose(other);
         both.width < self.width + other.width && both.height < self.height + other.height
     }
 
-    /// The smallest one that holds both.
-    fn with(self, other: Self) -> Self {
+    /// Returns the smallest rectangle that contains both.
+    fn enclose(self, other: Self) -> Self {
         let (x, y) = (self.x.min(other.x), self.y.min(other.y));
         let (right, bottom) =
             ((self.x + self.width).max(other.x + other.width), (self.y + self.height).max(other.y + other.height));

@@ -1,4 +1,4 @@
-//! The variants of declared workflows as JSON. It has all members of the file for guessed ones.
+//! Exports the variants of declared workflows as JSON. The file has all members of the file for guessed workflows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::{
     workflows::{Campaigns, InCampaign},
 };
 
-/// Variants of each workflow in the file. Violated and stuck ones come first, and then the commonest.
+/// The file has at most this many variants of each workflow. Violated and stuck ones come first, and then the commonest.
 const VARIANTS_MAX: usize = 2_000;
 
 pub(crate) fn json(
@@ -26,7 +26,7 @@ pub(crate) fn json(
     for of_workflow in all.chunk_by(|one, next| one.declaration == next.declaration) {
         let total: u64 = of_workflow.iter().map(|variant| variant.count).sum();
         for variant in of_workflow.iter().take(VARIANTS_MAX) {
-            let mut entry = entry(snapshot, variant, campaigns)?;
+            let mut entry = variant_json(snapshot, variant, campaigns)?;
             entry["share"] = json!(variant.count as f64 / total as f64);
             entry["examples"] = examples(log, snapshot, variant, selection)?.into();
             variants.push(entry);
@@ -43,7 +43,7 @@ pub(crate) fn json(
     }))
 }
 
-fn entry(snapshot: &Snapshot<'_>, variant: &Variant, campaigns: &Campaigns) -> Result<Value, LogError> {
+fn variant_json(snapshot: &Snapshot<'_>, variant: &Variant, campaigns: &Campaigns) -> Result<Value, LogError> {
     let (workflow, path) = (&snapshot.rules.list()[variant.declaration].name, snapshot.path(variant)?);
     let (simulated, run) = match campaigns.judge_path(workflow, &path, variant.state) {
         InCampaign::Unknown => ("unknown", None),
@@ -80,12 +80,12 @@ fn entry(snapshot: &Snapshot<'_>, variant: &Variant, campaigns: &Campaigns) -> R
 }
 
 fn without_order(path: &Path) -> Value {
-    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for step in &path.steps {
-        *times.entry(step.as_str()).or_default() += 1;
+        *counts.entry(step.as_str()).or_default() += 1;
     }
-    let steps: BTreeSet<&str> = times.keys().copied().collect();
-    let repeated: Vec<_> = steps.iter().filter(|step| times[**step] > 1).collect();
+    let steps: BTreeSet<&str> = counts.keys().copied().collect();
+    let repeated: Vec<_> = steps.iter().filter(|step| counts[**step] > 1).collect();
     json!({ "begins": path.steps.first(), "ends": path.last(), "steps": steps, "repeated": repeated })
 }
 

@@ -11,7 +11,7 @@ use crate::{
     run::Run,
 };
 
-/// Writes it.
+/// Writes a causation graph.
 pub fn graph(graph: &Graph) -> String {
     let mut out = String::from("digraph causes {\n  node [shape=box, style=rounded, fontname=\"sans-serif\"];\n");
     for node in graph.nodes() {
@@ -24,7 +24,7 @@ pub fn graph(graph: &Graph) -> String {
             (true, true) => ", penwidth=2",
             (true, false) => "",
         };
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(out, "  e{} [label=\"{label}\"{mark}];", event.position);
     }
     for node in graph.nodes() {
@@ -42,10 +42,10 @@ pub fn graph(graph: &Graph) -> String {
     out
 }
 
-/// The types of a log, from causes to effects. `part` says which events were read.
+/// Writes the flow map of a log. `part` says which events were read.
 pub(crate) fn flow(flow: &Flow, part: &str) -> String {
     let mut out = String::from("digraph flow {\n  node [shape=box, style=rounded, fontname=\"sans-serif\"];\n");
-    // Writing to a text cannot fail.
+    // Writing to a `String` cannot fail.
     let _ = writeln!(out, "  label=\"{}\";", escaped(part));
     for (index, node) in flow.nodes.iter().enumerate() {
         let label = escaped(&node.lines().join("\n")).replace('\n', "\\n");
@@ -77,7 +77,7 @@ pub fn hosts(run: &Run) -> String {
     for ((from, to, text), times) in sent {
         let [from, to, text] = [from, to, text].map(escaped);
         let times = if times > 1 { format!(" ({times} times)") } else { String::new() };
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(out, "  \"{from}\" -> \"{to}\" [label=\"{text}{times}\"];");
     }
     out + "}\n"

@@ -18,14 +18,14 @@ use crate::{
     words::{count, grouped},
 };
 
-/// Correlations whose graphs are drawn.
+/// The graphs of at most this many correlations are drawn.
 const GRAPHS_MAX: usize = 3;
 
-/// Makes the page.
+/// Renders a run as a page.
 pub fn run(run: &Run, declared: Option<&Declared>) -> Result<String, StoreError> {
     let detail = Detail::of(run);
-    // The rails of a failed id have its causes.
-    let graphs = if detail.breach.is_some() { Vec::new() } else { graphs(run, declared)? };
+    // If an id has broken a declaration, the page shows its events with their causes already.
+    let graphs = if detail.breach.is_some() { Vec::new() } else { draw_graphs(run, declared)? };
     Ok(file::page_with(run, &detail, declared, &graphs))
 }
 
@@ -34,7 +34,7 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
     let title = if title.is_empty() { "Events" } else { title };
     let folded = graph.fold(&Folding::default());
     let event = &|node: &Node| Some(format!("#e{}", node.event.position));
-    let picture = Picture { event, ..Picture::still(graph, &folded, symbols, outcomes) };
+    let picture = Picture { event, ..Picture::without_links(graph, &folded, symbols, outcomes) };
     let body = html! {
         h1.mono { (title) }
         p.faint { (count(graph.nodes().len() as u64, "event", "events"))
@@ -52,8 +52,8 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
     alone(title, &[], &body)
 }
 
-/// The correlations of the events that the violation is about, with the first of them that is the newest.
-fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreError> {
+/// Draws the correlations of the events that the violation is about, beginning with that of the newest event.
+fn draw_graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreError> {
     let Some(violation) = run.manifest.violation.as_ref().filter(|_| run.has_bus()) else { return Ok(Vec::new()) };
     let mut log = Log::of_run(run)?;
     let standing = log.standing()?;
@@ -76,7 +76,7 @@ fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreEr
         let symbols = Symbols::of(standing.services.iter().map(|service| service.name.as_str()).chain(["$bus"]));
         let folded = graph.fold(&Folding::default());
         let selected = events.iter().map(|event| event.position).find(|position| positions.contains(position));
-        let picture = Picture { selected, ..Picture::still(&graph, &folded, &symbols, &outcomes) };
+        let picture = Picture { selected, ..Picture::without_links(&graph, &folded, &symbols, &outcomes) };
         drawn.push(html! {
             @match declared.and_then(|declared| events.iter().find_map(|event| declared.title(event))) {
                 Some(title) => h3 { (title) " " span.faint.mono { (correlation) } },

@@ -7,7 +7,7 @@ use dacapo_picture::detail::Detail;
 
 use crate::run::Run;
 
-/// An event a line, as the bus's HTTP answers them.
+/// Writes a line for each event, in the format of the bus's HTTP responses.
 pub fn events(events: &[Arc<Event>]) -> String {
     let mut out = String::new();
     for event in events {
@@ -18,7 +18,7 @@ pub fn events(events: &[Arc<Event>]) -> String {
     out
 }
 
-/// A record a line, as `replay --trace` writes them.
+/// Writes a line for each record, as `replay --trace` does.
 pub fn records(run: &Run) -> String {
     Detail::of(run).trace(&run.records)
 }

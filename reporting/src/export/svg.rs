@@ -14,13 +14,13 @@ use crate::{
     symbols::Symbols,
 };
 
-/// Rows of a run in one picture: what a browser still shows. A longer run is shown around its point, and says so.
+/// A picture has at most this many rows, which a browser can still show. A longer run is cut around its point of interest.
 pub const ROWS_MAX: usize = 2_000;
 
-/// For whom a picture is drawn.
+/// The colour scheme of a picture.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Theme {
-    /// As those who look at it prefer.
+    /// Follows the viewer's preference.
     #[default]
     Either,
     /// Dark on light.
@@ -39,7 +39,7 @@ pub fn themed(svg: &str, theme: Theme) -> String {
 }
 
 /// Puts the stylesheet into a picture.
-pub(super) fn dressed(svg: &str) -> String {
+pub(super) fn with_style(svg: &str) -> String {
     let at = svg.find('>').map_or(0, |at| at + 1);
     let (head, rest) = svg.split_at(at);
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{head}<style>{}</style>{rest}\n", STYLE.replace('<', "&lt;"))
@@ -53,23 +53,24 @@ pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes) -> String {
 /// Draws a graph with amounts of money on the cards.
 pub(crate) fn graph_with(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
     let folded = graph.fold(&Folding::default());
-    let picture = Picture::still(graph, &folded, symbols, outcomes);
-    dressed(&draw::graph::draw_with(&picture, declared).into_string())
+    let picture = Picture::without_links(graph, &folded, symbols, outcomes);
+    with_style(&draw::graph::draw_with(&picture, declared).into_string())
 }
 
-/// The former lanes. It draws the graph.
+/// Deprecated: draws the graph instead of lanes.
 #[deprecated(note = "use `graph`")]
 pub fn lanes(events: &Graph, symbols: &Symbols) -> String {
     graph(events, symbols, &Outcomes::default())
 }
 
-/// The former timeline. It draws the graph.
+/// Deprecated: draws the graph instead of a timeline.
 #[deprecated(note = "use `graph`")]
 pub fn timeline(events: &Graph, symbols: &Symbols) -> String {
     graph(events, symbols, &Outcomes::default())
 }
 
-/// The space-time diagram of a run: the last so many rows before its point ([`ROWS_MAX`] at most), and a few after it.
+/// Draws the space-time diagram of a run: up to `rows_max` rows that end at its point of interest. Without `rows_max`, it
+/// has up to [`ROWS_MAX`] rows, which end a little after that point.
 pub fn run(run: &Run, rows_max: Option<usize>) -> String {
     let rows = Rows::of(run, false);
     let diagram = Diagram::of(run, &rows);
@@ -77,17 +78,17 @@ pub fn run(run: &Run, rows_max: Option<usize>) -> String {
     let to = (at + 1 + rows_max.map_or(20, |_| 0)).min(rows.rows.len());
     let from = to.saturating_sub(rows_max.unwrap_or(ROWS_MAX).clamp(1, ROWS_MAX));
     let (head, picture) = (diagram.head().into_string(), diagram.window(from, to, Some(run.point())).into_string());
-    // The names of the lanes stand above: two pictures, one below the other.
+    // The names of the lanes are a picture of their own, above the diagram.
     let (width, height) = diagram.size(from, to);
     let below = picture.replacen("<svg ", &format!("<svg y=\"{}\" ", Diagram::HEAD), 1);
-    dressed(&format!(
+    with_style(&format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"whole\" width=\"{width}\" height=\"{0}\" viewBox=\"0 0 {width} {0}\">\
          <rect class=\"paper\" width=\"{width}\" height=\"{0}\"></rect>{head}{below}</svg>",
         height + Diagram::HEAD
     ))
 }
 
-/// Sources of events, for those who have no services at hand.
+/// Returns symbols for the sources of these events, for callers that have no list of services.
 pub fn symbols_of(events: &[Arc<Event>]) -> Symbols {
     Symbols::of(events.iter().map(|event| event.source.as_str()))
 }

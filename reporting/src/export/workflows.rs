@@ -5,7 +5,7 @@ use dacapo_picture::frame::zoomable;
 use maud::html;
 use serde_json::{Value, json};
 
-use super::{dot, html::alone, svg::dressed};
+use super::{dot, html::alone, svg::with_style};
 use crate::{
     calendar, draw,
     filter::{Filter, What},
@@ -15,7 +15,7 @@ use crate::{
     workflows::{Beginning, Campaigns, Coverage, Part, Row, Span, WorkflowCounts, awaited},
 };
 
-/// Examples of a variant in the file.
+/// The file has at most this many examples of a variant.
 pub(super) const EXAMPLES_MAX: usize = 20;
 
 /// The workflows that began in the newest part of a span.
@@ -40,7 +40,7 @@ impl Workflows {
         let span = span_of(log, filter)?;
         let standing = log.standing()?;
         let counts = WorkflowCounts::of(log, &standing, span, None)?;
-        Ok(Self { flow: Flow::of(log, &standing, &counts, Readers::new(), declared)?, counts })
+        Ok(Self { flow: Flow::build(log, &standing, &counts, Readers::new(), declared)?, counts })
     }
 
     /// Says how to get the rest, if only a part of the span was read.
@@ -93,7 +93,7 @@ fn span_of(log: &mut Log, filter: &Filter) -> Result<Span, LogError> {
 }
 
 pub(crate) fn svg(flow: &Flow, part: Part) -> String {
-    dressed(&draw::flow::draw(flow, Some(&flow.caption(part)), &|_| None).into_string())
+    with_style(&draw::flow::draw(flow, Some(&flow.caption(part)), &|_| None).into_string())
 }
 
 pub(crate) fn json(counts: &WorkflowCounts, campaigns: &Campaigns) -> Value {

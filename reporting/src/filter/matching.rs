@@ -1,4 +1,4 @@
-//! Whether an event is wanted.
+//! Decides whether an event matches a filter.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,7 @@ use dacapo_core::{Event, EventId, json};
 use super::{Bound, Comparison, EventOutcomes, Field, Filter, Value, What, glob};
 
 impl Filter {
-    /// Whether the event is wanted. How services fared with it is asked for only where it matters.
+    /// Whether the event matches. `outcomes` is read only by `service:` and `status:` terms.
     pub fn matches(&self, event: &Event, outcomes: &EventOutcomes) -> bool {
         self.terms.iter().all(|term| term.what.holds(event, outcomes) != term.negated)
     }
@@ -35,7 +35,7 @@ impl What {
             Self::Before(Bound::Position(position)) => event.position < *position,
             Self::After(Bound::Time(time)) => event.time >= *time,
             Self::Before(Bound::Time(time)) => event.time < *time,
-            // Resolved before any event is looked at.
+            // These bounds are resolved before any event is matched.
             Self::After(Bound::Since(_)) | Self::Before(Bound::Since(_)) => false,
             Self::Payload { path, comparison, value } => {
                 let text = json::readable(event.data.as_str());
@@ -54,7 +54,7 @@ impl What {
     }
 }
 
-/// Whether the text is in there, in whatever case.
+/// Returns whether `found` contains `text`, ignoring case.
 fn contains(found: &str, text: &str) -> bool {
     if found.is_ascii() && text.is_ascii() {
         let (found, text) = (found.as_bytes(), text.as_bytes());
@@ -63,8 +63,7 @@ fn contains(found: &str, text: &str) -> bool {
     found.to_lowercase().contains(&text.to_lowercase())
 }
 
-/// A field that is not of the value's kind compares with it in no way but being different. Numbers are compared to the
-/// last digit.
+/// Compares a field with a value. If their kinds differ, only `!=` holds. Numbers are compared exactly.
 fn compares(found: &json::Value<'_>, comparison: Comparison, value: &Value) -> bool {
     let wanted = match value {
         Value::Number(number) => Cow::Owned(number.to_string()),

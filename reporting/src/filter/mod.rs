@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{NameError, Position, WallTime};
 
-/// Whether a text is as a pattern says; `*` stands for any characters, or none.
+/// Whether a text matches a pattern, in which `*` stands for any characters, or none.
 pub use dacapo_core::glob::matches as glob;
 
 /// For `--help`, and for the viewer's page of help.
@@ -57,18 +57,18 @@ pub struct Filter {
 pub struct Term {
     /// It must not hold.
     pub negated: bool,
-    /// What is looked at.
+    /// The condition.
     pub what: What,
 }
 
-/// What a term looks at.
+/// The condition of a term.
 #[derive(Debug, Clone, PartialEq)]
 pub enum What {
     /// A part of the event; one of the patterns must match.
     Field(Field, Vec<String>),
-    /// A service has handled it, or was to: one of the patterns must match its name.
+    /// A service has handled the event, or is to handle it, and one of the patterns matches that service's name.
     Service(Vec<String>),
-    /// How services fared with it: one of these.
+    /// The event has one of these statuses with some service.
     Status(Vec<Status>),
     /// At or after a time, or after a position.
     After(Bound),
@@ -80,10 +80,10 @@ pub enum What {
         path: String,
         /// How it is compared.
         comparison: Comparison,
-        /// With what.
+        /// The value that it is compared with.
         value: Value,
     },
-    /// The type, the key or the payload contains this, in capitals or not.
+    /// The type, the key or the payload contains this text, ignoring case.
     Text(String),
 }
 
@@ -108,7 +108,7 @@ impl Field {
     /// All of them.
     pub const ALL: [Self; 6] = [Self::Key, Self::Type, Self::Correlation, Self::Causation, Self::Source, Self::Id];
 
-    /// As it is written.
+    /// Its name in a filter.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Key => "key",
@@ -121,21 +121,21 @@ impl Field {
     }
 }
 
-/// How a service fared with an event.
+/// How far a service has come with an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
-    /// It handled it.
+    /// The service has handled the event.
     Completed,
-    /// It handled it, and not at the first attempt.
+    /// The service has handled the event, but not at the first attempt.
     Redelivered,
-    /// It was told to pass it over.
+    /// The service was told to skip the event.
     Skipped,
-    /// Its lane is parked here.
+    /// The service's lane is parked at the event.
     Parked,
-    /// It takes the event and has not ended it.
+    /// The service takes the event, and has not ended it.
     Pending,
-    /// What it depends on had changed: a completion of it was answered with a conflict, or it was published in vain
-    /// before it entered the log. Only a trace can tell.
+    /// What the event depends on had changed: a completion of it got a conflict, or a publish of it failed before it
+    /// entered the log. Only a trace shows this.
     Conflict,
 }
 
@@ -144,7 +144,7 @@ impl Status {
     pub const ALL: [Self; 6] =
         [Self::Completed, Self::Redelivered, Self::Skipped, Self::Parked, Self::Pending, Self::Conflict];
 
-    /// As it is written.
+    /// Its name in a filter.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Completed => "completed",
@@ -157,7 +157,7 @@ impl Status {
     }
 }
 
-/// A place in the log.
+/// A point in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bound {
     /// By number.
@@ -186,10 +186,10 @@ pub enum Comparison {
 }
 
 impl Comparison {
-    /// The longer ones first, so that the first that fits is the right one.
+    /// Longer signs come first, so that the first match is the right one.
     const ALL: [Self; 6] = [Self::AtLeast, Self::AtMost, Self::Different, Self::Equal, Self::Greater, Self::Less];
 
-    /// As it is written.
+    /// Its sign in a filter.
     pub const fn sign(self) -> &'static str {
         match self {
             Self::Equal => "=",
@@ -207,17 +207,16 @@ impl Comparison {
 pub enum Value {
     /// A number.
     Number(f64),
-    /// A pattern, which only `=` and `!=` take; or a number with more digits than the other kind holds, as it is
-    /// written.
+    /// A pattern, which only `=` and `!=` take; or the text of a number that has more digits than an `f64` holds.
     Text(String),
 }
 
-/// What a filter asks of an event besides what stands in it.
+/// What a filter needs to know about an event besides its content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EventOutcomes {
     /// The services that take it.
     pub services: BTreeSet<String>,
-    /// How they fared.
+    /// The statuses of the event with those services.
     pub statuses: BTreeSet<Status>,
 }
 
@@ -236,16 +235,16 @@ pub enum NoFilter {
     /// There is no value after the colon.
     #[error("{0:?} has no value; write for example key:acc-7")]
     Empty(String),
-    /// No place in the log.
+    /// A bound is neither a position nor a time.
     #[error(
         "{0:?} is not a place in the log; use a position (120), a time since the first event (12.5s), a time today \
          (18:04), or a date (2026-11-21T08:15:00Z)"
     )]
     Bound(String),
-    /// No status.
+    /// There is no such status.
     #[error("there is no status {0:?}; use completed, redelivered, skipped, parked, pending or conflict")]
     Status(String),
-    /// Conflicts, of a log without a trace.
+    /// The filter asks for conflicts, but the log has no trace.
     #[error(
         "status:conflict needs a recorded run, since a store does not record conflicts; record one with \
          `dacapo replay SEED --view`"
@@ -257,7 +256,7 @@ pub enum NoFilter {
     /// An open quotation mark.
     #[error("the closing quotation mark is missing")]
     Quote,
-    /// A value that can be no name.
+    /// A value is not a valid name.
     #[error("{0}")]
     Name(#[from] NameError),
 }
@@ -274,7 +273,7 @@ impl Filter {
         self.terms.iter().any(|term| since(&term.what))
     }
 
-    /// Whether it asks how services fared, which only a store can tell.
+    /// Whether it asks how services processed events, which only a store knows.
     pub fn needs_outcomes(&self) -> bool {
         self.terms.iter().any(|term| matches!(term.what, What::Status(_) | What::Service(_)))
     }
@@ -291,7 +290,7 @@ impl Filter {
         self.terms.iter().any(|term| conflict(&term.what))
     }
 
-    /// Turns times since the log's first event into times.
+    /// Turns the bounds that count from the log's first event into wall times.
     pub fn resolve(&mut self, first: WallTime) {
         for term in &mut self.terms {
             if let What::After(bound) | What::Before(bound) = &mut term.what

@@ -1,10 +1,10 @@
-//! Writing a filter, such that reading it back gives the same.
+//! Prints a filter in a form that parses back to the same filter.
 
 use std::fmt;
 
 use super::{
     Bound, Filter, Status, Term, Value, What,
-    parse::{CURLY, is_grouped, short, written},
+    parse::{CURLY, exact_f64, format_time, is_grouped},
 };
 
 impl fmt::Display for Filter {
@@ -43,7 +43,7 @@ impl fmt::Display for Bound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Position(position) => position.fmt(f),
-            Self::Time(time) => f.write_str(&written(*time)),
+            Self::Time(time) => f.write_str(&format_time(*time)),
             Self::Since(micros) => {
                 let text = format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000);
                 write!(f, "{}s", text.trim_end_matches('0').trim_end_matches('.'))
@@ -57,18 +57,18 @@ impl fmt::Display for Value {
         match self {
             Self::Number(number) => number.fmt(f),
             // `=12` would be read as a number, and `=1'000` refused as one.
-            Self::Text(text) if short(text).is_some() || is_grouped(text) => quoted(text).fmt(f),
-            Self::Text(text) => value(text).fmt(f),
+            Self::Text(text) if exact_f64(text).is_some() || is_grouped(text) => quoted(text).fmt(f),
+            Self::Text(text) => quote_if_needed(text).fmt(f),
         }
     }
 }
 
 fn list(values: &[String]) -> String {
-    values.iter().map(|text| value(text)).collect::<Vec<_>>().join(",")
+    values.iter().map(|text| quote_if_needed(text)).collect::<Vec<_>>().join(",")
 }
 
-/// A value as it is, if nothing in it means anything to the language.
-fn value(text: &str) -> String {
+/// Quotes a value if it contains a character that has a meaning in the language.
+fn quote_if_needed(text: &str) -> String {
     let is_plain =
         |letter: char| !letter.is_whitespace() && !matches!(letter, '"' | ',' | '\\' | '=') && !CURLY.contains(&letter);
     if text.chars().all(is_plain) { text.to_owned() } else { quoted(text) }

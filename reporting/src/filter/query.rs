@@ -1,25 +1,25 @@
-//! What of a filter a store can answer by its indexes.
+//! Turns the part of a filter that a store's indexes can answer into a query.
 
 use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, store::Query};
 
 use super::{Bound, Field, Filter, NoFilter, Term, What, glob};
 
 impl Filter {
-    /// What the store shall look for: it may find more than the filter wants, never less. Patterns of types are
-    /// answered by the types that the log has (`known`; none if nobody knows them).
+    /// Returns a query that finds all matching events, and possibly more. Patterns of types are expanded with `known`, the
+    /// types that the log has, if those are known.
     pub fn query(&self, known: Option<&[EventType]>) -> Result<Query, NoFilter> {
         let mut query = Query::default();
         for Term { what, .. } in self.terms.iter().filter(|term| !term.negated) {
             match what {
                 What::Field(field, values) if values.iter().all(|value| !value.contains('*')) => {
-                    put(&mut query, *field, values)?;
+                    add_values(&mut query, *field, values)?;
                 }
                 What::Field(Field::Type, patterns) if query.types.is_empty() => {
                     let fits = |name: &&EventType| patterns.iter().any(|pattern| glob(pattern, name.as_str()));
                     query.types = known.unwrap_or_default().iter().filter(fits).cloned().collect();
                     if known.is_some() && query.types.is_empty() {
-                        // No type at all would mean every type; a pattern is no event's type.
-                        put(&mut query, Field::Type, patterns)?;
+                        // An empty list would mean every type. So query the patterns themselves, which are not the type of any event.
+                        add_values(&mut query, Field::Type, patterns)?;
                     }
                 }
                 What::After(Bound::Time(time)) => query.from = query.from.max(Some(*time)),
@@ -32,7 +32,7 @@ impl Filter {
         Ok(query)
     }
 
-    /// The positions between which every event lies that it wants, both exclusive: as far as its bounds say.
+    /// Returns the exclusive bounds on the positions of matching events, as far as the filter states them.
     pub fn between(&self) -> (Position, Position) {
         let (mut after, mut before) = (Position::ZERO, Position(u64::MAX));
         for term in &self.terms {
@@ -46,8 +46,8 @@ impl Filter {
     }
 }
 
-/// One exact value goes into the query; several do so only for types, which a query takes several of.
-fn put(query: &mut Query, field: Field, values: &[String]) -> Result<(), NameError> {
+/// Adds exact values to the query. A query takes several types, but only one value of any other field.
+fn add_values(query: &mut Query, field: Field, values: &[String]) -> Result<(), NameError> {
     match (field, values) {
         (Field::Type, values) if query.types.is_empty() => {
             query.types = values.iter().map(|value| EventType::new(value.clone())).collect::<Result<_, _>>()?;

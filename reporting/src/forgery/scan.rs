@@ -1,5 +1,5 @@
-//! The search of a whole log for forged payments. No page waits for it: a page takes the newest few events itself, and
-//! leaves a longer stretch to a thread.
+//! Searches a whole log for forged payments. No page waits for the search: if only a few events are new, the page scans
+//! them itself, and otherwise it leaves them to a background thread.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,11 +18,11 @@ use dacapo_core::{
 use super::{Forgery, among, names_request};
 use crate::{declared::Declared, log::Log};
 
-/// A page looks through so many events itself, which takes a few milliseconds.
-const AT_ONCE_MAX: u64 = 2_000;
-/// Forged payments that are kept; further ones are counted.
-const KEPT_MAX: usize = 10_000;
-/// Events at each end of the log that tell whether its events name requests at all.
+/// A page scans at most this many events itself, which takes a few milliseconds.
+const INLINE_MAX: u64 = 2_000;
+/// At most this many forged payments are stored. Further ones are only counted.
+const STORED_MAX: usize = 10_000;
+/// This many events at each end of the log are sampled to find out whether its events name requests at all.
 const SAMPLE: usize = 200;
 
 /// What has been found so far.
@@ -34,7 +34,7 @@ pub(crate) struct Findings {
     pub(crate) amount: i128,
     /// The log is searched up to here.
     pub(crate) reached: Position,
-    /// Why the search does not get on.
+    /// The error that has stopped the search.
     pub(crate) error: Option<String>,
 }
 
@@ -47,8 +47,9 @@ struct State {
     marked: BTreeMap<Position, usize>,
     /// The payments and their direct causes, one of which is the cause of their debits.
     causes: BTreeSet<EventId>,
+    /// Whether the log records requests, or its events name them.
     knows_requests: bool,
-    /// Until then: up to where no kept answer is that of a request, and whether further ones follow.
+    /// While `knows_requests` is false: how far the recorded responses were searched for a request, and whether more follow.
     without_requests: (Position, bool),
     has_thread: bool,
 }
@@ -58,8 +59,8 @@ struct State {
 pub(crate) struct Scan(Arc<Mutex<State>>);
 
 impl Scan {
-    /// Has the log searched up to its end. A damaged event stops the search, and no page.
-    pub(crate) fn go_on(&self, log: &mut Log, declared: &Declared, end: Position) {
+    /// Continues the search up to the end of the log. A damaged event stops the search, but does not fail any page.
+    pub(crate) fn resume(&self, log: &mut Log, declared: &Declared, end: Position) {
         if let Err(error) = self.catch_up(log, declared, end) {
             self.state().findings.error = Some(error.to_string());
         }
@@ -67,35 +68,35 @@ impl Scan {
 
     fn catch_up(&self, log: &mut Log, declared: &Declared, end: Position) -> Result<(), StoreError> {
         if !self.knows_requests(log)? {
-            if self.has_unread_answers() {
-                self.leave_to_thread(log, declared);
+            if self.has_more_responses() {
+                self.spawn_search(log, declared);
             }
             return Ok(());
         }
-        let (reached, last) = self.place();
+        let (reached, last) = self.cursor();
         if log.at(reached)?.map(|event| event.id.clone()) != last {
             let mut state = self.state();
             *state = State { has_thread: state.has_thread, knows_requests: true, ..State::default() };
         }
-        if end.0.saturating_sub(self.place().0.0) <= AT_ONCE_MAX {
-            while self.place().0 < end && self.step(log, declared)? {}
+        if end.0.saturating_sub(self.cursor().0.0) <= INLINE_MAX {
+            while self.cursor().0 < end && self.scan_page(log, declared)? {}
         } else {
-            self.leave_to_thread(log, declared);
+            self.spawn_search(log, declared);
         }
         Ok(())
     }
 
-    fn leave_to_thread(&self, log: &Log, declared: &Declared) {
+    fn spawn_search(&self, log: &Log, declared: &Declared) {
         if !std::mem::replace(&mut self.state().has_thread, true) {
             let (scan, path, declared) = (self.clone(), log.path().to_owned(), declared.clone());
-            let search = move || scan.ended(scan.search(&path, &declared).err().map(|error| error.to_string()));
+            let search = move || scan.on_thread_end(scan.search(&path, &declared).err().map(|error| error.to_string()));
             if let Err(error) = thread::Builder::new().name("viewer-scan".to_owned()).spawn(search) {
-                self.ended(Some(error.to_string()));
+                self.on_thread_end(Some(error.to_string()));
             }
         }
     }
 
-    /// None in a log that knows nothing of requests.
+    /// Returns `None` if the log has no trace of requests.
     pub(crate) fn findings(&self) -> Option<Findings> {
         let state = self.state();
         state.knows_requests.then(|| state.findings.clone())
@@ -119,7 +120,7 @@ impl Scan {
         if self.state().knows_requests {
             return Ok(true);
         }
-        self.read_answers(log)?;
+        self.scan_responses(log)?;
         let oldest = log.ask(&Query { limit: SAMPLE, ..Query::default() })?.events;
         let knows = oldest.iter().chain(&log.newest(SAMPLE)?).any(|event| names_request(event) || is_of_request(event));
         let mut state = self.state();
@@ -127,8 +128,8 @@ impl Scan {
         Ok(state.knows_requests)
     }
 
-    /// Looks for a request among the next page of kept answers.
-    fn read_answers(&self, log: &mut Log) -> Result<(), StoreError> {
+    /// Searches the next page of recorded responses for a request.
+    fn scan_responses(&self, log: &mut Log) -> Result<(), StoreError> {
         let cursor = Some(self.state().without_requests.0);
         let page = log.ask(&Query { cursor, types: vec![EventType::of(REQUEST_ANSWERED)], ..Query::default() })?;
         let knows = page.events.iter().any(|event| is_of_request(event));
@@ -138,25 +139,25 @@ impl Scan {
         Ok(())
     }
 
-    fn has_unread_answers(&self) -> bool {
+    fn has_more_responses(&self) -> bool {
         let state = self.state();
         !state.knows_requests && state.without_requests.1
     }
 
     fn search(&self, path: &Path, declared: &Declared) -> Result<(), StoreError> {
-        let mut log = Log::open(path)?.sharing(self.clone());
+        let mut log = Log::open(path)?.with_scan(self.clone());
         // This thread and its log are two of the owners. Without a third, nobody waits for the result.
         let is_awaited = || Arc::strong_count(&self.0) > 2;
-        while is_awaited() && self.has_unread_answers() {
-            self.read_answers(&mut log)?;
+        while is_awaited() && self.has_more_responses() {
+            self.scan_responses(&mut log)?;
         }
-        while is_awaited() && self.knows_requests(&mut log)? && self.step(&mut log, declared)? {}
+        while is_awaited() && self.knows_requests(&mut log)? && self.scan_page(&mut log, declared)? {}
         Ok(())
     }
 
     /// Searches one page of payments, and returns whether there are more. The lock is not held while the store is read.
-    fn step(&self, log: &mut Log, declared: &Declared) -> Result<bool, StoreError> {
-        let from = self.place();
+    fn scan_page(&self, log: &mut Log, declared: &Declared) -> Result<bool, StoreError> {
+        let from = self.cursor();
         let types = declared.paying_types().filter_map(|name| EventType::new(name.to_owned()).ok()).collect();
         let page = log.ask(&Query { cursor: Some(from.0), types, ..Query::default() })?;
         let (found, reached) = (among(log, declared, &page.events)?, page.next.unwrap_or(page.read_at));
@@ -172,12 +173,12 @@ impl Scan {
         Ok(page.next.is_some() || state.findings.reached < reached)
     }
 
-    fn ended(&self, error: Option<String>) {
+    fn on_thread_end(&self, error: Option<String>) {
         let mut state = self.state();
         (state.has_thread, state.findings.error) = (false, error);
     }
 
-    fn place(&self) -> (Position, Option<EventId>) {
+    fn cursor(&self) -> (Position, Option<EventId>) {
         let state = self.state();
         (state.findings.reached, state.last.clone())
     }
@@ -192,7 +193,7 @@ impl State {
         let Findings { payments, count, amount, .. } = &mut self.findings;
         *count += 1;
         *amount += i128::from(forged.flow.amount);
-        if payments.len() < KEPT_MAX {
+        if payments.len() < STORED_MAX {
             self.marked.extend(forged.chain.iter().map(|position| (*position, payments.len())));
             self.causes.extend(forged.cause.iter().chain([&forged.id]).cloned());
             Arc::make_mut(payments).push(forged);
@@ -200,8 +201,8 @@ impl State {
     }
 }
 
-/// Whether an event keeps the answer to a request. Those of timers, and of decisions that a client has refused, are also in
-/// logs that record no request for a payment.
+/// Returns whether an event records the response to a request. Responses of timers, and of decisions that a client has
+/// refused, do not count: they also occur in logs that record no request for a payment.
 fn is_of_request(event: &Event) -> bool {
     let asked = || Answered::of(event)?.request;
     event.event_type.as_str() == REQUEST_ANSWERED && asked().is_none_or(|it| !it.is_timer() && it.route != "decision")

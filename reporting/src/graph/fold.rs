@@ -14,7 +14,7 @@ use crate::layout;
 const BOX: (u32, u32) = (180, 48);
 const WIDTH_MAX: i32 = 1_900;
 const LEAVES_MAX: usize = 40;
-/// The effects of one event and the depths that are tried, until a graph is narrow enough.
+/// The limits on fan-out and depth that are tried in turn, until a graph is narrow enough.
 const NARROWINGS: [(usize, usize); 6] = [(8, usize::MAX), (4, usize::MAX), (8, 2), (8, 1), (4, 1), (2, 1)];
 
 /// How a graph is folded.
@@ -49,18 +49,18 @@ pub enum FoldKind {
     Size,
 }
 
-/// What stands in the picture.
+/// A node of the picture.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Drawn {
     /// An event, by its index in the graph.
     Event(usize),
     /// Several events.
     Fold {
-        /// Why.
+        /// Why they were folded.
         kind: FoldKind,
-        /// All of them, those below the folded ones too.
+        /// All events in the fold, including the descendants of the folded ones.
         members: Vec<usize>,
-        /// Where it is opened.
+        /// The position by which the fold is opened.
         at: Position,
     },
 }
@@ -84,13 +84,13 @@ impl Folded {
         self.drawn.iter().map(count).sum()
     }
 
-    /// Whether it can be read in the window of a laptop. Counting its leaves spares most layouts.
+    /// Returns whether the graph fits a laptop's window. Leaves are counted first, which avoids most layouts.
     fn is_narrow(&self) -> bool {
         let leaves = self.drawn.len() - self.edges.iter().map(|(from, _)| from).collect::<BTreeSet<_>>().len();
         leaves <= LEAVES_MAX && layout::layers(&vec![BOX; self.drawn.len()], &self.edges).width <= WIDTH_MAX
     }
 
-    /// The drawn events, by their index in the graph.
+    /// Maps each drawn event's index in the graph to its index in `drawn`.
     pub fn shown(&self) -> BTreeMap<usize, usize> {
         let event = |(place, drawn): (usize, &Drawn)| match drawn {
             Drawn::Event(index) => Some((*index, place)),
@@ -111,7 +111,7 @@ impl Graph {
             if folded.drawn.len() <= folding.drawn_max {
                 return folded;
             }
-            // What was opened by hand gives way last, and then all at once: a picture must be possible.
+            // Folds that the user has opened are closed last, and then all at once, since some picture must be possible.
             if folding.fan_out_max > 2 {
                 folding.fan_out_max /= 2;
             } else if depth_max > 1 {
@@ -124,20 +124,25 @@ impl Graph {
         }
     }
 
-    /// Folds it until it is narrow enough for a window. The ways to `shown`, by index, and what is open stay whole.
+    /// Folds the graph until it fits a window. The paths to the events in `shown`, and the folds in `open`, stay visible.
     pub(crate) fn fold_to_width(&self, open: &BTreeSet<Position>, shown: &[usize]) -> Folded {
-        let kept = shown.iter().flat_map(|index| self.ancestors(*index)).chain(shown.iter().copied()).collect();
+        let pinned = shown.iter().flat_map(|index| self.ancestors(*index)).chain(shown.iter().copied()).collect();
         let (stretches, mut folding) = (self.stretches(), Folding::default());
         for (fan_out_max, depth_max) in NARROWINGS {
-            // What is opened does not count, or opening one fold would close others.
+            // Measure without the opened folds, or opening one fold would close others.
             folding.fan_out_max = fan_out_max;
-            let mut folded = Walk::over(self, &stretches, &folding, depth_max, &kept);
+            let mut folded = Walk::over(self, &stretches, &folding, depth_max, &pinned);
             if folded.drawn.len() > folding.drawn_max || !folded.is_narrow() {
                 continue;
             }
             if !open.is_empty() {
-                folded =
-                    Walk::over(self, &stretches, &Folding { open: open.clone(), ..folding.clone() }, depth_max, &kept);
+                folded = Walk::over(
+                    self,
+                    &stretches,
+                    &Folding { open: open.clone(), ..folding.clone() },
+                    depth_max,
+                    &pinned,
+                );
             }
             if folded.drawn.len() <= folding.drawn_max {
                 return folded;
@@ -152,8 +157,8 @@ struct Walk<'a> {
     stretches: &'a BTreeMap<usize, Stretch>,
     folding: &'a Folding,
     depth_max: usize,
-    /// These are drawn before their siblings, at any depth.
-    kept: &'a BTreeSet<usize>,
+    /// These events are preferred to their siblings, and are drawn at any depth.
+    pinned: &'a BTreeSet<usize>,
     seen: BTreeSet<usize>,
     folded: Folded,
 }
@@ -164,17 +169,17 @@ impl<'a> Walk<'a> {
         stretches: &'a BTreeMap<usize, Stretch>,
         folding: &'a Folding,
         depth_max: usize,
-        kept: &'a BTreeSet<usize>,
+        pinned: &'a BTreeSet<usize>,
     ) -> Folded {
         let mut walk =
-            Self { graph, stretches, folding, depth_max, kept, seen: BTreeSet::new(), folded: Folded::default() };
-        // A stack of our own: a chain of causes may be longer than the thread's.
-        let mut open: Vec<(usize, Option<usize>, usize)> = Vec::new();
+            Self { graph, stretches, folding, depth_max, pinned, seen: BTreeSet::new(), folded: Folded::default() };
+        // Use an explicit stack, since a long chain could overflow the thread's. Entries are (event, drawn parent, depth).
+        let mut stack: Vec<(usize, Option<usize>, usize)> = Vec::new();
         let roots = graph.roots();
         let first = graph.nodes().first().map_or(Position::ZERO, |node| node.event.position);
-        walk.group(&roots, None, FoldKind::Roots, first, 0, &mut open);
-        while let Some((index, parent, depth)) = open.pop() {
-            walk.visit(index, parent, depth, &mut open);
+        walk.add_siblings(&roots, None, FoldKind::Roots, first, 0, &mut stack);
+        while let Some((index, parent, depth)) = stack.pop() {
+            walk.visit(index, parent, depth, &mut stack);
             // The caller folds further, so the rest of this walk would be wasted.
             if depth_max > 1 && walk.folded.drawn.len() > folding.drawn_max {
                 break;
@@ -183,7 +188,7 @@ impl<'a> Walk<'a> {
         walk.folded
     }
 
-    fn put(&mut self, drawn: Drawn, parent: Option<usize>) -> usize {
+    fn add_node(&mut self, drawn: Drawn, parent: Option<usize>) -> usize {
         let place = self.folded.drawn.len();
         self.folded.drawn.push(drawn);
         self.folded.edges.extend(parent.map(|parent| (parent, place)));
@@ -195,10 +200,10 @@ impl<'a> Walk<'a> {
         index: usize,
         parent: Option<usize>,
         depth: usize,
-        open: &mut Vec<(usize, Option<usize>, usize)>,
+        stack: &mut Vec<(usize, Option<usize>, usize)>,
     ) {
         if !self.seen.insert(index) {
-            // The end of a circle: the edge that closes it.
+            // This is the end of a cycle. Add the edge that closes it.
             if let Some(parent) = parent
                 && let Some(place) = self.folded.shown().get(&index)
             {
@@ -211,72 +216,71 @@ impl<'a> Walk<'a> {
             if stretch.has_branches && !self.folding.open.contains(&at) {
                 let members = self.graph.rest_of(stretch, index);
                 self.seen.extend(&members);
-                let fold = self.put(Drawn::Fold { kind: FoldKind::Chain, members, at }, parent);
-                open.push((stretch.next, Some(fold), depth + 1));
+                let fold = self.add_node(Drawn::Fold { kind: FoldKind::Chain, members, at }, parent);
+                stack.push((stretch.next, Some(fold), depth + 1));
                 return;
             }
         }
-        let place = self.put(Drawn::Event(index), parent);
+        let place = self.add_node(Drawn::Event(index), parent);
         let at = self.graph.nodes()[index].event.position;
         let effects = self.graph.effects(index);
-        let is_kept = self.folding.open.contains(&at) || effects.iter().any(|effect| self.kept.contains(effect));
-        if depth >= self.depth_max && !effects.is_empty() && !is_kept {
+        let is_pinned = self.folding.open.contains(&at) || effects.iter().any(|effect| self.pinned.contains(effect));
+        if depth >= self.depth_max && !effects.is_empty() && !is_pinned {
             self.fold_all(&effects, Some(place), FoldKind::Size, at);
             return;
         }
         if let Some((members, next)) = self.chain(index) {
-            let fold = self.put(Drawn::Fold { kind: FoldKind::Chain, members, at }, Some(place));
-            open.push((next, Some(fold), depth + 2));
+            let fold = self.add_node(Drawn::Fold { kind: FoldKind::Chain, members, at }, Some(place));
+            stack.push((next, Some(fold), depth + 2));
             return;
         }
-        self.group(&effects, Some(place), FoldKind::FanOut, at, depth + 1, open);
+        self.add_siblings(&effects, Some(place), FoldKind::FanOut, at, depth + 1, stack);
     }
 
-    /// Siblings: all, or the most telling ones and a fold of the others.
-    fn group(
+    /// Queues all siblings or, if they are too many, the most important ones, and folds the others.
+    fn add_siblings(
         &mut self,
         all: &[usize],
         parent: Option<usize>,
         kind: FoldKind,
         at: Position,
         depth: usize,
-        open: &mut Vec<(usize, Option<usize>, usize)>,
+        stack: &mut Vec<(usize, Option<usize>, usize)>,
     ) {
         let max = self.folding.fan_out_max;
         let is_open = self.folding.open.contains(&at);
         let mut shown: Vec<usize> = all.to_vec();
         if all.len() > max && !is_open {
-            // What has a problem or is critical is shown in any case; then the first ones.
-            let telling = |index: &usize| {
+            // Prefer the events that are pinned, then those that are critical or wrong, then the first ones.
+            let priority = |index: &usize| {
                 let node = &self.graph.nodes()[*index];
-                (!self.kept.contains(index), !node.critical && !self.graph.is_wrong(node), *index)
+                (!self.pinned.contains(index), !node.critical && !self.graph.is_wrong(node), *index)
             };
-            shown.sort_by_key(telling);
+            shown.sort_by_key(priority);
             shown.truncate(max - 1);
             shown.sort_unstable();
             let rest: Vec<usize> = all.iter().copied().filter(|index| shown.binary_search(index).is_err()).collect();
             self.fold_all(&rest, parent, kind, at);
         }
-        open.extend(shown.into_iter().rev().map(|index| (index, parent, depth)));
+        stack.extend(shown.into_iter().rev().map(|index| (index, parent, depth)));
     }
 
     /// Puts these and everything below them into one fold.
     fn fold_all(&mut self, heads: &[usize], parent: Option<usize>, kind: FoldKind, at: Position) {
-        let (mut members, mut open) = (Vec::new(), heads.to_vec());
-        while let Some(index) = open.pop() {
+        let (mut members, mut stack) = (Vec::new(), heads.to_vec());
+        while let Some(index) = stack.pop() {
             if self.seen.insert(index) {
                 members.push(index);
-                open.extend(self.graph.effects(index));
+                stack.extend(self.graph.effects(index));
             }
         }
         members.sort_unstable();
         if !members.is_empty() {
-            self.put(Drawn::Fold { kind, members, at }, parent);
+            self.add_node(Drawn::Fold { kind, members, at }, parent);
         }
     }
 
-    /// The middle of a long chain that begins below this event, and the event after it. Nothing with a problem is in
-    /// it.
+    /// Returns the middle of a long chain that begins below this event, and the event after it. It contains no wrong event.
     fn chain(&mut self, index: usize) -> Option<(Vec<usize>, usize)> {
         if self.folding.open.contains(&self.graph.nodes()[index].event.position) {
             return None;
@@ -286,7 +290,7 @@ impl<'a> Walk<'a> {
         let next = loop {
             let [next] = self.graph.effects(at)[..] else { break at };
             let is_goal =
-                self.kept.contains(&next) && !self.graph.effects(next).iter().any(|it| self.kept.contains(it));
+                self.pinned.contains(&next) && !self.graph.effects(next).iter().any(|it| self.pinned.contains(it));
             let plain = !is_goal && !self.graph.is_wrong(&self.graph.nodes()[next]);
             if !plain || self.seen.contains(&next) {
                 break at;

@@ -1,8 +1,7 @@
 //! The causation graph of a selection of events, and its problems.
 //!
-//! An event has at most one cause, so the graph of an undamaged log is a forest; the record of a request stands
-//! above the events that it wrote. A damaged log may contain orphans, cycles, and effects before their
-//! causes; these are reported.
+//! An event has at most one cause, so the graph of an undamaged log is a forest. The record of a request is the parent of the
+//! events that it wrote. A damaged log may contain orphans, cycles, and effects before their causes; these are reported.
 
 mod branches;
 mod fold;
@@ -38,7 +37,7 @@ pub use problems::Problem;
 pub struct Node {
     /// The event.
     pub event: Arc<Event>,
-    /// Its place among the graph's events, in order of position.
+    /// Its index among the graph's events, which are in order of position.
     pub index: usize,
     /// Wall time since its cause in microseconds, negative where the clock was set back; none for a root.
     pub since_cause_us: Option<i64>,
@@ -49,7 +48,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Its type; of a recorded request, what was asked and the status of the answer.
+    /// Returns the event's type or, for a recorded request, its method, path and response status.
     pub(crate) fn name(&self, chars_max: usize) -> String {
         match Answered::of(&self.event) {
             Some(Answered { request: Some(asked), .. }) if asked.is_timer() => clipped(&asked.route, chars_max),
@@ -74,7 +73,7 @@ pub struct Graph {
 }
 
 impl Graph {
-    /// The graph of these events. `elsewhere` are causes that the log has but the selection has not.
+    /// Builds the graph of these events. `elsewhere` holds the causes that are in the log but not in the selection.
     pub fn of(events: &[Arc<Event>], elsewhere: &BTreeSet<EventId>) -> Self {
         let mut events: Vec<Arc<Event>> = events.to_vec();
         events.sort_by_key(|event| event.position);
@@ -131,7 +130,7 @@ impl Graph {
         self.forged.contains(&node.event.position)
     }
 
-    /// The words for an event that is forged or has broken a rule.
+    /// Returns the label for an event that is forged or has broken a rule.
     pub(crate) fn mark(&self, node: &Node) -> Option<&'static str> {
         if self.is_forged(node) {
             Some(forgery::MARK)
@@ -172,7 +171,7 @@ impl Graph {
         found
     }
 
-    /// Where trees begin: events without a cause in the selection, and one event of every circle.
+    /// The roots of the trees: events without a cause in the selection, and one event of every cycle.
     pub fn roots(&self) -> Vec<usize> {
         let all = 0..self.nodes.len();
         let uncaused = all.clone().filter(|index| self.cause(*index).is_none());
@@ -189,7 +188,7 @@ impl Graph {
         roots
     }
 
-    /// What led to this one, without itself, in order of position.
+    /// The direct and indirect causes of an event, in order of position.
     pub fn ancestors(&self, index: usize) -> Vec<usize> {
         let reversed = Reversed(&self.causes);
         let mut search = Dfs::new(reversed, NodeIndex::new(index));
@@ -197,20 +196,20 @@ impl Graph {
         while let Some(node) = search.next(reversed) {
             found.push(node.index());
         }
-        without(found, index)
+        sorted_without(found, index)
     }
 
-    /// What came of this one, without itself, in order of position.
+    /// The direct and indirect effects of an event, in order of position.
     pub fn descendants(&self, index: usize) -> Vec<usize> {
         let mut search = Dfs::new(&self.causes, NodeIndex::new(index));
         let mut found = Vec::new();
         while let Some(node) = search.next(&self.causes) {
             found.push(node.index());
         }
-        without(found, index)
+        sorted_without(found, index)
     }
 
-    /// The chain of causes that ends with the event that came last: what the whole took so long for.
+    /// The chain of causes that ends with the latest event, and so explains the total duration.
     pub fn critical_path(&self) -> Vec<usize> {
         let last = self.nodes.iter().max_by_key(|node| (node.event.time, node.event.position));
         let mut path: Vec<usize> = Vec::new();
@@ -225,7 +224,7 @@ impl Graph {
         path
     }
 
-    /// Events in a row on the same key, where the earlier one is not the later one's cause.
+    /// Pairs of consecutive events on the same key, where the earlier one is not the later one's cause.
     pub fn next_on_key(&self) -> Vec<(usize, usize)> {
         let mut last: BTreeMap<&Key, usize> = BTreeMap::new();
         let mut pairs = Vec::new();
@@ -239,16 +238,16 @@ impl Graph {
         pairs
     }
 
-    /// Causes on the longest way from a root to a leaf.
+    /// The number of edges on the longest path from a root to a leaf.
     pub fn depth(&self) -> usize {
         let mut depths: Vec<usize> = vec![0; self.nodes.len()];
-        let mut open: Vec<usize> = self.roots();
-        let mut seen: BTreeSet<usize> = open.iter().copied().collect();
-        while let Some(index) = open.pop() {
+        let mut stack: Vec<usize> = self.roots();
+        let mut seen: BTreeSet<usize> = stack.iter().copied().collect();
+        while let Some(index) = stack.pop() {
             for effect in self.effects(index) {
                 if seen.insert(effect) {
                     depths[effect] = depths[index] + 1;
-                    open.push(effect);
+                    stack.push(effect);
                 }
             }
         }
@@ -267,7 +266,7 @@ impl Graph {
     }
 }
 
-fn without(mut found: Vec<usize>, index: usize) -> Vec<usize> {
+fn sorted_without(mut found: Vec<usize>, index: usize) -> Vec<usize> {
     found.retain(|one| *one != index);
     found.sort_unstable();
     found

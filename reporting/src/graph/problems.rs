@@ -7,7 +7,7 @@ use petgraph::algo::kosaraju_scc;
 
 use super::Graph;
 
-/// Events of a circle that its problem names. Each event of the circle has a copy of that list.
+/// A problem names at most this many events of a cycle, since each of those events has a copy of the list.
 const CIRCLE_NAMED_MAX: usize = 64;
 
 /// What is wrong with an event's place in the graph.
@@ -15,23 +15,23 @@ const CIRCLE_NAMED_MAX: usize = 64;
 pub enum Problem {
     /// It names a cause that the log does not have.
     Orphan {
-        /// The name.
+        /// The id of that cause.
         cause: EventId,
     },
-    /// It is its own cause, through so many others.
+    /// It is its own cause, directly or through other events.
     Circle {
-        /// The events of the circle; the first ones of a long circle.
+        /// The events of the cycle, or the first ones of a long cycle.
         events: Vec<Position>,
     },
-    /// It stands in the log before what caused it.
+    /// It is in the log before its cause.
     BeforeItsCause {
-        /// Where the cause stands.
+        /// The position of the cause.
         cause: Position,
     },
 }
 
 impl Problem {
-    /// In two words.
+    /// A short name for it.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Orphan { .. } => "orphan",
@@ -54,7 +54,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Finds all of them. Causes that are `elsewhere` in the log are no orphans' causes.
+/// Adds all problems to the graph's nodes. An event whose cause is `elsewhere` in the log is not an orphan.
 pub(super) fn find(graph: &mut Graph, elsewhere: &BTreeSet<EventId>) {
     for index in 0..graph.nodes.len() {
         let event = &graph.nodes[index].event;

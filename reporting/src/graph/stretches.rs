@@ -1,6 +1,6 @@
-//! The stretches of a graph that repeat.
+//! Finds the *stretches* of a graph: the parts in which a pattern of events repeats.
 //!
-//! A *spine* leads from each event to the effect from which most has come. Two events of a spine are alike if they have
+//! A *spine* leads from each event to its effect with the most descendants. Two events of a spine are alike if they have
 //! the same type, and the same types branch off. An event with a problem is like no other, so it is never folded.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use dacapo_picture::repeats;
 use super::Graph;
 use crate::tree;
 
-/// The middle rounds of a repeating stretch, by indices of events.
+/// The middle repetitions of a stretch. Events are named by their indices.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stretch {
     pub(crate) first: usize,
@@ -22,24 +22,24 @@ pub(crate) struct Stretch {
 }
 
 impl Graph {
-    /// The stretches, by each of their events that is on a spine.
+    /// Maps each event on the spine of a stretch to that stretch.
     pub(crate) fn stretches(&self) -> BTreeMap<usize, Stretch> {
         let order = tree::order(self);
         let mut sizes = vec![0_usize; order.len()];
         let mut digests = vec![0_u64; order.len()];
-        let mut onwards: Vec<Option<usize>> = vec![None; order.len()];
+        let mut spine_next: Vec<Option<usize>> = vec![None; order.len()];
         for &(index, _) in order.iter().rev() {
             let mut effects = self.effects(index);
-            // An effect that has no size yet closes a circle.
+            // An effect that has no size yet closes a cycle.
             effects.retain(|effect| sizes[*effect] > 0);
             sizes[index] = 1 + effects.iter().map(|effect| sizes[*effect]).sum::<usize>();
             digests[index] = effects.iter().map(|effect| digests[*effect]).fold(self.digest(index), u64::wrapping_add);
-            onwards[index] = effects.into_iter().max_by_key(|effect| sizes[*effect]);
+            spine_next[index] = effects.into_iter().max_by_key(|effect| sizes[*effect]);
         }
         let mut stretches = BTreeMap::new();
         for (top, _) in order {
             let (mut spine, mut shapes, mut at) = (Vec::new(), Vec::new(), top);
-            while let Some(next) = onwards[at].take() {
+            while let Some(next) = spine_next[at].take() {
                 spine.push(at);
                 shapes.push(digests[at].wrapping_sub(digests[next]));
                 at = next;
@@ -53,13 +53,13 @@ impl Graph {
         stretches
     }
 
-    /// An event of a stretch and all that came of it within the stretch, in order of position.
+    /// Returns an event of a stretch and all its descendants within the stretch, in order of position.
     pub(crate) fn rest_of(&self, stretch: Stretch, from: usize) -> Vec<usize> {
-        let (mut members, mut open) = (Vec::new(), vec![from]);
-        while let Some(index) = open.pop() {
+        let (mut members, mut stack) = (Vec::new(), vec![from]);
+        while let Some(index) = stack.pop() {
             if index != stretch.next {
                 members.push(index);
-                open.extend(self.effects(index));
+                stack.extend(self.effects(index));
             }
         }
         members.sort_unstable();

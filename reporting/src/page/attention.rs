@@ -1,4 +1,4 @@
-//! The one list of what needs attention: violated ids, then stuck ids and failing services by their cause, then timers and clocks.
+//! Lists all that needs attention: violated ids, then stuck ids and failing services by their cause, then timers and clocks.
 
 use dacapo_backends::{backup_lag::LatestBackup, clock::SystemClock, overview::Overview};
 use dacapo_check::{
@@ -18,13 +18,13 @@ use crate::{
     words::{count, grouped},
 };
 
-/// The ids, keys or timers that a card names.
+/// A card names at most this many ids, keys or timers.
 const NAMED_MAX: usize = 5;
-/// The groups of a declaration's violated ids, and the causes, that are shown.
+/// At most this many groups of a declaration's violated ids are shown.
 const GROUPS_MAX: usize = 3;
 const CAUSES_MAX: usize = 30;
 
-/// What waits: from the bus if one is given and answers, or else from the store, with a note that says so.
+/// Returns what is waiting, from the bus if one is given and responds, or else from the store. The markup says which.
 pub(super) fn overview(
     context: &mut PageContext<'_>,
     bus: Option<&dyn RunningBus>,
@@ -91,7 +91,7 @@ pub(super) fn cause_cards(
         @if found.stuck > 0 { p { @for row in rows { a href=(stuck) { strong { (row.name) ": " (grouped(row.stuck)) " stuck" } } ". " } (found.note().unwrap_or_default()) } }
         @for cause in found.causes.iter().take(CAUSES_MAX) {
             @let is_bad = !cause.ids.is_empty() || cause.reason.as_ref().is_some_and(Reason::has_failed);
-            @let link = format!("{stuck}&cause={}#group", name_of(cause));
+            @let link = format!("{stuck}&cause={}#group", cause_id(cause));
             div.card.bad[is_bad].warn[!is_bad] {
                 h3 {
                     @if !cause.ids.is_empty() { a.chip.bad href=(link) { (found.share_of(cause)) } " " }
@@ -99,10 +99,10 @@ pub(super) fn cause_cards(
                     (cause.words())
                     @if let Some(since) = cause.since { " " span.faint.small { "since " (parts::since(context, since)) } }
                 }
-                (details(context, cause, &link, bus))
+                (cause_details(context, cause, &link, bus))
                 @if let (Some((judged, _)), Some(place)) = (judged, cause.declarations.first()) {
                     @if let Some(oldest) = judged.snapshot.problem(*place, &cause.ids[0])? { p.faint.small { (oldest.invariant) ": " bdi { (oldest.message) } } }
-                    (judged.replay(judged.name(*place), &cause.ids[0])?)
+                    (judged.replay_offer(judged.name(*place), &cause.ids[0])?)
                 }
             }
         }
@@ -111,7 +111,7 @@ pub(super) fn cause_cards(
     })
 }
 
-fn details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Option<&dyn RunningBus>) -> Markup {
+fn cause_details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Option<&dyn RunningBus>) -> Markup {
     let service =
         cause.reason.as_ref().and_then(Reason::service).map(|service| context.link(&["service", service.as_str()]));
     let last = cause.example.as_ref().filter(|wait| wait.reason.is_final() && wait.event.data.as_str() != "null");
@@ -129,7 +129,7 @@ fn details(context: &PageContext<'_>, cause: &Cause, link: &str, bus: Option<&dy
     }
 }
 
-/// The oldest ids of a group, and a link to all.
+/// Renders the oldest ids of a group, and a link to all.
 pub(super) fn ids(context: &PageContext<'_>, ids: &[String], link: &str) -> Markup {
     html! { ul.ids {
         @for name in ids.iter().take(NAMED_MAX) { li { (id(context, name)) } }
@@ -137,8 +137,8 @@ pub(super) fn ids(context: &PageContext<'_>, ids: &[String], link: &str) -> Mark
     } }
 }
 
-/// The name of a cause in addresses.
-pub(super) fn name_of(cause: &Cause) -> String {
+/// Returns the name by which URLs refer to a cause.
+pub(super) fn cause_id(cause: &Cause) -> String {
     format!("{:016x}", cause.digest)
 }
 
@@ -188,7 +188,7 @@ fn other_cards(context: &PageContext<'_>, overview: &Overview) -> Markup {
     }
 }
 
-/// Nothing without items.
+/// Renders a card that lists `items`, or nothing if there are none.
 fn card(title: &str, mut items: impl Iterator<Item = Markup>, advice: &Markup) -> Markup {
     let (named, others): (Vec<Markup>, u64) = (items.by_ref().take(NAMED_MAX).collect(), items.count() as u64);
     html! { @if !named.is_empty() { div.card.warn {

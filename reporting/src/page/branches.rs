@@ -1,4 +1,4 @@
-//! A selection of events as rails, each effect below its cause. The address says which branches are opened and closed.
+//! Shows a selection of events as a tree, with each effect below its cause. The URL says which branches are opened or closed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -10,7 +10,7 @@ use dacapo_picture::{
 use dacapo_service::invariants::happened;
 use maud::{Markup, html};
 
-use super::rails::{Annotator, fold_words};
+use super::rails::{Annotator, folded_label};
 use crate::{
     ask::Ask,
     graph::{Branches, Graph, Line, Mark, Node},
@@ -18,16 +18,16 @@ use crate::{
     words::{count, grouped},
 };
 
-/// Branches that an address may open, or close. The link of every branch repeats them.
+/// A URL may open at most this many branches, and close as many. The link of every branch repeats them.
 const OPENED_MAX: usize = 200;
-/// The steps by which equal branches are named.
+/// The label of equal branches names at most this many steps.
 const STEPS_MAX: usize = 5;
 const NAME_CHARS_MAX: usize = 40;
 
 pub(super) struct Tree<'a> {
     pub(super) annotator: &'a Annotator<'a>,
     pub(super) graph: &'a Graph,
-    /// Those of a filter. The other events are their causes.
+    /// The events that match the filter, if there is one. The other events are their causes.
     pub(super) matches: Option<&'a BTreeSet<Position>>,
     pub(super) ask: &'a Ask,
     pub(super) address: &'a dyn Fn(&str) -> String,
@@ -41,7 +41,7 @@ pub(super) fn selected_position(ask: &Ask) -> Option<Position> {
     ask.get("on")?.parse().ok().map(Position)
 }
 
-/// The events at some positions, and all that has led to them.
+/// Returns the events at some positions, and all their causes.
 pub(super) fn with_causes(events: &[Arc<Event>], positions: &BTreeSet<Position>) -> Vec<Arc<Event>> {
     if positions.len() == events.len() {
         return events.to_vec();
@@ -70,7 +70,7 @@ impl Tree<'_> {
             let cause = cause.map(|line| row_of_line[line]);
             row_of_line.push(rows.len());
             let Line::Event { index, branch } = line else {
-                rows.push(self.fold(&line, cause));
+                rows.push(self.fold_row(&line, cause));
                 continue;
             };
             let (node, event) = (&nodes[index], &events[index]);
@@ -92,13 +92,13 @@ impl Tree<'_> {
             {
                 row.tone = Tone::Dimmed;
             }
-            let awaited = self.annotator.awaited(event, rows.len(), row.colour);
+            let awaited = self.annotator.awaited_rows(event, rows.len(), row.colour);
             rows.extend([row].into_iter().chain(awaited));
         }
         rails::list(&rows, Order::Causes)
     }
 
-    /// Of a branch that waits or matches all the way down, only the first event is notable.
+    /// Marks an event. If a whole branch is waiting or matches the filter, only its first event is notable.
     fn mark(&self, node: &Node, cause: Option<usize>, selected: Option<Position>) -> Mark {
         let Annotator { outcomes, waits, .. } = self.annotator;
         let states = |node: &Node| outcomes.of(node.event.position).iter().map(|handling| &handling.state);
@@ -122,20 +122,22 @@ impl Tree<'_> {
         }
     }
 
-    /// The row of a line that stands for several events.
-    fn fold(&self, line: &Line, cause: Option<usize>) -> Row {
+    /// Renders the row of a line that stands for several events.
+    fn fold_row(&self, line: &Line, cause: Option<usize>) -> Row {
         let content = match line {
-            Line::Equals { way, siblings, events, is_open } => {
+            Line::Equals { path, siblings, events, is_open } => {
+                let steps = path
+                    .iter()
+                    .take(STEPS_MAX)
+                    .map(|index| step_name(&self.graph.nodes()[*index].name(NAME_CHARS_MAX)));
                 let steps =
-                    way.iter().take(STEPS_MAX).map(|index| step_name(&self.graph.nodes()[*index].name(NAME_CHARS_MAX)));
-                let steps =
-                    steps.chain((way.len() > STEPS_MAX).then(|| "…".to_owned())).collect::<Vec<_>>().join(" › ");
+                    steps.chain((path.len() > STEPS_MAX).then(|| "…".to_owned())).collect::<Vec<_>>().join(" › ");
                 let words =
                     html! { @if *is_open { "▾ " } @else { "▸ " } strong { (grouped(*siblings as u64)) " × " (steps) } };
-                html! { (self.toggle(way[0], *is_open, &words)) " " span.data data-hidden=[(!is_open).then_some(events)] { (count(*events as u64, "event", "events")) } }
+                html! { (self.toggle(path[0], *is_open, &words)) " " span.data data-hidden=[(!is_open).then_some(events)] { (count(*events as u64, "event", "events")) } }
             }
             Line::Fold { first, events, is_repeat } => {
-                self.toggle(*first, false, &html! { span data-hidden=(events) { (fold_words(*events, *is_repeat)) } })
+                self.toggle(*first, false, &html! { span data-hidden=(events) { (folded_label(*events, *is_repeat)) } })
             }
             Line::Event { .. } | Line::Rest => {
                 html! { "No more rows fit on a page. Close a branch, or see the table." }
@@ -146,13 +148,13 @@ impl Tree<'_> {
         row
     }
 
-    /// A link that opens what begins with an event, or closes it.
+    /// Renders a link that opens or closes the branch of an event.
     fn toggle(&self, index: usize, is_open: bool, words: &Markup) -> Markup {
         let at = self.graph.nodes()[index].event.position;
         let (mut opened, mut closed) = (positions(self.ask, "open"), positions(self.ask, "close"));
-        let (undone, done) = if is_open { (&mut opened, &mut closed) } else { (&mut closed, &mut opened) };
-        if !undone.remove(&at) {
-            done.insert(at);
+        let (remove_from, add_to) = if is_open { (&mut opened, &mut closed) } else { (&mut closed, &mut opened) };
+        if !remove_from.remove(&at) {
+            add_to.insert(at);
         }
         let parameters =
             opened.iter().map(|at| format!("&open={at}")).chain(closed.iter().map(|at| format!("&close={at}")));

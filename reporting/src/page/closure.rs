@@ -19,12 +19,12 @@ use super::{
 };
 use crate::{ask::Ask, words::grouped};
 
-/// Events of each side.
+/// At most this many causes are shown, and as many effects.
 const SIDE_MAX: usize = 400;
-/// Effects that are read of one event: enough for a walk to notice that it leaves some out.
+/// At most this many effects of one event are read, which is enough for a walk to notice that it leaves some out.
 const EFFECTS_MAX: usize = SIDE_MAX + 1;
 
-/// Which events, and how far they are followed.
+/// The events that a walk has found, and whether it stopped at the limit.
 struct Walk {
     found: BTreeMap<Position, Arc<Event>>,
     gave_up: bool,
@@ -37,7 +37,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
     let before = walk(context, &event, across, causes)?;
     let after = walk(context, &event, across, effects)?;
     let gave_up = before.gave_up || after.gave_up;
-    let (led, came) = (before.found.len() - 1, after.found.len() - 1);
+    let (cause_count, effect_count) = (before.found.len() - 1, after.found.len() - 1);
     let events: Vec<Arc<Event>> =
         before.found.into_iter().chain(after.found).collect::<BTreeMap<_, _>>().into_values().collect();
     let kept = if across { "&across=1".to_owned() } else { String::new() };
@@ -46,7 +46,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
     let above = html! {
         p.crumbs { a href=(context.event(&event)) { (event.event_type) " " (event.key) "@" (event.version) } }
         h1 { "Causes and effects" }
-        p { (grouped(led as u64)) " causes, " (grouped(came as u64)) " effects. "
+        p { (grouped(cause_count as u64)) " causes, " (grouped(effect_count as u64)) " effects. "
             @if across { a href=(link) { "Without other events on the same keys" } }
             @else { a href=(format!("{link}?across=1")) { "Include other events on the same keys" } } }
         @if gave_up { p.alert { "There are more: only the nearest " (grouped(SIDE_MAX as u64)) " causes and effects are shown. Open one of them to continue there." } }
@@ -59,17 +59,17 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
 
 type Step = fn(&mut PageContext<'_>, &Event, bool) -> Result<Vec<Arc<Event>>, StoreError>;
 
-/// The nearest first, until there are enough.
+/// Follows `step` breadth-first from an event, until the limit is reached.
 fn walk(context: &mut PageContext<'_>, from: &Arc<Event>, across: bool, step: Step) -> Result<Walk, PageError> {
     let mut found = BTreeMap::from([(from.position, Arc::clone(from))]);
-    let mut open = VecDeque::from([Arc::clone(from)]);
-    while let Some(event) = open.pop_front() {
+    let mut queue = VecDeque::from([Arc::clone(from)]);
+    while let Some(event) = queue.pop_front() {
         for next in step(context, &event, across)? {
             if found.len() > SIDE_MAX {
                 return Ok(Walk { found, gave_up: true });
             }
             if found.insert(next.position, Arc::clone(&next)).is_none() {
-                open.push_back(next);
+                queue.push_back(next);
             }
         }
     }

@@ -18,29 +18,29 @@ use crate::{
     words::{count, encoded, grouped},
 };
 
-/// Records shown before the step.
+/// The number of records that are shown before the selected step.
 const BEFORE: u64 = 12;
-/// Records shown from there on.
+/// The number of records that are shown from that step on.
 const AFTER: u64 = 40;
-/// Steps at which it is told what was known of the key.
+/// The state of the selected key is shown for at most this many steps.
 const STATES_MAX: usize = 40;
-/// Keys of which the node is told to know different things.
+/// At most this many keys are shown whose state on the selected node differs between the runs.
 const KEYS_MAX: usize = 100;
 
-/// What is looked at beside the records.
-struct Look<'a> {
+/// The two runs, and the step, node and key that are selected in them.
+struct Focus<'a> {
     runs: [&'a Run; 2],
     declared: Option<&'a Declared>,
-    /// The first record that differs.
-    first: u64,
-    /// After this step.
+    /// The step of the first record that differs.
+    first_diff: u64,
+    /// The selected step. States are shown as they are after it.
     step: u64,
     node: Option<NodeName>,
     key: Option<Key>,
 }
 
-impl Look<'_> {
-    /// The address of the same look after another step.
+impl Focus<'_> {
+    /// Returns the URL of the same selection at another step.
     fn address(&self, step: u64, part: &str) -> String {
         let [a, b] = self.runs.map(|run| encoded(&run.id));
         let node = self.node.as_ref().map(|node| format!("&node={}", encoded(node.as_str()))).unwrap_or_default();
@@ -48,7 +48,7 @@ impl Look<'_> {
         format!("/compare?a={a}&b={b}&step={step}{node}{key}#{part}")
     }
 
-    fn last(&self) -> u64 {
+    fn last_step(&self) -> u64 {
         self.runs.iter().map(|run| run.records.len() as u64).max().unwrap_or(0)
     }
 }
@@ -56,16 +56,16 @@ impl Look<'_> {
 /// The body of the page.
 pub fn show(a: &Run, b: &Run, declared: Option<&Declared>, ask: &Ask) -> Result<Markup, PageError> {
     let at = divergence(&a.records, &b.records);
-    let look = at.map(|at| look([a, b], declared, at, ask)).transpose()?;
+    let focus = at.map(|at| read_focus([a, b], declared, at, ask)).transpose()?;
     Ok(html! {
         h1 { (a.manifest.name) " " span.faint { "compared with" } " " (b.manifest.name) }
-        @match &look {
+        @match &focus {
             None => div.card.good { h3 { "The runs are equal" } p { (grouped(a.records.len() as u64)) " records, fingerprint " span.mono { (a.manifest.fingerprint) } } },
-            Some(look) if look.first == 1 => p { "The runs differ from the first record on." },
-            Some(look) => p { "The first " (count(look.first - 1, "record is", "records are")) " equal. The first difference is at " a href=(look.address(look.first, "first")) { "step " (look.first) } "." },
+            Some(focus) if focus.first_diff == 1 => p { "The runs differ from the first record on." },
+            Some(focus) => p { "The first " (count(focus.first_diff - 1, "record is", "records are")) " equal. The first difference is at " a href=(focus.address(focus.first_diff, "first")) { "step " (focus.first_diff) } "." },
         }
         div.sides { (verdict(a)) (verdict(b)) }
-        @if let Some(look) = &look { (records(look)) @if a.has_bus() || b.has_bus() { (states(look)) } }
+        @if let Some(focus) = &focus { (records(focus)) @if a.has_bus() || b.has_bus() { (states(focus)) } }
         @if a.manifest.violation.is_some() || b.manifest.violation.is_some() {
             h2 { "Records of the violations" }
             div.sides { (story(a)) (story(b)) }
@@ -73,33 +73,38 @@ pub fn show(a: &Run, b: &Run, declared: Option<&Declared>, ask: &Ask) -> Result<
     })
 }
 
-/// What the address asks for; where it says nothing, what tells the difference first.
-fn look<'a>(runs: [&'a Run; 2], declared: Option<&'a Declared>, at: usize, ask: &Ask) -> Result<Look<'a>, PageError> {
-    let first = at as u64 + 1;
+/// Reads the selection from the URL. By default, it is the step, node and key that show the difference first.
+fn read_focus<'a>(
+    runs: [&'a Run; 2],
+    declared: Option<&'a Declared>,
+    at: usize,
+    ask: &Ask,
+) -> Result<Focus<'a>, PageError> {
+    let first_diff = at as u64 + 1;
     let step: u64 = match ask.get("step") {
         Some(text) => text.parse().map_err(|_| PageError::Asked(format!("{text:?} is not a step; use a number")))?,
-        None => first,
+        None => first_diff,
     };
     let last = runs.iter().map(|run| run.records.len() as u64).max().unwrap_or(1);
     let (mut node, mut key) = (chosen_node(&runs, ask)?, chosen_key(ask)?);
-    // A form that was sent with nothing in it has chosen nothing.
+    // Use the defaults only if the form was not sent. A form that was sent empty selects nothing.
     if ask.parameters.iter().all(|(name, _)| name != "node" && name != "key") {
         (node, key) = telling(&runs[0].records, &runs[1].records, at);
     }
-    Ok(Look { runs, declared, first, step: step.clamp(1, last), node, key })
+    Ok(Focus { runs, declared, first_diff, step: step.clamp(1, last), node, key })
 }
 
-/// The records around the step, side by side.
-fn records(look: &Look<'_>) -> Markup {
-    let [a, b] = look.runs;
-    let from = look.step.min(look.last()).saturating_sub(BEFORE).max(1);
-    let to = (look.step + AFTER).min(look.last() + 1);
+/// Renders the records around the step, side by side.
+fn records(focus: &Focus<'_>) -> Markup {
+    let [a, b] = focus.runs;
+    let from = focus.step.min(focus.last_step()).saturating_sub(BEFORE).max(1);
+    let to = (focus.step + AFTER).min(focus.last_step() + 1);
     html! {
         h2 #records { "Record by record" }
         nav.pages aria-label="Records" {
-            @if from > 1 { a rel="prev" href=(look.address(look.step.saturating_sub(AFTER).max(1), "records")) { "Earlier" } } @else { span { "Earlier" } }
-            @if look.step == look.first { span { "First difference" } } @else { a href=(look.address(look.first, "first")) { "First difference" } }
-            @if to <= look.last() { a rel="next" href=(look.address(look.step + AFTER, "records")) { "Later" } } @else { span { "Later" } }
+            @if from > 1 { a rel="prev" href=(focus.address(focus.step.saturating_sub(AFTER).max(1), "records")) { "Earlier" } } @else { span { "Earlier" } }
+            @if focus.step == focus.first_diff { span { "First difference" } } @else { a href=(focus.address(focus.first_diff, "first")) { "First difference" } }
+            @if to <= focus.last_step() { a rel="next" href=(focus.address(focus.step + AFTER, "records")) { "Later" } } @else { span { "Later" } }
         }
         div.scroll { table.beside {
             thead { tr { th scope="col" .number { "Step" } th scope="col" { (a.manifest.name) } th scope="col" { (b.manifest.name) } } }
@@ -107,8 +112,8 @@ fn records(look: &Look<'_>) -> Markup {
                 @let index = usize::try_from(step - 1).unwrap_or(usize::MAX);
                 @let (one, other) = (a.records.get(index), b.records.get(index));
                 @let same = one == other;
-                tr .differs[!same] id=[(step == look.first).then_some("first")] {
-                    td.number.mono { a href=(look.address(step, "state")) aria-current=[(step == look.step).then_some("step")] { (step) } }
+                tr .differs[!same] id=[(step == focus.first_diff).then_some("first")] {
+                    td.number.mono { a href=(focus.address(step, "state")) aria-current=[(step == focus.step).then_some("step")] { (step) } }
                     td { (difference::side(one, other)) }
                     td { @if same { span.faint { "equal" } } @else { (difference::side(other, one)) } }
                 }
@@ -117,66 +122,66 @@ fn records(look: &Look<'_>) -> Markup {
     }
 }
 
-/// The chosen node and key after the step, in both.
-fn states(look: &Look<'_>) -> Markup {
+/// Renders the state of the selected node and key after the step, in both runs.
+fn states(focus: &Focus<'_>) -> Markup {
     let choice = Choice {
         heading: "State after a step",
         action: "/compare#state",
-        kept: vec![("a", look.runs[0].id.clone()), ("b", look.runs[1].id.clone())],
-        runs: &look.runs,
-        step: look.step,
-        key: look.key.as_ref(),
-        node: look.node.as_ref(),
+        params: vec![("a", focus.runs[0].id.clone()), ("b", focus.runs[1].id.clone())],
+        runs: &focus.runs,
+        step: focus.step,
+        key: focus.key.as_ref(),
+        node: focus.node.as_ref(),
     };
     html! {
         section #state {
-            (moment::choice(&choice))
+            (moment::form(&choice))
             nav.pages aria-label="Steps" {
-                @if look.step > 1 { a data-step-link="-1" href=(look.address(look.step - 1, "state")) { "← Step" } } @else { span { "← Step" } }
-                @if look.step < look.last() { a data-step-link="1" href=(look.address(look.step + 1, "state")) { "Step →" } } @else { span { "Step →" } }
-                @if look.step != look.first { a href=(look.address(look.first, "state")) { "First difference" } }
+                @if focus.step > 1 { a data-step-link="-1" href=(focus.address(focus.step - 1, "state")) { "← Step" } } @else { span { "← Step" } }
+                @if focus.step < focus.last_step() { a data-step-link="1" href=(focus.address(focus.step + 1, "state")) { "Step →" } } @else { span { "Step →" } }
+                @if focus.step != focus.first_diff { a href=(focus.address(focus.first_diff, "state")) { "First difference" } }
             }
-            @if let Some(key) = &look.key { (key_states(look, key)) }
-            @if let Some(node) = &look.node { (node_states(look, node)) }
-            @if look.key.is_none() && look.node.is_none() { p.faint { "Choose a node or a key to compare its state in both runs." } }
+            @if let Some(key) = &focus.key { (key_states(focus, key)) }
+            @if let Some(node) = &focus.node { (node_states(focus, node)) }
+            @if focus.key.is_none() && focus.node.is_none() { p.faint { "Choose a node or a key to compare its state in both runs." } }
         }
     }
 }
 
-/// What was known of the key after the step, and after each later one that changed it.
-fn key_states(look: &Look<'_>, key: &Key) -> Markup {
-    let records = look.runs.map(|run| run.records.as_ref());
-    let rows = Beside::of(records, key, look.node.as_ref(), look.step, look.declared);
-    let node = look.node.as_ref().map(NodeName::as_str);
+/// Renders the state of the key after the step, and after each later step that changed it.
+fn key_states(focus: &Focus<'_>, key: &Key) -> Markup {
+    let records = focus.runs.map(|run| run.records.as_ref());
+    let rows = Beside::of(records, key, focus.node.as_ref(), focus.step, focus.declared);
+    let node = focus.node.as_ref().map(NodeName::as_str);
     html! {
         h3 { "State of " span.mono { (key) } }
         div.scroll { table.states {
             thead {
                 tr {
                     th scope="col" rowspan="2" .number { "After step" }
-                    @for run in look.runs { th scope="colgroup" colspan=(2 + usize::from(node.is_some())) { (run.manifest.name) } }
+                    @for run in focus.runs { th scope="colgroup" colspan=(2 + usize::from(node.is_some())) { (run.manifest.name) } }
                     th scope="col" rowspan="2" { "Compared" }
                 }
-                tr { @for _ in look.runs {
+                tr { @for _ in focus.runs {
                     th scope="col" .number { "Time" } th scope="col" .number { "In the log" } @if let Some(node) = node { th scope="col" .number { (node) } }
                 } }
             }
             tbody { @for row in rows.iter().take(STATES_MAX) {
                 @let same = row.sides[0].knows_as(&row.sides[1]);
                 tr .differs[!same] {
-                    td.number.mono { a href=(look.address(row.step, "state")) { (row.step) } }
-                    @for side in &row.sides { (known_by(side, node.is_some(), look.declared)) }
+                    td.number.mono { a href=(focus.address(row.step, "state")) { (row.step) } }
+                    @for side in &row.sides { (side_cells(side, node.is_some(), focus.declared)) }
                     td { @if same { span.faint { "equal" } } @else { "differs" } }
                 }
             } }
         } }
         @if let Some(next) = rows.get(STATES_MAX) {
-            p { (grouped((rows.len() - STATES_MAX) as u64)) " later changes: " a href=(look.address(next.step, "state")) { "continue at step " (next.step) } }
+            p { (grouped((rows.len() - STATES_MAX) as u64)) " later changes: " a href=(focus.address(next.step, "state")) { "continue at step " (next.step) } }
         } @else if rows.len() == 1 { p.faint { "It does not change later in either run." } }
     }
 }
 
-fn known_by(side: &Side, with_node: bool, declared: Option<&Declared>) -> Markup {
+fn side_cells(side: &Side, with_node: bool, declared: Option<&Declared>) -> Markup {
     html! {
         td.number.mono { @match side.at { Some(at) => (at), None => span.faint { "(run had ended)" } } }
         (known(&side.log, false, declared))
@@ -184,9 +189,10 @@ fn known_by(side: &Side, with_node: bool, declared: Option<&Declared>) -> Markup
     }
 }
 
-/// The node in both, and the keys of which it knew different things.
-fn node_states(look: &Look<'_>, node: &NodeName) -> Markup {
-    let moments = look.runs.map(|run| Moment::of(&run.records, &Rows::of(run, true), node, look.step, look.declared));
+/// Renders the node in both runs, and the keys for which its states differ.
+fn node_states(focus: &Focus<'_>, node: &NodeName) -> Markup {
+    let moments =
+        focus.runs.map(|run| Moment::of(&run.records, &Rows::of(run, true), node, focus.step, focus.declared));
     let mut keys: BTreeMap<&Key, [Option<Known>; 2]> = BTreeMap::new();
     for (index, moment) in moments.iter().enumerate() {
         for (key, own, _) in &moment.knew {
@@ -197,8 +203,8 @@ fn node_states(look: &Look<'_>, node: &NodeName) -> Markup {
     keys.retain(|_, [one, other]| one != other);
     html! {
         h3 { "State of " span.mono { (node) } }
-        div.sides { @for (run, moment) in look.runs.iter().zip(&moments) {
-            div.card { h3 { a href=(format!("/run/{}?step={}&node={}#moment", encoded(&run.id), look.step, encoded(node.as_str()))) { (run.manifest.name) } } (moment::having(moment)) }
+        div.sides { @for (run, moment) in focus.runs.iter().zip(&moments) {
+            div.card { h3 { a href=(format!("/run/{}?step={}&node={}#moment", encoded(&run.id), focus.step, encoded(node.as_str()))) { (run.manifest.name) } } (moment::node_status(moment)) }
         } }
         @if all == 0 { p.faint { "It has no state of any key in either run." } }
         @else if keys.is_empty() { p { "Its state is equal in both runs: " (count(all as u64, "key", "keys")) "." } }
@@ -206,10 +212,10 @@ fn node_states(look: &Look<'_>, node: &NodeName) -> Markup {
             p { "Its state differs for " (count(keys.len() as u64, "key", "keys")) ", and is equal for " (grouped((all - keys.len()) as u64)) "."
                 @if keys.len() > KEYS_MAX { " The first " (KEYS_MAX) " are shown; choose a key to see another one." } }
             div.scroll { table {
-                thead { tr { th scope="col" { "Key" } @for run in look.runs { th scope="col" .number { (run.manifest.name) } } } }
+                thead { tr { th scope="col" { "Key" } @for run in focus.runs { th scope="col" .number { (run.manifest.name) } } } }
                 tbody { @for (key, sides) in keys.iter().take(KEYS_MAX) { tr {
                     td.mono { (key) }
-                    @for side in sides { @match side { Some(one) => (known(one, false, look.declared)), None => td.number.faint { "–" } } }
+                    @for side in sides { @match side { Some(one) => (known(one, false, focus.declared)), None => td.number.faint { "–" } } }
                 } } }
             } }
         }

@@ -1,4 +1,4 @@
-//! `/correlation/{id}`: the events of one request as rails, as a graph and as a table. Other selections of events use the same views.
+//! `/correlation/{id}`: the events of one request as a tree (*rails*), a graph and a table. Other selections use the same views.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -28,12 +28,12 @@ use crate::{
     words::{count, encoded, grouped, span},
 };
 
-/// Rows of lists that are shown at once; the others are a page away.
+/// At most this many rows of a list are shown on one page.
 const ROWS: usize = 500;
-/// Wrong events to which the graph shows the way.
+/// The graph keeps the paths to at most this many wrong events visible.
 const WRONG_MAX: usize = 3;
 
-/// The views of former versions. Rails have replaced the lanes and the timeline.
+/// The views of earlier versions. The rails have replaced the lanes and the timeline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum View {
     /// Causes and effects.
@@ -47,16 +47,16 @@ pub enum View {
     Table,
 }
 
-/// The values of `?view=`, with their names. Any other leads to the first.
+/// The values of `?view=`, with their names. Any other value selects the first.
 const TABS: [(&str, &str); 3] = [("rails", "Causes"), ("graph", "Graph"), ("table", "Table")];
 
-/// What is shown, and how the address says so.
+/// A set of events to show, with the URL of its page.
 pub struct Selection {
     /// The events.
     pub events: Vec<Arc<Event>>,
     /// The path of the page.
     pub link: String,
-    /// Parameters that every address of it keeps, each with `&` before it.
+    /// Query parameters that all its links keep, each with `&` before it.
     pub kept: String,
     /// Whether it can be saved as a file from the same address.
     pub has_files: bool,
@@ -77,7 +77,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
         events: all.events.clone(),
     };
     let first = all.events[0].event_type.clone();
-    // What it was about, if the log is one of money.
+    // In a log about money, the title describes the transfer.
     let about = context.declared.and_then(|declared| all.events.iter().find_map(|event| declared.title(event)));
     let has_moved = has_moved_money(context, &all.events);
     let title = about.clone().unwrap_or_else(|| format!("{first} and its effects"));
@@ -100,7 +100,7 @@ pub(super) fn has_moved_money(context: &PageContext<'_>, events: &[Arc<Event>]) 
     context.declared.is_some_and(|declared| events.iter().any(|event| declared.moves_money(event.event_type.as_str())))
 }
 
-/// A selection in its views.
+/// Renders a selection with its tabs, below the markup `above`.
 pub fn selected(
     context: &mut PageContext<'_>,
     selection: &Selection,
@@ -119,7 +119,7 @@ pub fn selected(
     let mut events = all.clone();
     events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
     let matches = events.iter().map(|event| event.position).collect();
-    let violations = Violations::of(context, all, None)?;
+    let violations = Violations::find(context, all, None)?;
     let shown = if view == "rails" { branches::with_causes(all, &matches) } else { events.clone() };
     let graph = &graph_of(context, &shown)?.with_breaking(violations.positions());
     let obstacles = Obstacles::among(context.log.store(), &context.standing, all)?;
@@ -139,7 +139,7 @@ pub fn selected(
             p.alert { "Money was paid here without a request. It began with " a href=(context.event(&node.event)) { (node.event.event_type) " of " bdi { (node.event.source) } } "." }
         }
         div.heading {
-            (summary(graph, outcomes, progress, violations.word()))
+            (summary(graph, outcomes, progress, violations.worst_label()))
             form.within method="get" action=(selection.link) role="search" aria-label="These events" {
                 input type="hidden" name="view" value=(view);
                 @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "close", "on", "page", "as"].contains(&name.as_str())) {
@@ -171,14 +171,14 @@ pub fn selected(
     })
 }
 
-/// The graph of some events; causes that are elsewhere in the log make no orphans.
+/// Builds the graph of some events. An event whose cause is elsewhere in the log is not an orphan.
 pub fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
     Ok(Graph::in_log(context.log, context.declared, events)?)
 }
 
-/// The graph of some events, in which those are marked that have broken a rule.
+/// Builds the graph of some events, and marks those that have broken a rule.
 pub(crate) fn judged_graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
-    let violations = Violations::of(context, events, None)?;
+    let violations = Violations::find(context, events, None)?;
     Ok(graph_of(context, events)?.with_breaking(violations.positions()))
 }
 
@@ -215,7 +215,7 @@ fn problems(graph: &Graph) -> Markup {
     }
 }
 
-/// A page of the table, and the way to the others.
+/// Renders a page of the table, with links to the other pages.
 fn table(
     context: &PageContext<'_>,
     events: &[Arc<Event>],
@@ -223,20 +223,20 @@ fn table(
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
 ) -> Markup {
-    let of = events.len().div_ceil(ROWS).max(1);
-    let number = ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(of - 1);
+    let page_count = events.len().div_ceil(ROWS).max(1);
+    let number = ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(page_count - 1);
     let (from, to) = (number * ROWS, ((number + 1) * ROWS).min(events.len()));
     html! {
-        @if of > 1 { p.faint { "Events " (grouped(from as u64 + 1)) " to " (grouped(to as u64)) " of " (grouped(events.len() as u64)) "." } }
+        @if page_count > 1 { p.faint { "Events " (grouped(from as u64 + 1)) " to " (grouped(to as u64)) " of " (grouped(events.len() as u64)) "." } }
         (event_table::table(context, &events[from..to], outcomes, events.first().map(|first| first.time)))
-        @if of > 1 { nav.pages aria-label="Parts" {
+        @if page_count > 1 { nav.pages aria-label="Parts" {
             @if number > 0 { a rel="prev" href=(address(&format!("&page={}", number - 1))) { "Earlier" } } @else { span { "Earlier" } }
-            @if number + 1 < of { a rel="next" href=(address(&format!("&page={}", number + 1))) { "Later" } } @else { span { "Later" } }
+            @if number + 1 < page_count { a rel="next" href=(address(&format!("&page={}", number + 1))) { "Later" } } @else { span { "Later" } }
         } }
     }
 }
 
-/// The graph as it is folded, with the address that opens each fold.
+/// Draws the folded graph, with a link that opens each fold.
 pub fn picture(
     context: &PageContext<'_>,
     graph: &Graph,
@@ -251,14 +251,14 @@ pub fn picture(
         graph.nodes().iter().filter(|node| graph.is_wrong(node) || is_parked(node.event.position)).take(WRONG_MAX);
     let shown = wrong.chain(graph.nodes().iter().filter(|node| Some(node.event.position) == selected));
     let folded = graph.fold_to_width(&opened, &shown.map(|node| node.index).collect::<Vec<_>>());
-    let so_far = opened.iter().fold(String::new(), |so_far, at| so_far + "&open=" + &at.to_string());
+    let open_params = opened.iter().fold(String::new(), |open_params, at| open_params + "&open=" + &at.to_string());
     let picture = draw::graph::Picture {
         graph,
         folded: &folded,
         cast: &context.cast,
         fares: outcomes,
         event: &|node| Some(context.event(&node.event)),
-        open: &|at| Some(address(&format!("{so_far}&open={at}"))),
+        open: &|at| Some(address(&format!("{open_params}&open={at}"))),
         selected,
     };
     draw::graph::draw_with(&picture, context.declared)

@@ -7,13 +7,13 @@ use super::{
 };
 use crate::{
     ask::Ask,
-    correlations::{Summary, Which, list},
+    correlations::{ListKind, Summary, list},
     progress::beginning,
     words::{grouped, span},
 };
 
 struct Tab {
-    which: Which,
+    which: ListKind,
     /// Its value of `?show=`.
     parameter: &'static str,
     name: &'static str,
@@ -23,21 +23,21 @@ struct Tab {
 
 const TABS: [Tab; 3] = [
     Tab {
-        which: Which::All,
+        which: ListKind::All,
         parameter: "all",
         name: "All",
         explanation: "A correlation is a request or an event with all that it has caused. Open one to see what caused what.",
         if_empty: "Nothing has been published yet.",
     },
     Tab {
-        which: Which::Failed,
+        which: ListKind::Failed,
         parameter: "failed",
         name: "Failed",
         explanation: "A handler fails at one of their events, an event was skipped, or a timer could not fire.",
         if_empty: "No correlation has failed.",
     },
     Tab {
-        which: Which::Unfinished,
+        which: ListKind::Unfinished,
         parameter: "unfinished",
         name: "Unfinished",
         explanation: "They wait for a service, a call or a timer.",
@@ -61,7 +61,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, P
             }
         }
         p.faint { (tab.explanation) }
-        @if listing.lacks_lanes {
+        @if listing.is_partial {
             p.alert { "More events wait than this list reads. " a href=(context.link(&["overview"])) { "The overview" } " counts them." }
         }
         @if !listing.rows.is_empty() { (table(context, &listing.rows)) }
@@ -76,7 +76,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, P
             }
         }
     };
-    Ok(frame::of_list(context, frame::CORRELATIONS, "Correlations", &body))
+    Ok(frame::item_page(context, frame::CORRELATIONS, "Correlations", &body))
 }
 
 fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {

@@ -1,4 +1,4 @@
-//! A record beside one of another run, with what differs marked.
+//! Shows a record beside its counterpart in another run, and marks what differs.
 
 use std::collections::BTreeMap;
 
@@ -9,32 +9,32 @@ use serde_json::value::RawValue;
 
 use crate::words::clipped;
 
-/// Fields that are named where the sentences are equal.
+/// If two records have the same description, at most this many differing fields are named.
 const FIELDS_MAX: usize = 3;
-/// Of a field's value, so many characters are shown.
+/// At most this many characters of a field's value are shown.
 const VALUE_CHARS_MAX: usize = 80;
-/// Below so many levels, a value is compared as a whole.
+/// Below this many levels, a value is compared as a whole.
 const DEPTH_MAX: usize = 12;
 
-/// A record in words. If the other one has the same words, the fields in which they differ follow.
+/// Describes a record. If the other one has the same description, the fields in which they differ follow.
 pub(super) fn side(record: Option<&Record>, other: Option<&Record>) -> Markup {
     let Some(record) = record else { return html! { span.faint { "(run had ended)" } } };
     let other = other.unwrap_or(record);
     let [place, other_place] = [record, other].map(|record| format!("{} {}", record.at, record.node));
     let [text, other_text] = [record, other].map(demands::words);
-    // Times are rounded, so that two may read the same.
-    let is_unseen = text == other_text && (record.what != other.what || (place == other_place && record != other));
+    // Times are rounded, so two different ones may look the same.
+    let is_hidden = text == other_text && (record.what != other.what || (place == other_place && record != other));
     html! {
-        span.mono.faint { (marked(&place, &other_place)) } " " (marked(&text, &other_text))
-        @if is_unseen {
+        span.mono.faint { (highlight(&place, &other_place)) } " " (highlight(&text, &other_text))
+        @if is_hidden {
             @let [own, others] = [record, other].map(|record| serde_json::to_string(record).unwrap_or_default());
-            (fields(&own, &others))
+            (differing_fields(&own, &others))
         }
     }
 }
 
-/// The text, with a mark on each word that the other one does not have in its place, counted from either end.
-fn marked(text: &str, other: &str) -> Markup {
+/// Highlights each word of `text` that `other` does not have at the same index, counted from either end.
+fn highlight(text: &str, other: &str) -> Markup {
     let [words, others] = [text, other].map(|text| text.split_inclusive([' ', ',']).collect::<Vec<_>>());
     html! {
         @for (at, word) in words.iter().enumerate() {
@@ -46,8 +46,8 @@ fn marked(text: &str, other: &str) -> Markup {
     }
 }
 
-/// The fields of a JSON text that another one does not have alike.
-fn fields(own: &str, other: &str) -> Markup {
+/// Renders the fields in which one JSON text differs from another.
+fn differing_fields(own: &str, other: &str) -> Markup {
     let [own, other] = [own, other].map(|text| BTreeMap::from_iter(leaves("", text, DEPTH_MAX)));
     let mut paths: Vec<&String> =
         own.keys().chain(other.keys()).filter(|path| own.get(*path) != other.get(*path)).collect();
@@ -67,7 +67,7 @@ fn fields(own: &str, other: &str) -> Markup {
     }
 }
 
-/// Each value as it is written, by its path.
+/// Flattens a JSON text into the paths and the texts of its values.
 fn leaves<'a>(path: &str, text: &'a str, depth: usize) -> Vec<(String, &'a str)> {
     let members: BTreeMap<String, &RawValue> = match serde_json::from_str::<Vec<&RawValue>>(text) {
         Ok(items) => items.into_iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect(),
@@ -85,9 +85,9 @@ mod tests {
 
     #[test]
     fn only_what_differs_is_marked() {
-        assert_eq!(marked("demands a@3, b@1", "demands a@4, b@1").0, "demands <mark>a@3</mark>, b@1");
-        assert_eq!(marked("completed already of 7", "completed of 7").0, "completed <mark>already</mark> of 7");
-        let shown = fields(r#"{"n":1,"events":[{"first":1}]}"#, r#"{"n":1,"events":[{"first":11}]}"#);
+        assert_eq!(highlight("demands a@3, b@1", "demands a@4, b@1").0, "demands <mark>a@3</mark>, b@1");
+        assert_eq!(highlight("completed already of 7", "completed of 7").0, "completed <mark>already</mark> of 7");
+        let shown = differing_fields(r#"{"n":1,"events":[{"first":1}]}"#, r#"{"n":1,"events":[{"first":11}]}"#);
         assert_eq!(shown.0, r#"<div class="mono small">events.0.first: <mark>1</mark></div>"#);
     }
 }

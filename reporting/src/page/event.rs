@@ -18,13 +18,13 @@ use crate::{
     words::{count, encoded, signed, span},
 };
 
-/// Effects that are shown beside the event; the graph has all.
+/// At most this many effects are shown beside the event. The graph has all.
 const EFFECTS_SHOWN: usize = 12;
 
 /// The page of an event by its id.
 pub fn show(context: &mut PageContext<'_>, id: &str) -> Result<Markup, PageError> {
     let event = find(context, id)?;
-    of(context, &event)
+    render(context, &event)
 }
 
 /// The event of this id.
@@ -37,7 +37,7 @@ pub fn find(context: &mut PageContext<'_>, id: &str) -> Result<Arc<Event>, PageE
         .ok_or_else(|| PageError::Missing(format!("there is no event {:?} in {}", id.as_str(), context.name)))
 }
 
-fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageError> {
+fn render(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageError> {
     let cause = context.log.parent(event)?;
     let (effects, more) = context.log.children(event, EFFECTS_SHOWN)?;
     let [previous, next] = neighbours(context, event)?;
@@ -47,9 +47,9 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
     parked_reasons::recall(context.log.store(), at_this_event)?;
     let outcomes = context.log.outcomes(std::slice::from_ref(event), &standing)?;
     let correlation = context.link(&["correlation", event.correlation.as_str()]);
-    let mentions = mentions(context, event)?;
+    let mentions = mentioned_keys(context, event)?;
     let banner = super::forged::banner(context, event)?;
-    let violations = Violations::of(context, std::slice::from_ref(event), None)?;
+    let violations = Violations::find(context, std::slice::from_ref(event), None)?;
     let money = banner.is_none() && context.declared.and_then(|declared| declared.flow(event)).is_some();
     let body = html! {
         p.crumbs { (parts::correlation(context, &event.correlation)) " › " (event.event_type) }
@@ -70,7 +70,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             (parts::workflow_button(context, event))
             a.button href=(context.link(&["closure", event.id.as_str()])) { "All causes and effects" }
             a.button href=(context.link(&["forms", event.event_type.as_str()])) { "Forms of this type" }
-            @if money { a.button href=(context.trace("event", event.id.as_str())) { "Trace the money" } }
+            @if money { a.button href=(context.trace_link("event", event.id.as_str())) { "Trace the money" } }
         }
         (super::past::request(context, event))
         section aria-labelledby="payload" {
@@ -103,15 +103,15 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             @if let Some(next) = &next { a rel="next" href=(context.event(next)) { (next.event_type) " @" (next.version) " →" } }
         }
         @if !outcomes.of(event.position).is_empty() {
-            section aria-labelledby="services" { h2 #services { "Services" (parts::conflicts(outcomes.conflicts(event.position))) } (handled(context, event, outcomes.of(event.position))) }
+            section aria-labelledby="services" { h2 #services { "Services" (parts::conflicts(outcomes.conflicts(event.position))) } (handling_table(context, event, outcomes.of(event.position))) }
         }
     };
-    let body = html! { (body) (super::origin::passed_over(context, event)?) (deliveries(context, event)) };
+    let body = html! { (body) (super::origin::skip_reasons(context, event)?) (deliveries(context, event)) };
     let title = format!("{} {}@{}", event.event_type, event.key, event.version);
     Ok(page(context, &Head::below(&title), &body))
 }
 
-/// What was tried, which only a trace can tell.
+/// Renders the deliveries of the event, which only a trace records.
 fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
     let Some(run) = &context.run else { return html! {} };
     let found = run::deliveries(&run.records, event.position);
@@ -142,8 +142,8 @@ fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
     }
 }
 
-/// The keys of accounts that its payload names, those that have events.
-fn mentions(context: &mut PageContext<'_>, event: &Event) -> Result<Vec<Key>, PageError> {
+/// Returns the keys of the accounts that the payload names and that have events.
+fn mentioned_keys(context: &mut PageContext<'_>, event: &Event) -> Result<Vec<Key>, PageError> {
     let Some(declared) = context.money() else { return Ok(Vec::new()) };
     let payload: serde_json::Value = event.data.to().unwrap_or_default();
     let names = payload.as_object().into_iter().flat_map(|fields| fields.values()).filter_map(|value| value.as_str());
@@ -182,7 +182,7 @@ pub fn pretty(event: &Event) -> String {
     dacapo_core::json::pretty(event.data.as_str())
 }
 
-fn handled(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> Markup {
+fn handling_table(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> Markup {
     html! {
         div.scroll { table {
             thead { tr {

@@ -15,7 +15,7 @@ use crate::{
     words::{count, encoded, grouped},
 };
 
-/// Rows of a page.
+/// The number of rows on a page.
 const ROWS: usize = 60;
 
 /// The page.
@@ -27,11 +27,11 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
     let (found, filter) =
         match context.filter(text).and_then(|filter| Ok((context.log.page(&filter, anchor, rows)?, filter))) {
             Ok(found) => found,
-            Err(LogError::Filter(error)) => return Ok(refused(context, text, &error.to_string())),
+            Err(LogError::Filter(error)) => return Ok(error_page(context, text, &error.to_string())),
             Err(error) => return Err(error.into()),
         };
     if let Some(beyond) = context.log.beyond_end(&filter)? {
-        return Ok(refused(context, text, &beyond.to_string()));
+        return Ok(error_page(context, text, &beyond.to_string()));
     }
     let link = |anchor: &str| format!("{}?q={}{anchor}", context.link(&["events"]), encoded(text));
     let pages = html! {
@@ -43,13 +43,13 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
         }
     };
     let violations =
-        if text.is_empty() { Violations::default() } else { Violations::of(context, &found.events, None)? };
+        if text.is_empty() { Violations::default() } else { Violations::find(context, &found.events, None)? };
     let is_live = context.live && anchor == Anchor::Newest;
     let body = html! {
         h1 { "Events" }
         (violations.banner(context))
-        (said(&found, text, anchor, is_live))
-        // On another day it would be another filter.
+        (search_status(&found, text, anchor, is_live))
+        // A time such as `18:04` depends on the day, so show how the filter was understood.
         @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }
         @if found.events.is_empty() && !found.gave_up {
             p.empty { @if text.is_empty() { "The log is empty." } @else { "No event matches the filter." } }
@@ -59,7 +59,7 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
     Ok(page(context, &Head { title: "Events", here: Here::Events, filter: text }, &body))
 }
 
-/// Where the address says that the page begins.
+/// Reads from the URL where the page begins.
 fn anchor(ask: &Ask) -> Result<Anchor, PageError> {
     Ok(match (position(ask, "before")?, position(ask, "after")?, ask.get("at")) {
         (Some(before), ..) => Anchor::Before(before),
@@ -76,8 +76,9 @@ pub(super) fn position(ask: &Ask, name: &str) -> Result<Option<Position>, PageEr
     Ok(Some(Position(number)))
 }
 
-/// How far the search has come. If it gave up, the script follows the link that `data-goes-on` names. It adds the events after `data-after`.
-fn said(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Markup {
+/// Renders how far the search has come. If it stopped early, the script follows the link that `data-goes-on` names. The script
+/// also adds new events after `data-after`.
+fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Markup {
     let end = found.end.0;
     let (searched, link, name) = match anchor {
         Anchor::Oldest | Anchor::After(_) => (found.newer.map_or(end, |newer| newer.0), "prev", "Newer"),
@@ -98,10 +99,10 @@ fn said(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Markup {
     }
 }
 
-fn refused(context: &PageContext<'_>, text: &str, why: &str) -> Markup {
+fn error_page(context: &PageContext<'_>, text: &str, reason: &str) -> Markup {
     let body = html! {
         h1 { "Events" }
-        p.alert role="alert" { (why) }
+        p.alert role="alert" { (reason) }
         p { a href=(context.link(&["events"])) { "All events" } " · " a href="/help" { "Help on filters" } }
     };
     page(context, &Head { title: "Events", here: Here::Events, filter: text }, &body)

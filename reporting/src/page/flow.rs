@@ -13,28 +13,28 @@ use crate::{
     ask::Ask,
     draw, export,
     filter::{Field, Filter},
-    flow::{ArrowKind, Flow, Node, Readers, listed},
+    flow::{ArrowKind, Flow, Node, Readers, join_names},
     progress::step_name,
     site::{Kind, Reply, RunningBus},
     words::grouped,
     workflows::WorkflowCounts,
 };
 
-/// The page, or its file.
+/// Renders the page, or exports the map as a file.
 pub(crate) fn show(
     context: &mut PageContext<'_>,
     ask: &Ask,
     bus: Option<&dyn RunningBus>,
     declared: Option<&Snapshot<'_>>,
 ) -> Result<Reply, PageError> {
-    let span = span::asked(context, ask)?;
+    let span = span::parse(context, ask)?;
     let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     let (readers, bus_error) = match bus.map(RunningBus::readers) {
         Some(Ok(readers)) => (readers, None),
         Some(Err(error)) => (Readers::new(), Some(error)),
         None => (Readers::new(), None),
     };
-    let flow = Flow::of(context.log, &context.standing, &counts, readers, declared)?;
+    let flow = Flow::build(context.log, &context.standing, &counts, readers, declared)?;
     match ask.get("as") {
         Some("svg") => return Ok(Reply::of(Kind::Svg, export::workflows::svg(&flow, counts.part))),
         Some("dot") => return Ok(Reply::of(Kind::Dot, export::dot::flow(&flow, &flow.caption(counts.part)))),
@@ -48,7 +48,7 @@ pub(crate) fn show(
     };
     let body = html! {
         h1 { "Map" }
-        (span::read(context, ask, &["map"], &counts))
+        (span::coverage_note(context, ask, &["map"], &counts))
         (span::form(context, ask, "map"))
         (tabs(context, Some(&files)))
         @if let Some(error) = bus_error { p.alert { "Read models may be missing, since the bus cannot tell its readers: " (error) } }
@@ -72,7 +72,7 @@ pub(crate) fn show(
     Ok(Reply::page(page(context, &Head { title: "Map", here: Here::Map, filter: "" }, &body)))
 }
 
-/// The tabs of both maps. Only that of types has files.
+/// Renders the tabs of both maps. Only the map of types has files to download.
 pub(super) fn tabs(context: &PageContext<'_>, files: Option<&Markup>) -> Markup {
     html! { nav.tabs aria-label="Maps" {
         a href=(context.link(&["map"])) aria-current=[files.is_some().then_some("page")] data-key="1" { "Types" }
@@ -98,9 +98,9 @@ fn table(context: &PageContext<'_>, flow: &Flow) -> Markup {
         tbody { @for (index, node) in flow.nodes.iter().enumerate().filter(|(_, node)| !node.is_read_model) { tr {
             th scope="row" { a href=[link(context, node)] { (node.name) } }
             td.number.mono { (grouped(node.count)) }
-            td { @for (class, words) in node.marks() { span .chip .(class) { (words) } " " } }
-            td { (listed(&node.sources)) }
-            td { @if node.is_untaken() { span.chip { "nobody" } } @else { (listed(&node.takers)) } }
+            td { @for (class, words) in node.badges() { span .chip .(class) { (words) } " " } }
+            td { (join_names(&node.sources)) }
+            td { @if node.is_untaken() { span.chip { "nobody" } } @else { (join_names(&node.takers)) } }
             td { @for arrow in flow.arrows.iter().filter(|arrow| arrow.from == index && arrow.kind != ArrowKind::Read) {
                 span.chip { (grouped(arrow.count)) " × " (step_name(&flow.nodes[arrow.to].name)) } " "
             } }

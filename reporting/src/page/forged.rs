@@ -1,4 +1,4 @@
-//! What pages say of forged payments: the card of the overview, the banner of an event, and who published it.
+//! Renders forged payments: the card on the overview, the banner on an event's page, and the details of the publisher.
 
 use std::sync::Arc;
 
@@ -17,12 +17,12 @@ use crate::{
     words::{count, grouped},
 };
 
-/// The oldest payments that the card lists, and as many of the newest.
+/// The card lists this many of the oldest payments, and as many of the newest.
 const AT_EACH_END: usize = 5;
-/// Tokens that are named.
+/// At most this many tokens are named.
 const TOKENS_MAX: usize = 12;
 
-/// What the search has found so far. Until it is done, also the page of a run follows it.
+/// Renders what the search has found so far. Until the search is done, the card refreshes itself, even on a run's page.
 pub(crate) fn card(context: &PageContext<'_>) -> Markup {
     let found = context.money().zip(context.log.scan().findings());
     let is_searching = found.as_ref().is_some_and(|(_, findings)| findings.reached < context.standing.end);
@@ -30,7 +30,7 @@ pub(crate) fn card(context: &PageContext<'_>) -> Markup {
         div #forged data-refresh[is_searching] {
             @if let Some((declared, findings)) = &found {
                 div .card .bad[findings.count > 0] .good[findings.count == 0 && !is_searching] {
-                    @if findings.count > 0 { (listed(context, declared, findings)) }
+                    @if findings.count > 0 { (payment_list(context, declared, findings)) }
                     @else if is_searching { h3 { "Looking for payments without a request" } }
                     @else { h3 { "Every payment has a request" } }
                     (progress(context, findings))
@@ -40,7 +40,7 @@ pub(crate) fn card(context: &PageContext<'_>) -> Markup {
     }
 }
 
-/// How far the search is, unless it is done.
+/// Renders the progress of the search, unless it is done.
 pub(super) fn progress(context: &PageContext<'_>, findings: &Findings) -> Markup {
     let (reached, end) = (findings.reached.0, context.standing.end.0);
     html! {
@@ -49,19 +49,19 @@ pub(super) fn progress(context: &PageContext<'_>, findings: &Findings) -> Markup
     }
 }
 
-fn listed(context: &PageContext<'_>, declared: &Declared, findings: &Findings) -> Markup {
+fn payment_list(context: &PageContext<'_>, declared: &Declared, findings: &Findings) -> Markup {
     let (oldest, rest) = findings.payments.split_at(findings.payments.len().min(AT_EACH_END));
     let newest = &rest[rest.len().saturating_sub(AT_EACH_END)..];
     let others = findings.count - (oldest.len() + newest.len()) as u64;
     html! {
         h3 { (count(findings.count, "payment", "payments")) " without a request, " (declared.shown(findings.amount)) }
-        ul { @for forged in oldest.iter().chain(newest) { li { (line(context, declared, forged)) } } }
+        ul { @for forged in oldest.iter().chain(newest) { li { (payment_item(context, declared, forged)) } } }
         @if others > 0 { p { "and " (count(others, "other", "others")) } }
-        p.actions { a.button href=(context.trace("forged", "all")) { "Who has the money now?" } }
+        p.actions { a.button href=(context.trace_link("forged", "all")) { "Who has the money now?" } }
     }
 }
 
-fn line(context: &PageContext<'_>, declared: &Declared, forged: &Forgery) -> Markup {
+fn payment_item(context: &PageContext<'_>, declared: &Declared, forged: &Forgery) -> Markup {
     html! {
         a href=(context.link(&["event", forged.id.as_str()])) { (payment(declared, &forged.flow)) }
         span.faint { ", published by " bdi { (forged.source) } " at " (parts::time(forged.time)) }
@@ -82,7 +82,7 @@ pub(super) fn chip(context: &PageContext<'_>, event: &Event) -> Markup {
     html! { @if context.declared.is_some_and(|declared| context.log.scan().marks(declared, event)) { " " span.chip.bad { (MARK) } } }
 }
 
-/// What the page of an event begins with, if it is part of a forged payment.
+/// Renders the banner at the top of an event's page, if the event is part of a forged payment.
 pub(super) fn banner(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Option<Markup>, PageError> {
     let Some(declared) = context.money() else { return Ok(None) };
     let Some(forged) = forgery::around(context.log, declared, event)? else { return Ok(None) };
@@ -92,7 +92,7 @@ pub(super) fn banner(context: &mut PageContext<'_>, event: &Arc<Event>) -> Resul
             h2 { "A payment without a request: " (payment(declared, &forged.flow)) }
             p { "The log has no request of the account's owner for it, so it may be forged." }
             p.actions {
-                a.button href=(context.trace("event", forged.id.as_str())) { "Trace the money" }
+                a.button href=(context.trace_link("event", forged.id.as_str())) { "Trace the money" }
                 a.button href=(context.table(&Filter::of(Field::Source, origin.source.as_str()).to_string())) { "All events of this source" }
             }
             (publisher(context, &origin, true)?)
@@ -100,7 +100,7 @@ pub(super) fn banner(context: &mut PageContext<'_>, event: &Arc<Event>) -> Resul
     }))
 }
 
-/// All that the log knows of who published an event.
+/// Renders all that the log shows about the publisher of an event.
 pub(super) fn publisher(context: &mut PageContext<'_>, event: &Event, has_links: bool) -> Result<Markup, PageError> {
     let tokens = tokens_at(context, event)?;
     let able: Vec<_> = tokens.iter().filter(|token| token.rights.may_publish(&event.event_type, &event.key)).collect();

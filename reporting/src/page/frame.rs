@@ -20,22 +20,22 @@ pub enum Here {
     Money,
     /// Recorded runs.
     Runs,
-    /// Something below these.
+    /// A page that has no item of its own.
     Elsewhere,
 }
 
-/// The frame's part of a page.
+/// What the frame needs to know about a page.
 pub struct Head<'a> {
     /// Its title.
     pub title: &'a str,
-    /// Where it stands.
+    /// Its item in the navigation.
     pub here: Here,
-    /// What stands in the filter box.
+    /// The text in the filter box.
     pub filter: &'a str,
 }
 
 impl<'a> Head<'a> {
-    /// A page below the navigation's.
+    /// The head of a page that has no item in the navigation.
     pub fn below(title: &'a str) -> Self {
         Self { title, here: Here::Elsewhere, filter: "" }
     }
@@ -48,26 +48,26 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
 
 /// An item of the navigation that has no variant of [`Here`], since a released enum cannot grow.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct List {
+pub(super) struct NavItem {
     path: &'static str,
     name: &'static str,
 }
 
-pub(super) const WORKFLOWS: List = List { path: "workflows", name: "Workflows" };
-pub(super) const CORRELATIONS: List = List { path: "correlations", name: "Correlations" };
+pub(super) const WORKFLOWS: NavItem = NavItem { path: "workflows", name: "Workflows" };
+pub(super) const CORRELATIONS: NavItem = NavItem { path: "correlations", name: "Correlations" };
 
-/// A whole page that belongs to one of those items.
-pub(super) fn of_list(context: &PageContext<'_>, list: List, title: &str, body: &Markup) -> Markup {
+/// Renders a whole page that belongs to such an item.
+pub(super) fn item_page(context: &PageContext<'_>, list: NavItem, title: &str, body: &Markup) -> Markup {
     framed(context, &Head::below(title), Some(list), body)
 }
 
-/// A whole page that takes too long to be made again and again, and so does not follow the log.
-pub(super) fn still(context: &PageContext<'_>, title: &str, body: &Markup) -> Markup {
+/// Renders a whole page that takes too long to be rendered repeatedly, and so does not follow the log.
+pub(super) fn static_page(context: &PageContext<'_>, title: &str, body: &Markup) -> Markup {
     document(title, &html! { (header(context, &Head::below(title), None)) (main(context, false, body)) })
 }
 
-fn framed(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>, body: &Markup) -> Markup {
-    // The table of events gets only its new rows.
+fn framed(context: &PageContext<'_>, head: &Head<'_>, current: Option<NavItem>, body: &Markup) -> Markup {
+    // The table of events is not reloaded, since new rows are streamed to it.
     let follows = context.live && head.here != Here::Events;
     document(head.title, &html! { (header(context, head, current)) (main(context, follows, body)) })
 }
@@ -86,7 +86,7 @@ fn document(title: &str, body: &Markup) -> Markup {
     }
 }
 
-fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>) -> Markup {
+fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<NavItem>) -> Markup {
     let item = |is_current: bool, link: &str, name: &str| html! { a href=(link) aria-current=[is_current.then_some("page")] { (name) } };
     html! {
         a.skip href="#main" { "Skip to the content" }
@@ -104,7 +104,7 @@ fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>) -> 
                 label.hidden for="q" { "Filter" }
                 input #q name="q" type="search" value=(head.filter) autocomplete="off" spellcheck="false"
                     placeholder=[example(context)] list="terms";
-                (terms(context))
+                (suggestions(context))
                 kbd aria-hidden="true" { "/" }
             }
             (buttons())
@@ -114,22 +114,22 @@ fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>) -> 
 
 fn main(context: &PageContext<'_>, follows: bool, body: &Markup) -> Markup {
     html! {
-        main #main tabindex="-1" data-follows[follows] { (violations::of_run(context)) (body) }
+        main #main tabindex="-1" data-follows[follows] { (violations::run_banner(context)) (body) }
         footer.foot { span { (context.name) } span.grow {} a href="/help" { "Help" } }
     }
 }
 
-/// Types that are suggested; every page carries them.
+/// At most this many types are suggested, since every page carries the list.
 const TYPES_MAX: usize = 500;
 
-/// A filter that finds something in this log. The bus's own types come last.
+/// Returns an example of a filter that finds something in this log. The bus's own types are the last choice.
 fn example(context: &PageContext<'_>) -> Option<String> {
     let name = context.standing.types.iter().min_by_key(|name| name.as_str().starts_with('$'))?;
     Some(format!("an id, or {}", Filter::of(Field::Type, name.as_str())))
 }
 
-/// What a filter may say, for a browser to suggest.
-fn terms(context: &PageContext<'_>) -> Markup {
+/// Renders the filter terms that a browser suggests.
+fn suggestions(context: &PageContext<'_>) -> Markup {
     let fields = ["key:", "corr:", "source:", "after:", "before:"].map(str::to_owned);
     let states = Status::ALL.into_iter().filter(|state| *state != Status::Conflict || context.run.is_some());
     let states = states.map(|state| format!("status:{}", state.name()));

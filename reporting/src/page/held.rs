@@ -1,4 +1,4 @@
-//! What a key held, by the code of services: at a moment that one can choose, and beside each event.
+//! Shows the state of a key as the code of services computes it: at a chosen moment, and beside each event.
 
 use dacapo_core::{
     Key, Position, json,
@@ -13,23 +13,23 @@ use crate::{
     words::{clipped, grouped},
 };
 
-/// Up to this position a page follows the whole log, for what scripts gather over keys.
-const FOLLOWED_MAX: u64 = 10_000;
-/// Of a change in a row.
+/// Up to this position, a page reads the whole log, so that states include what scripts gather from other keys.
+const FULL_READ_MAX: u64 = 10_000;
+/// A row shows at most this many characters of a change.
 const CHARS_MAX: usize = 36;
 
-/// What a key held in the services that make something of it.
+/// The states of a key in the services in which it has changed or failed.
 #[derive(Default)]
 pub(super) struct States {
-    /// None without code.
+    /// The position of the states. `None` if no code of services is available.
     at: Option<Position>,
-    /// As it was typed, and why it is no moment.
-    asked: (String, Option<String>),
+    /// The moment as it was typed, and the error if it is not valid.
+    input: (String, Option<String>),
     held: Vec<(String, Held)>,
 }
 
 impl States {
-    /// At the moment that the address names, or now.
+    /// Computes the states at the moment that the URL names, or at the end of the log.
     pub(super) fn of(
         context: &mut PageContext<'_>,
         services: &Services,
@@ -47,23 +47,23 @@ impl States {
             Err(wrong) => (context.standing.end, Some(wrong.to_string())),
         };
         let held =
-            services.iter().map(|code| (code.name().to_owned(), code.held(log, key, at, shown, at.0 <= FOLLOWED_MAX)));
+            services.iter().map(|code| (code.name().to_owned(), code.held(log, key, at, shown, at.0 <= FULL_READ_MAX)));
         let held = held.filter(|(_, held)| held.changed || held.state.is_err()).collect();
-        Ok(Self { at: Some(at), asked: (ask.get("at").unwrap_or_default().to_owned(), wrong), held })
+        Ok(Self { at: Some(at), input: (ask.get("at").unwrap_or_default().to_owned(), wrong), held })
     }
 
-    /// The choice of the moment, and the states then.
+    /// Renders the form for choosing the moment, and the states at that moment.
     pub(super) fn section(&self, context: &PageContext<'_>, ask: &Ask) -> Markup {
         let Some(at) = self.at else { return html! {} };
         html! { section aria-labelledby="state" {
             h2 #state { "State at position " (at) }
             form.within method="get" {
                 label for="at" { "Moment" }
-                input #at type="search" name="at" value=(self.asked.0) spellcheck="false" placeholder="2026-03-01T12:00Z, a position, or v7";
+                input #at type="search" name="at" value=(self.input.0) spellcheck="false" placeholder="2026-03-01T12:00Z, a position, or v7";
                 @if let Some(after) = ask.get("after") { input type="hidden" name="after" value=(after); }
                 button { "Show" }
             }
-            @if let Some(wrong) = &self.asked.1 { p.alert role="alert" { (wrong) } }
+            @if let Some(wrong) = &self.input.1 { p.alert role="alert" { (wrong) } }
             @if self.held.is_empty() { p.empty { "No service held anything for this key then." } }
             @for (service, held) in &self.held {
                 @match &held.state {
@@ -74,8 +74,8 @@ impl States {
                     Err(why) => p.alert role="alert" { (why) },
                 }
             }
-            @if at.0 > FOLLOWED_MAX {
-                p.faint { "Beyond position " (grouped(FOLLOWED_MAX)) " this page folds the key's own events. " code { "dacapo state" } " adds what scripts write here for events of other keys." }
+            @if at.0 > FULL_READ_MAX {
+                p.faint { "Beyond position " (grouped(FULL_READ_MAX)) " this page folds the key's own events. " code { "dacapo state" } " adds what scripts write here for events of other keys." }
             }
         } }
     }

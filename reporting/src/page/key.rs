@@ -21,9 +21,9 @@ use super::{
 };
 use crate::{ask::Ask, code::Services, progress::Obstacles, words::grouped};
 
-/// Rows of a page.
+/// The number of rows on a page.
 const ROWS: usize = 200;
-/// Events that are folded for a balance; beyond it no balance is shown, and the page says so.
+/// A balance is computed from at most this many events. For a longer key it is not shown, and the page says so.
 const FOLDED_MAX: u64 = 20_000;
 
 /// The page.
@@ -31,7 +31,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Mark
     with_states(context, &Services::new(), name, ask)
 }
 
-/// The page of a key, with what it held in these services.
+/// The page of a key, with its states in these services.
 pub(crate) fn with_states(
     context: &mut PageContext<'_>,
     code: &Services,
@@ -45,7 +45,7 @@ pub(crate) fn with_states(
     if head == Version::ZERO {
         return Err(missing());
     }
-    let violations = Violations::of(context, &events, Some(&key))?;
+    let violations = Violations::find(context, &events, Some(&key))?;
     let balances = balances(context, &key, head, after, events.len())?;
     let positions: Vec<_> = events.iter().map(|event| event.position).collect();
     let states = States::of(context, code, &key, &positions, ask)?;
@@ -77,7 +77,7 @@ pub(crate) fn with_states(
             a.button href=(id_link(context, name)) { "What became of it" }
             a.button href=(context.table(&format!("key:\"{key}\""))) { "Show in the table" }
             @if let Some(account) = context.money().and_then(|declared| declared.account(&key)) {
-                a.button href=(context.trace("account", account)) { "Trace the money" }
+                a.button href=(context.trace_link("account", account)) { "Trace the money" }
             }
         }
         @if balances.is_none() && context.money().is_some_and(|declared| declared.account(&key).is_some()) {
@@ -123,7 +123,7 @@ fn balances(
     Ok(Some(balances))
 }
 
-/// A row for each event and each refused request between them. `beside` has what a row says of the key.
+/// Returns a row for each event and each refused request between them. `beside` renders the key's state after an event.
 fn rows(
     context: &mut PageContext<'_>,
     key: &Key,
@@ -149,7 +149,7 @@ fn rows(
         let mut notes = annotator.notes(event, cause.is_none());
         notes.by = html! { @if event.key == *key { (beside(event)) } (notes.by) };
         rows.push(event_rows.row(index, cause, &notes));
-        awaited.extend(annotator.awaited(event, index, rows[index].colour));
+        awaited.extend(annotator.awaited_rows(event, index, rows[index].colour));
     }
     rows.append(&mut awaited);
     Ok(rows)

@@ -22,11 +22,11 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
     let forged = context.log.scan().findings().unwrap_or_default().payments;
     let edge = |pair: &(String, String)| {
         let surveyed = forged.iter().filter(|one| one.origin().0 + survey.looked_at > context.standing.end.0);
-        let its: Vec<_> = surveyed
+        let on_edge: Vec<_> = surveyed
             .filter(|one| one.source.as_str() == pair.0 && survey.flows[pair].contains_key(one.origin_type.as_str()))
             .collect();
-        let link = its.first().map(|first| context.link(&["event", first.id.as_str()]));
-        Edge { mark: link.is_some().then(|| format!("{} with {MARK}", its.len())), link }
+        let link = on_edge.first().map(|first| context.link(&["event", first.id.as_str()]));
+        Edge { mark: link.is_some().then(|| format!("{} with {MARK}", on_edge.len())), link }
     };
     let body = html! {
         h1 { "Map" }
@@ -34,7 +34,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
         @if survey.flows.is_empty() { p.empty { "No service handles any of these events." } }
         @else {
-            (zoomable("Map of services", &draw::map::of_services(&survey.flows, &context.cast, &link, &edge)))
+            (zoomable("Map of services", &draw::map::draw_services(&survey.flows, &context.cast, &link, &edge)))
             div.scroll { table {
                 thead { tr { th scope="col" { "From" } th scope="col" { "To" } th scope="col" { "Type" } th scope="col" .number { "Events" } } }
                 tbody { @for ((from, to), types) in &survey.flows { @for (name, number) in types { tr {

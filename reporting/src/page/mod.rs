@@ -62,21 +62,21 @@ pub type Desk<'a> = PageContext<'a>;
 pub struct PageContext<'a> {
     /// The log that it is about.
     pub log: &'a mut Log,
-    /// What stands beside it.
+    /// The current state of its services and lanes.
     pub standing: Standing,
-    /// How services look.
+    /// The symbols of services.
     pub cast: Symbols,
-    /// What payloads mean, if somebody has said.
+    /// What payloads mean, if that was declared.
     pub declared: Option<&'a Declared>,
     /// What every address of this log begins with: empty, or `/in/<run>`.
     pub base: String,
-    /// What is shown, for the head of the page.
+    /// The name of what is shown, for the header of the page.
     pub name: String,
-    /// Whether there are recorded runs to look at.
+    /// Whether there are recorded runs to show.
     pub has_runs: bool,
-    /// Whether the log may grow while somebody looks.
+    /// Whether the log may grow while the page is open.
     pub live: bool,
-    /// The run that the log is of, if it is a recorded one's.
+    /// The recorded run that the log belongs to, if any.
     pub run: Option<Arc<Run>>,
 }
 
@@ -98,7 +98,7 @@ impl<'a> PageContext<'a> {
             run: None,
         };
         if let Some(declared) = context.money() {
-            context.log.scan().go_on(context.log, declared, context.standing.end);
+            context.log.scan().resume(context.log, declared, context.standing.end);
         }
         Ok(context)
     }
@@ -108,8 +108,8 @@ impl<'a> PageContext<'a> {
         self.declared.filter(|declared| self.standing.types.iter().any(|name| declared.moves_money(name.as_str())))
     }
 
-    /// The address of a trace that starts from an `event`, from an `account`, or from all that is `forged`.
-    pub(crate) fn trace(&self, from: &str, name: &str) -> String {
+    /// Returns the address of the page that traces money from an `event`, from an `account`, or from all that is `forged`.
+    pub(crate) fn trace_link(&self, from: &str, name: &str) -> String {
         format!("{}?{from}={}", self.link(&["trace-money"]), encoded(name))
     }
 

@@ -11,20 +11,20 @@ use crate::{
     words::grouped,
 };
 
-/// Keys that are offered, those with the most events first; any other can be typed.
+/// At most this many keys are suggested, those with the most events first. Any other can be typed.
 const OFFERED_MAX: usize = 500;
-/// Keys that a node is told to know; the page says how many more there are.
+/// At most this many keys are shown in the state of a node. The page says how many more there are.
 const KEYS_MAX: usize = 200;
 
 /// What the form offers, and what is chosen.
 pub(super) struct Choice<'a> {
-    /// Above it.
+    /// The heading above the form.
     pub(super) heading: &'a str,
-    /// Where it leads.
+    /// The URL that the form is sent to.
     pub(super) action: &'a str,
-    /// What the address keeps.
-    pub(super) kept: Vec<(&'static str, String)>,
-    /// Whose nodes and keys are offered.
+    /// Query parameters that the form passes on.
+    pub(super) params: Vec<(&'static str, String)>,
+    /// The runs whose nodes and keys are offered.
     pub(super) runs: &'a [&'a Run],
     /// The step.
     pub(super) step: u64,
@@ -34,9 +34,9 @@ pub(super) struct Choice<'a> {
     pub(super) node: Option<&'a NodeName>,
 }
 
-/// The form. It works without a script.
-pub(super) fn choice(choice: &Choice<'_>) -> Markup {
-    let Choice { heading, action, kept, runs, step, key, node } = choice;
+/// Renders the form, which works without a script.
+pub(super) fn form(choice: &Choice<'_>) -> Markup {
+    let Choice { heading, action, params, runs, step, key, node } = choice;
     let mut events: BTreeMap<&Key, usize> = BTreeMap::new();
     for record in runs.iter().flat_map(|run| run.records.iter()) {
         if let What::CommitDurable { commit } = &record.what {
@@ -57,7 +57,7 @@ pub(super) fn choice(choice: &Choice<'_>) -> Markup {
     html! {
         h2 #moment { (heading) }
         form.moment action=(action) method="get" {
-            @for (name, value) in kept { input type="hidden" name=(name) value=(value); }
+            @for (name, value) in params { input type="hidden" name=(name) value=(value); }
             label { "Step " input type="number" name="step" min="1" max=(last) value=(step); }
             label { "Node " select name="node" {
                 option value="" { "–" }
@@ -70,8 +70,8 @@ pub(super) fn choice(choice: &Choice<'_>) -> Markup {
     }
 }
 
-/// Whether the node lives, and what it had not finished.
-pub(super) fn having(moment: &Moment) -> Markup {
+/// Renders whether the node is running, and what it has not finished.
+pub(super) fn node_status(moment: &Moment) -> Markup {
     html! {
         p { @match moment.alive_since {
             Some(from) => { "Running since step " (from) ". " },
@@ -84,12 +84,12 @@ pub(super) fn having(moment: &Moment) -> Markup {
     }
 }
 
-/// The node at the step.
+/// Renders the state of the node at the step.
 pub(super) fn panel(moment: &Moment, declared: Option<&Declared>) -> Markup {
     html! {
         section.moment {
             h3 { (moment.node) }
-            (having(moment))
+            (node_status(moment))
             @if moment.knew.is_empty() { p.faint { "It has no state of any key." } }
             @else {
                 @if moment.knew.len() > KEYS_MAX { p.faint { "The first " (KEYS_MAX) " keys of " (grouped(moment.knew.len() as u64)) "; choose a key to see another one." } }

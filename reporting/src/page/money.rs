@@ -1,4 +1,4 @@
-//! `/trace-money`: what is worth a look; and the trace of an account, of one payment, or of all forged ones.
+//! `/trace-money`: lists suspicious and large payments, and traces an account, one payment, or all forged ones.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
@@ -19,21 +19,21 @@ use crate::{
     words::{count, encoded, grouped},
 };
 
-/// The largest of the newest payments that are listed.
+/// At most this many of the newest payments are listed, the largest.
 const LARGEST_MAX: usize = 10;
-/// Forged payments that are traced together.
+/// At most this many forged payments are traced together.
 const TRACED_MAX: usize = 100;
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageError> {
     let declared = declared(context)?;
     let body = match trace(context, declared, ask)? {
-        None => worth_a_look(context, declared)?,
+        None => start_page(context, declared)?,
         Some(trace) => {
             let kept = ask.parameters.iter().map(|(name, value)| format!("&{}={}", encoded(name), encoded(value)));
-            let file = context.trace("as", "html") + &kept.collect::<Vec<_>>().concat();
+            let file = context.trace_link("as", "html") + &kept.collect::<Vec<_>>().concat();
             html! {
-                (trace.shown(Some(context)))
+                (trace.render(Some(context)))
                 p.actions { a.button href=(file) download="money-trace.html" { "Download this trace" } }
                 (form(trace.start.as_ref().map(|start| start.account.as_str()), None, trace.way))
             }
@@ -42,7 +42,7 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
     Ok(page(context, &Head { title: "Trace money", here: Here::Money, filter: "" }, &body))
 }
 
-/// A trace as one file, with the events that it rests on.
+/// Exports a trace as one HTML file, with the events that it is based on.
 pub(crate) fn file(context: &mut PageContext<'_>, ask: &Ask) -> Result<String, PageError> {
     let trace = trace(context, declared(context)?, ask)?;
     let trace = trace.ok_or_else(|| PageError::Asked("name the account or the event to trace".to_owned()))?;
@@ -54,7 +54,7 @@ pub(crate) fn file(context: &mut PageContext<'_>, ask: &Ask) -> Result<String, P
     events.dedup_by_key(|event| event.position);
     let body = html! {
         p.crumbs { (context.name) ", up to position " (context.standing.end) }
-        (trace.shown(None))
+        (trace.render(None))
         @if !origins.is_empty() { h2 { "Who published the payments without a request" } }
         div.cards { @for origin in &origins { div.card { (forged::publisher(context, origin, false)?) } } }
         h2 { "The events" }
@@ -75,17 +75,18 @@ fn events_at(
     Ok(positions.into_iter().filter_map(|position| context.log.at(position).transpose()).collect::<Result<_, _>>()?)
 }
 
-/// The trace that an address asks for.
+/// Computes the trace that the URL asks for.
 fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -> Result<Option<Trace<'a>>, PageError> {
-    let way = if ask.get("way") == Some("backwards") { Way::Backwards } else { Way::Forwards };
-    let mut trace = Trace { declared, way, start: None, about: html! {}, trail: Trail::default(), forged: Vec::new() };
+    let direction = if ask.get("way") == Some("backwards") { Way::Backwards } else { Way::Forwards };
+    let mut trace =
+        Trace { declared, way: direction, start: None, about: html! {}, trail: Trail::default(), forged: Vec::new() };
     let mut payments = Vec::new();
     if let Some(id) = ask.get("event") {
         let event = event::find(context, id)?;
-        let movement = money::movement(context.log, declared, &event)?;
+        let movement = money::find_transfer(context.log, declared, &event)?;
         let (event, flow) = movement.ok_or_else(|| PageError::Asked("this event does not move money".to_owned()))?;
         trace.about = html! { (forged::payment(declared, &flow)) ", at position " (event.position) ". " };
-        if way == Way::Forwards && flow.from.is_some() {
+        if direction == Way::Forwards && flow.from.is_some() {
             payments.push(event);
         } else {
             let (at, amount) = (event.position, Some(flow.amount));
@@ -93,10 +94,10 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
         }
     } else if let Some(account) = ask.get("account").map(str::trim) {
         let at = ask.get("at").and_then(|text| text.parse().ok()).map(Position);
-        let at = at.unwrap_or(if way == Way::Forwards { Position::ZERO } else { Position(u64::MAX >> 1) });
+        let at = at.unwrap_or(if direction == Way::Forwards { Position::ZERO } else { Position(u64::MAX >> 1) });
         let account = account.strip_prefix(declared.account_key.as_str()).unwrap_or(account).to_owned();
         trace.start = Some(Start { account, at, amount: None });
-        trace.about = html! { @if way == Way::Forwards { "All that left this account. " } };
+        trace.about = html! { @if direction == Way::Forwards { "All that left this account. " } };
     } else if let Some(findings) = ask.get("forged").and_then(|_| context.log.scan().findings()) {
         payments = events_at(context, findings.payments.iter().take(TRACED_MAX).map(|forged| forged.position))?;
         trace.way = Way::Forwards;
@@ -109,7 +110,7 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
         return Ok(None);
     }
     trace.trail = match &trace.start {
-        Some(start) => money::follow(context.log, declared, start, way)?,
+        Some(start) => money::follow(context.log, declared, start, direction)?,
         None => money::follow_payments(context.log, declared, &payments)?,
     };
     let moved: Vec<_> = trace.trail.moves.iter().map(|one| Arc::clone(&one.event)).collect();
@@ -117,8 +118,8 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
     Ok(Some(trace))
 }
 
-/// The forged payments, and the largest of the newest.
-fn worth_a_look(context: &mut PageContext<'_>, declared: &Declared) -> Result<Markup, PageError> {
+/// Renders the start page: the forged payments, and the largest of the newest ones.
+fn start_page(context: &mut PageContext<'_>, declared: &Declared) -> Result<Markup, PageError> {
     let types = declared.paying_types().filter_map(|name| EventType::new(name.to_owned()).ok()).collect();
     let newest = context.log.ask(&Query { types, newest_first: true, ..Query::default() })?;
     let mut payments: Vec<_> = newest.events.iter().filter_map(|event| Some((event, declared.flow(event)?))).collect();
@@ -131,7 +132,7 @@ fn worth_a_look(context: &mut PageContext<'_>, declared: &Declared) -> Result<Ma
         @else { div.scroll { table {
             thead { tr { th scope="col" { "Payment" } th scope="col" { (parts::time_heading()) } th scope="col" { "Event" } } }
             tbody { @for (event, flow) in payments.iter().take(LARGEST_MAX) { tr data-p=(event.position) {
-                td.what { a.event href=(context.trace("event", event.id.as_str())) { (forged::payment(declared, flow)) } (forged::chip(context, event)) }
+                td.what { a.event href=(context.trace_link("event", event.id.as_str())) { (forged::payment(declared, flow)) } (forged::chip(context, event)) }
                 td.mono.nowrap { (parts::time(event.time)) }
                 td { a href=(context.event(event)) { (event.event_type) } }
             } } }

@@ -1,4 +1,4 @@
-//! What a fork, a join or a move has done, in words.
+//! Describes what a fork, a join or a move has done to the log.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use maud::{Markup, html};
 use super::{PageContext, parts};
 use crate::words::count;
 
-/// Where the log came from; nothing if it began empty.
+/// Renders where the log came from, or nothing if it began empty.
 pub(super) fn card(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {
     let event = context.log.ask(&Origin::query())?.events.pop();
     Ok(html! { @if let Some((origin, event)) = event.as_deref().and_then(|event| Some((Origin::of(event)?, event))) {
@@ -31,8 +31,8 @@ pub(super) fn card(context: &mut PageContext<'_>) -> Result<Markup, StoreError> 
     } })
 }
 
-/// Why services did not get an event, unless an administrator has skipped it.
-pub(super) fn passed_over(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, StoreError> {
+/// Explains why a fork, a join or a move has skipped an event for some services.
+pub(super) fn skip_reasons(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, StoreError> {
     let completions = context.log.completions(std::slice::from_ref(event))?;
     let why = |completion: &Completion| match completion.instance.as_ref()?.as_str() {
         MOVED_BY => Some("the service was done with its former version when it moved"),

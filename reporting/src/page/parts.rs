@@ -17,17 +17,17 @@ use crate::{
     words::{lasting, shortened},
 };
 
-/// What stands above times. The script changes the zone together with them.
+/// The heading of a column of times. The script changes its zone together with that of the times.
 pub(crate) fn time_heading() -> Markup {
     html! { "Time (" span.zone { "UTC" } ")" }
 }
 
-/// An event's type as a link, and what the event says.
+/// An event's type as a link, and a summary of its payload.
 pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Markup {
     html! { a.event href=(context.event(event)) { (event.event_type) } (super::personal::chip(event)) (super::forged::chip(context, event)) " " bdi.data { (summary(context.declared, event)) } }
 }
 
-/// A time, with its day apart.
+/// A time, with its date as a separate element.
 pub fn time(time: WallTime) -> Markup {
     dacapo_picture::frame::time(time)
 }
@@ -38,7 +38,7 @@ pub(super) fn since(context: &PageContext<'_>, then: WallTime) -> Markup {
     html! { span.dated.nowrap { (time(then)) } @if context.live { " " span.nowrap { "(" (lasting(age_us)) " ago)" } } }
 }
 
-/// The command that retries a parked key. A recorded run has no bus to tell.
+/// Renders the command that retries a parked key. A recorded run has no bus, so it gets none.
 pub(super) fn retry(
     context: &PageContext<'_>,
     service: &ServiceName,
@@ -49,7 +49,7 @@ pub(super) fn retry(
     html! { @if let Some(command) = command { div.remedy { span { "Once the cause is fixed:" } (copyable(&command, "Command")) } } }
 }
 
-/// None if a shell cannot be given these words.
+/// Returns `None` if the names cannot be quoted for a shell.
 fn retry_command(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<String> {
     let (mut words, names) = (vec!["dacapo", "retry"], [service.as_str(), key.as_str()]);
     words.extend(bus.into_iter().flat_map(|address| ["--bus", address]));
@@ -57,7 +57,7 @@ fn retry_command(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<
     shlex::try_join(words.into_iter().chain(names)).ok()
 }
 
-/// A source or service: its sign and its name, a link if there is a page about it.
+/// A source or service: its symbol and its name, as a link if it has a page.
 pub fn service(context: &PageContext<'_>, name: &str) -> Markup {
     let sign = symbols::mark(&context.cast.symbol(name));
     html! {
@@ -90,7 +90,7 @@ pub fn position(context: &PageContext<'_>, position: Position) -> Markup {
     html! { a.mono href=(context.link(&["at", &position.to_string()])) { (position) } }
 }
 
-/// How services fared, in a few words each.
+/// A short label for how each service has handled an event.
 pub fn outcome_chips(handlings: &[Handling]) -> Markup {
     html! {
         @for handling in handlings {
@@ -113,7 +113,7 @@ pub fn conflicts(times: u64) -> Markup {
     }
 }
 
-/// A state's class and words.
+/// The CSS class and the label of a state.
 pub fn chip(state: &State) -> (&'static str, String) {
     match state {
         State::Completed { attempt, .. } if *attempt > 1 => ("warn", format!("completed, attempt {attempt}")),

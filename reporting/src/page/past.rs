@@ -1,4 +1,4 @@
-//! `/forms/{type}`, `/rehearsal/{service}`, and the request on the page of its answer.
+//! `/forms/{type}`, `/rehearsal/{service}`, and the section that shows a request on the page of its recorded response.
 
 use dacapo_core::{Event, EventType, Position, recorded::Answered, store::Query};
 use maud::{Markup, html};
@@ -6,11 +6,11 @@ use maud::{Markup, html};
 use super::{PageContext, PageError, frame, parts};
 use crate::{code::Services, forms::Forms, words::grouped};
 
-/// Events of a type whose forms a page counts.
+/// A page counts the forms of at most this many events of a type.
 const COUNTED_MAX: usize = 200_000;
-/// The newest events, whose decisions a page takes again.
+/// A page rehearses the decisions of at most this many of the newest events.
 const REHEARSED_MAX: u64 = 10_000;
-/// Places of a finding that are linked.
+/// At most this many positions of a finding are linked.
 const POSITIONS_SHOWN: usize = 8;
 
 /// Every set of fields that a type was written with.
@@ -43,10 +43,10 @@ pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Markup,
         } }
         @if forms.others > 0 { p.faint { (grouped(forms.others)) " events have further forms." } }
     };
-    Ok(frame::still(context, name, &body))
+    Ok(frame::static_page(context, name, &body))
 }
 
-/// What today's code would have decided otherwise.
+/// Renders the recorded decisions that the service's current code would make differently.
 pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name: &str) -> Result<Markup, PageError> {
     let missing =
         || PageError::Missing(format!("the code of {name:?} is not at hand; start the viewer with --services DIR"));
@@ -73,10 +73,10 @@ pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name
             } } }
         } } }
     };
-    Ok(frame::still(context, name, &body))
+    Ok(frame::static_page(context, name, &body))
 }
 
-/// What was asked, if the event is a kept answer.
+/// Renders the request, if the event is a recorded response.
 pub(super) fn request(context: &PageContext<'_>, event: &Event) -> Markup {
     let Some(Answered { status, body, request: Some(asked), .. }) = Answered::of(event) else { return html! {} };
     html! { section aria-labelledby="request" {

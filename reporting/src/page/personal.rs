@@ -8,12 +8,12 @@ use maud::{Markup, html};
 
 use super::PageContext;
 
-/// For a row of a table.
+/// Renders the label that a table row gets if the event has forgotten fields.
 pub(super) fn chip(event: &Event) -> Markup {
     html! { @if let Some(fields) = event.attributes.get(FORGOTTEN) { " " span.chip.warn title=(fields) { "forgotten" } } }
 }
 
-/// For the event's page.
+/// Renders the section of the event's page that lists its personal fields.
 pub(super) fn section(context: &PageContext<'_>, event: &Event) -> Markup {
     let parts = personal::parts(event);
     html! {

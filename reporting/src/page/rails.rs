@@ -1,4 +1,5 @@
-//! What the rails of ids, keys and correlations say of an event: who wrote and handled it, what is wrong, what is awaited.
+//! Annotates the *rails*, the pictures that list the events of an id, a key or a correlation with one row for each.
+//! A row says who wrote and handled its event, what is wrong with the event, and what is still awaited after it.
 
 use std::sync::Arc;
 
@@ -19,12 +20,12 @@ use crate::{
     words::count,
 };
 
-/// Which handlers a row names. That one emits nothing is usual, and mostly not worth the room.
+/// Which handlers a row names. Handlers often emit nothing, and those are mostly not worth the space.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Handlers {
-    /// Those that have emitted something, and all of the event at this position.
+    /// Handlers that emitted something or were retried. For the event at this position, all handlers.
     Active(Option<Position>),
-    /// All, with their instances.
+    /// All handlers, with their instances.
     All,
 }
 
@@ -39,7 +40,7 @@ pub(super) struct Annotator<'a> {
 }
 
 impl Annotator<'_> {
-    pub(super) fn notes(&self, event: &Event, names_correlation: bool) -> Notes {
+    pub(super) fn notes(&self, event: &Event, shows_correlation: bool) -> Notes {
         let (context, mut notes) = (self.context, Notes::default());
         notes.link = Some(context.event(event));
         notes.errors = self.errors(event);
@@ -47,15 +48,15 @@ impl Annotator<'_> {
         notes.by = html! {
             (parts::service(context, event.source.as_str()))
             @if event.event_type.as_str() != REQUEST_ANSWERED && event.key.as_str() != self.subject { span { "on " (parts::key(context, &event.key)) } }
-            @for handling in self.outcomes.of(event.position) { (self.handled(event, handling)) }
-            @if names_correlation { span { "correlation " (parts::correlation(context, &event.correlation)) } }
+            @for handling in self.outcomes.of(event.position) { (self.describe_handling(event, handling)) }
+            @if shows_correlation { span { "correlation " (parts::correlation(context, &event.correlation)) } }
         };
         notes
     }
 
-    /// A row for each thing that will follow an event. Nothing follows a failure by itself.
-    pub(super) fn awaited(&self, event: &Event, cause: usize, colour: usize) -> Vec<Row> {
-        let words = self.waits_at(event).filter_map(|wait| match (&wait.reason, Call::of(event)) {
+    /// Returns a row for each timer, response or handler that is awaited after `event`. A failed wait gets no row.
+    pub(super) fn awaited_rows(&self, event: &Event, cause: usize, colour: usize) -> Vec<Row> {
+        let labels = self.waits_at(event).filter_map(|wait| match (&wait.reason, Call::of(event)) {
             (reason, _) if reason.has_failed() || reason.is_final() => None,
             (Reason::Timer { step }, _) => {
                 Some(html! { strong { (step) } " " span.data.dated { "from the timer, at " (parts::time(wait.due?)) } })
@@ -67,12 +68,12 @@ impl Annotator<'_> {
                 Some(html! { strong { (reason.service()?) } " " span.data { "has not handled " (event.event_type) } })
             }
         });
-        let placed = |words| {
-            let mut row = awaited_row(&words);
+        let to_row = |labels| {
+            let mut row = awaited_row(&labels);
             (row.cause, row.colour) = (Some(cause), colour);
             row
         };
-        words.map(placed).collect()
+        labels.map(to_row).collect()
     }
 
     /// What is wrong with an event: the rules that it has broken, and the errors that stop it.
@@ -97,32 +98,32 @@ impl Annotator<'_> {
         self.waits.iter().filter(move |wait| wait.event.position == event.position)
     }
 
-    /// A completion is plain text. Green would say that the handler did right.
-    fn handled(&self, event: &Event, handling: &Handling) -> Markup {
+    /// Describes how a service handled `event`. A completion is plain text, since green would suggest that it was correct.
+    fn describe_handling(&self, event: &Event, handling: &Handling) -> Markup {
         let State::Completed { produced, attempt, instance, .. } = &handling.state else {
-            let is_told = self.waits_at(event).any(|wait| wait.reason.service() == Some(&handling.service));
-            return html! { @if !is_told { (parts::outcome_chips(std::slice::from_ref(handling))) } };
+            let has_wait = self.waits_at(event).any(|wait| wait.reason.service() == Some(&handling.service));
+            return html! { @if !has_wait { (parts::outcome_chips(std::slice::from_ref(handling))) } };
         };
-        let shows_silence = self.handlers == Handlers::Active(Some(event.position));
-        html! { @if !produced.is_empty() || *attempt > 1 || shows_silence || self.handlers == Handlers::All { span {
+        let is_selected = self.handlers == Handlers::Active(Some(event.position));
+        html! { @if !produced.is_empty() || *attempt > 1 || is_selected || self.handlers == Handlers::All { span {
             "handled by " (handling.service) @if let Some(instance) = instance.as_ref().filter(|_| self.handlers == Handlers::All) { " (" (instance) ")" }
             @if *attempt > 1 { " at attempt " (attempt) }
-            @if produced.is_empty() && shows_silence { ", which emitted nothing" }
+            @if produced.is_empty() && is_selected { ", which emitted nothing" }
         } } }
     }
 }
 
-pub(super) fn fold_words(events: usize, is_repeat: bool) -> String {
-    let (before, one, many) =
+pub(super) fn folded_label(events: usize, is_repeat: bool) -> String {
+    let (prefix, one, many) =
         if is_repeat { ("the same repeats for ", "event", "events") } else { ("", "more event", "more events") };
-    format!("… {before}{}", count(events as u64, one, many))
+    format!("… {prefix}{}", count(events as u64, one, many))
 }
 
 pub(super) fn awaited_row(words: &Markup) -> Row {
     Row::new(Some(Shape::Awaited), Tone::Plain, html! { p { span.kind { "Awaited" } " " (words) } })
 }
 
-/// The events of an id or a key with the refused requests that name it, in order.
+/// Merges the events of an id or a key with the refused requests that name it, ordered by position.
 pub(super) fn with_refusals(
     context: &mut PageContext<'_>,
     id: &str,

@@ -7,7 +7,7 @@ use crate::{
     words::{encoded, grouped, span},
 };
 
-/// The list.
+/// Renders the table of runs. Each run is given as its id and its manifest.
 pub fn list(runs: &[(String, Manifest)]) -> Markup {
     html! {
         h1 { "Runs" }
@@ -41,7 +41,7 @@ pub fn list(runs: &[(String, Manifest)]) -> Markup {
     }
 }
 
-/// What is wrong with the others.
+/// Lists the runs that cannot be read, with their errors.
 pub fn unreadable(errors: &[RunError]) -> Markup {
     html! {
         @if !errors.is_empty() {

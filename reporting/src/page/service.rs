@@ -15,16 +15,16 @@ use crate::{
     words::{count, grouped, span},
 };
 
-/// Lanes that are listed.
+/// At most this many lanes are listed.
 const LANES_SHOWN: usize = 200;
 
-/// The page.
+/// Renders the page of the service `name`.
 pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageError> {
-    with_code(context, &Services::new(), None, name)
+    show_with_code(context, &Services::new(), None, name)
 }
 
-/// The page of a service, with a way to its rehearsal, if its code is among these.
-pub(crate) fn with_code(
+/// Renders the page of the service `name`. If `code` contains that service, the page links to its rehearsal.
+pub(crate) fn show_with_code(
     context: &mut PageContext<'_>,
     code: &Services,
     bus: Option<&dyn RunningBus>,
@@ -37,25 +37,25 @@ pub(crate) fn with_code(
         return Err(PageError::Missing(format!("there is no service {name:?} in this log")));
     };
     let survey = Survey::of(context.log, &standing)?;
-    let sum = survey.of_service(name);
+    let totals = survey.of_service(name);
     let lanes: Vec<_> = standing.lanes.iter().filter(|lane| lane.service == service.name).collect();
-    // A lane may be parked at an event that is older than all which the survey has seen.
-    let mut parked_at = Vec::new();
+    // A lane may be parked at an event that is older than any that the survey has read.
+    let mut parked_events = Vec::new();
     for lane in lanes.iter().filter(|lane| lane.parked.is_some()).take(LANES_SHOWN) {
-        parked_at.extend(context.log.first_open(lane)?);
+        parked_events.extend(context.log.first_open(lane)?);
     }
-    let none = Handled::default();
+    let unhandled = Handled::default();
     let quantile =
         |handled: &Handled, permille: usize| handled.quantile_us(permille).map_or_else(|| "–".to_owned(), span);
     let body = html! {
         p.crumbs { "Service" }
         h1 { span.who { (crate::symbols::mark(&context.cast.symbol(name))) (name) } }
         dl.figures {
-            (parts::figure("Completed", &grouped(sum.count)))
-            (parts::figure("Median", &quantile(&sum, 500)))
-            (parts::figure("95 %", &quantile(&sum, 950)))
-            (parts::figure("Redelivered", &grouped(sum.redelivered)))
-            (parts::figure("Pending", &grouped(sum.pending)))
+            (parts::figure("Completed", &grouped(totals.count)))
+            (parts::figure("Median", &quantile(&totals, 500)))
+            (parts::figure("95 %", &quantile(&totals, 950)))
+            (parts::figure("Redelivered", &grouped(totals.redelivered)))
+            (parts::figure("Pending", &grouped(totals.pending)))
             (parts::figure("Parked", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
             (parts::figure("Has reached event", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
         }
@@ -70,7 +70,7 @@ pub(crate) fn with_code(
                     th scope="col" .number { "Parked" } th scope="col" { "Produces" }
                 } }
                 tbody { @for taken in &service.types {
-                    @let handled = survey.handled.get(&(name.to_owned(), taken.event_type.to_string())).unwrap_or(&none);
+                    @let handled = survey.handled.get(&(name.to_owned(), taken.event_type.to_string())).unwrap_or(&unhandled);
                     tr {
                         th scope="row" { a href=(context.table(&format!("type:\"{}\"", taken.event_type))) { (taken.event_type) } }
                         td.number.mono { (taken.since) }
@@ -80,7 +80,7 @@ pub(crate) fn with_code(
                         td.number.mono { (grouped(handled.redelivered)) }
                         td.number.mono { @if handled.attempts_max > 0 { (handled.attempts_max) } @else { "–" } }
                         td.number.mono { (grouped(handled.pending)) }
-                        td.number.mono { (grouped(handled.parked.max(parked_at.iter().filter(|event| event.event_type == taken.event_type).count() as u64))) }
+                        td.number.mono { (grouped(handled.parked.max(parked_events.iter().filter(|event| event.event_type == taken.event_type).count() as u64))) }
                         td { @for (emitted, number) in &handled.emitted { span.chip.quiet { (grouped(*number)) " × " (emitted) } " " } }
                     }
                 } }

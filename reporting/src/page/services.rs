@@ -11,7 +11,7 @@ use crate::words::{grouped, lasting};
 const ROWS_MAX: usize = 100;
 
 pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
-    let age = |since: Option<WallTime>| html! { td.mono.nowrap { @if let Some(since) = since { (duration::show(overview.age(since))) } @else { "–" } } };
+    let age_cell = |since: Option<WallTime>| html! { td.mono.nowrap { @if let Some(since) = since { (duration::show(overview.age(since))) } @else { "–" } } };
     let services = html! { @for service in &overview.services { tr {
         th scope="row" {
             (parts::service(context, service.name.as_str()))
@@ -24,7 +24,7 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
             Some(instances) => { @for instance in instances { div.nowrap { (instance) } } }
         } }
         td.mono.nowrap { @if service.capped { "at least " } (grouped(service.backlog as u64)) }
-        (age(service.oldest.as_ref().map(|oldest| oldest.since)))
+        (age_cell(service.oldest.as_ref().map(|oldest| oldest.since)))
         td.what {
             @if let Some(pause) = &service.paused { div { "Paused " (pause) ", " (duration::show(overview.age(pause.since))) " ago." } }
             @if let Some(oldest) = &service.oldest { (oldest.event_type) " of " (parts::key(context, &oldest.key)) " at " (parts::position(context, oldest.position)) }
@@ -32,7 +32,7 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
         }
     } } };
     let calls = html! { @for service in &overview.services { @for call in service.calls.iter().take(ROWS_MAX) { tr {
-        th scope="row" { (service.name) } td { (parts::key(context, &call.key)) } (age(call.since))
+        th scope="row" { (service.name) } td { (parts::key(context, &call.key)) } (age_cell(call.since))
         td.breaks { (call.last_status.as_deref().unwrap_or("–")) }
         td.nowrap { @match call.pause_ms { Some(left_ms) => { "in " (lasting(left_ms.saturating_mul(1_000))) } None => { "–" } } }
     } } } };
@@ -49,7 +49,7 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
     }
 }
 
-/// Nothing if there is no row.
+/// Renders a table, or nothing if there are no rows.
 fn table(columns: &[&str], rows: &Markup) -> Markup {
     html! { @if !rows.0.is_empty() { div.scroll { table {
         thead { tr { @for name in columns { th scope="col" { (name) } } } }

@@ -1,4 +1,4 @@
-//! How a correlation or a workflow stands, in words.
+//! Renders the progress of a correlation or a workflow: a coloured chip, what it waits for, and how it ended.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(super) fn chip(progress: Progress) -> Markup {
     html! { span .chip .(class) { (progress.name()) } }
 }
 
-/// What is waited for. It follows the chip.
+/// Describes what is being waited for. The text is shown after the chip.
 pub(super) fn obstacle(obstacle: &Obstacle) -> Markup {
     let event_type = obstacle.event.event_type.as_str();
     html! {
@@ -28,13 +28,13 @@ pub(super) fn obstacle(obstacle: &Obstacle) -> Markup {
     }
 }
 
-/// The types with which some events end.
+/// Names the types of the events with which `events` end.
 pub(super) fn ending(events: &[Arc<Event>]) -> Markup {
     let ending = progress::ending(events);
     html! {
         @if ending.is_empty() { span.faint { "nothing followed" } }
-        @for (place, event) in ending.iter().enumerate() {
-            @if place > 0 { ", then " }
+        @for (index, event) in ending.iter().enumerate() {
+            @if index > 0 { ", then " }
             strong { (step_name(event.event_type.as_str())) }
         }
     }

@@ -1,4 +1,5 @@
-//! Public streams on the overview: who takes and reads them, who has moved, and what is retired.
+//! The overview's section on public streams: which services take or read each event type, which types are retired,
+//! and which services have moved from an old type to a new one.
 
 use dacapo_core::{
     EventType,
@@ -10,10 +11,10 @@ use maud::{Markup, html};
 use super::{PageContext, parts};
 use crate::filter::{Field, Filter};
 
-/// Types that are listed.
+/// At most this many event types are listed.
 const TYPES_SHOWN: usize = 200;
 
-/// Nothing for a log without public types.
+/// Renders the section, or nothing if the log has no public types and no service has moved.
 pub(super) fn section(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {
     let (mut retirements, mut readings, mut moved) = (Retirements::default(), Readings::default(), Vec::<Moved>::new());
     let mut query = Query { types: Retirements::types(), ..Query::default() };
@@ -25,14 +26,14 @@ pub(super) fn section(context: &mut PageContext<'_>) -> Result<Markup, StoreErro
         let Some(next) = page.next else { break };
         query.cursor = Some(next);
     }
-    let newest =
+    let newest_of =
         |of: &str, key| Query { key, types: vec![EventType::of(of)], newest_first: true, limit: 1, ..Query::default() };
-    if let Some(noted) = context.log.ask(&newest(READINGS_NOTED, None))?.events.first() {
+    if let Some(noted) = context.log.ask(&newest_of(READINGS_NOTED, None))?.events.first() {
         readings.apply(noted);
     }
     let standing = &context.standing;
     for service in &standing.services {
-        let last = context.log.ask(&newest(MOVED, Some(service_key(&service.name))))?.events;
+        let last = context.log.ask(&newest_of(MOVED, Some(service_key(&service.name))))?.events;
         moved.extend(last.first().and_then(|event| event.data.to().ok()));
     }
     let is_public = |it: &&EventType| {

@@ -1,4 +1,4 @@
-//! A trace of money as a sentence, a picture and a table.
+//! Renders a trace of money, which follows transfers between accounts, as a sentence, a picture and a table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,31 +15,31 @@ use crate::{
     words::{count, grouped},
 };
 
-/// What stands for the world outside.
+/// The label for a payer or recipient outside the system.
 const OUTSIDE: &str = "outside";
-/// What stands for a recipient that the log does not name.
+/// The label for a recipient that the log does not name.
 const UNKNOWN: &str = "unknown";
-/// Accounts that are named in the answer; the table has all.
+/// At most this many accounts are named in the summary. The table has all of them.
 const NAMED_MAX: usize = 4;
 
-/// Money that was followed.
+/// The result of following money forwards or backwards through its transfers.
 pub(super) struct Trace<'a> {
     pub(super) declared: &'a Declared,
     pub(super) way: Way,
-    /// None if it starts from payments, which are then part of the trail.
+    /// `None` if the trace starts from payments, which are then part of the trail.
     pub(super) start: Option<Start>,
-    /// Which money it is, in a sentence.
+    /// A sentence that says which money is traced.
     pub(super) about: Markup,
     pub(super) trail: Trail,
-    /// Those of its moves that nobody asked for, in order.
+    /// The moves of the trail that nobody requested, ordered by position.
     pub(super) forged: Vec<Forgery>,
 }
 
-/// The pages that links lead to. A file has none, and links to its own table.
+/// The context for links to other pages. A standalone file has `None`, and links to its own table instead.
 type Pages<'a> = Option<&'a PageContext<'a>>;
 
 impl Trace<'_> {
-    pub(super) fn shown(&self, pages: Pages<'_>) -> Markup {
+    pub(super) fn render(&self, pages: Pages<'_>) -> Markup {
         let Self { declared, start, trail, .. } = self;
         let is_forwards = self.way == Way::Forwards;
         html! {
@@ -47,9 +47,9 @@ impl Trace<'_> {
                 @if is_forwards { "Where the money went" } @else { "Where the money came from" }
                 @if let Some(start) = start { " " span.faint.mono { (start.account) } }
             }
-            @if is_forwards { (answer(declared, start.as_ref(), &Whereabouts::of(declared, start.as_ref(), trail))) }
+            @if is_forwards { (summary(declared, start.as_ref(), &Whereabouts::of(declared, start.as_ref(), trail))) }
             @if trail.gave_up { p.alert { "There may be more: the search stopped after " (grouped(money::EVENTS_MAX as u64)) " events at most. Start again at a later account or position." } }
-            (self.warning(pages))
+            (self.forgery_warning(pages))
             div {
                 (self.about) (count(trail.moves.len() as u64, "transfer", "transfers")) ". "
                 @if is_forwards { span.faint { "Where an account also holds other money, the traced money is taken to leave first." } }
@@ -62,39 +62,39 @@ impl Trace<'_> {
         }
     }
 
-    fn is_forged(&self, one: &Move) -> bool {
-        self.forged.binary_search_by_key(&one.event.position, |forged| forged.position).is_ok()
+    fn is_forged(&self, transfer: &Move) -> bool {
+        self.forged.binary_search_by_key(&transfer.event.position, |forged| forged.position).is_ok()
     }
 
-    /// Says how much left which account without a request.
-    fn warning(&self, pages: Pages<'_>) -> Markup {
+    /// Warns how much money left each account without a request of its owner.
+    fn forgery_warning(&self, pages: Pages<'_>) -> Markup {
         let mut by_payer: BTreeMap<String, Vec<&Move>> = BTreeMap::new();
         for one in self.trail.moves.iter().filter(|one| self.is_forged(one)) {
-            by_payer.entry(self.ends(one).0).or_default().push(one);
+            by_payer.entry(self.party_names(one).0).or_default().push(one);
         }
         html! {
             @if !by_payer.is_empty() { div.alert { @for (payer, moves) in &by_payer { div {
                 (self.declared.shown(moves.iter().map(|one| i128::from(one.flow.amount)).sum()))
                 " left " (payer) " without a request of its owner, in "
-                a href=[events(pages, moves)] { (count(moves.len() as u64, "payment", "payments")) } "."
+                a href=[events_link(pages, moves)] { (count(moves.len() as u64, "payment", "payments")) } "."
             } } } }
         }
     }
 
     /// The names of payer and recipient. Money that comes from no account, such as cashback, is named by its reason.
-    fn ends(&self, one: &Move) -> (String, String) {
-        let is_named = self.declared.flow(&one.event).is_some();
-        let nobody = || if is_named { OUTSIDE } else { UNKNOWN }.to_owned();
-        let reason = || self.declared.why(&one.event).filter(|_| !is_named).map(|why| format!("({why})"));
-        (one.flow.from.clone().or_else(reason).unwrap_or_else(nobody), one.flow.to.clone().unwrap_or_else(nobody))
+    fn party_names(&self, one: &Move) -> (String, String) {
+        let has_flow = self.declared.flow(&one.event).is_some();
+        let fallback = || if has_flow { OUTSIDE } else { UNKNOWN }.to_owned();
+        let reason = || self.declared.why(&one.event).filter(|_| !has_flow).map(|why| format!("({why})"));
+        (one.flow.from.clone().or_else(reason).unwrap_or_else(fallback), one.flow.to.clone().unwrap_or_else(fallback))
     }
 
-    fn account(&self, pages: Pages<'_>, name: &str) -> Option<String> {
+    fn link_to(&self, pages: Pages<'_>, name: &str) -> Option<String> {
         Some(pages?.link(&["key", self.declared.key(name)?.as_str()]))
     }
 
     fn picture(&self, pages: Pages<'_>) -> Markup {
-        let ends: Vec<_> = self.trail.moves.iter().map(|one| self.ends(one)).collect();
+        let ends: Vec<_> = self.trail.moves.iter().map(|one| self.party_names(one)).collect();
         let (mut by_pair, mut names) = (BTreeMap::<_, Vec<&Move>>::new(), Vec::new());
         for (one, pair) in self.trail.moves.iter().zip(&ends) {
             by_pair.entry(pair).or_default().push(one);
@@ -121,18 +121,18 @@ impl Trace<'_> {
                 forged if forged == moves.len() => Some(MARK.to_owned()),
                 _ => Some(format!("in part {MARK}")),
             };
-            Edge { link: events(pages, moves), mark }
+            Edge { link: events_link(pages, moves), mark }
         };
         let parties = self.trail.moves.iter().flat_map(|one| [one.flow.from.as_deref(), one.flow.to.as_deref()]);
         let accounts: BTreeSet<&str> = parties.flatten().collect();
-        let link = |name: &str| self.account(pages, accounts.get(name)?);
-        draw::map::of_money(&flows.collect(), &names, &Symbols::of(names.iter().copied()), &link, &amount, &edge)
+        let link = |name: &str| self.link_to(pages, accounts.get(name)?);
+        draw::map::draw_accounts(&flows.collect(), &names, &Symbols::of(names.iter().copied()), &link, &amount, &edge)
     }
 
     fn table(&self, pages: Pages<'_>) -> Markup {
         let party = |account: &Option<String>, name: &str| {
             html! {
-                @if account.is_some() { a.mono href=[self.account(pages, name)] { (name) } } @else { em { (name) } }
+                @if account.is_some() { a.mono href=[self.link_to(pages, name)] { (name) } } @else { em { (name) } }
             }
         };
         html! {
@@ -142,7 +142,7 @@ impl Trace<'_> {
                     th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Event" }
                 } }
                 tbody { @for one in &self.trail.moves { tr id={ "e" (one.event.position) } data-p=(one.event.position) {
-                    @let (from, to) = self.ends(one);
+                    @let (from, to) = self.party_names(one);
                     td.what {
                         (self.declared.shown(one.flow.amount.into())) " from " (party(&one.flow.from, &from)) " to " (party(&one.flow.to, &to))
                         @if self.is_forged(one) { " " span.chip.bad { (MARK) } }
@@ -152,7 +152,7 @@ impl Trace<'_> {
                     td.mono.nowrap { (parts::time(one.event.time)) }
                     td.nowrap {
                         a.event href=[pages.map(|pages| pages.event(&one.event))] { (one.event.event_type) } " "
-                        @if let Some(pages) = pages.filter(|_| one.flow.to.is_some()) { a.small href=(pages.trace("event", one.event.id.as_str())) { "trace from here" } }
+                        @if let Some(pages) = pages.filter(|_| one.flow.to.is_some()) { a.small href=(pages.trace_link("event", one.event.id.as_str())) { "trace from here" } }
                     }
                 } } }
             } }
@@ -160,16 +160,16 @@ impl Trace<'_> {
     }
 }
 
-/// The address of the events of some moves: the page of a single one, else the row of the first in the table.
-fn events(pages: Pages<'_>, moves: &[&Move]) -> Option<String> {
+/// Returns the URL for the events of `moves`: the event's page if there is only one, else the first one's row in the table.
+fn events_link(pages: Pages<'_>, moves: &[&Move]) -> Option<String> {
     match (pages, moves) {
         (Some(pages), [one]) => Some(pages.event(&one.event)),
         _ => moves.first().map(|first| format!("#e{}", first.event.position)),
     }
 }
 
-/// Where the money is now, in a sentence.
-fn answer(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Markup {
+/// Says in one sentence where the money is now.
+fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Markup {
     let Whereabouts { accounts, outside, unknown } = whereabouts;
     let (named, others) = accounts.split_at(accounts.len().min(NAMED_MAX));
     let back = |account: &str| {

@@ -8,27 +8,28 @@ use maud::{Markup, html};
 
 use super::{
     PageContext, PageError,
-    workflows::{declared::PATIENCE, one::id_link},
+    workflows::{declared::REFRESH_TIMEOUT, one::id_link},
 };
 use crate::words::encoded;
 
-/// Problems that one page finds, and those that it names.
+/// At most this many problems are looked up by the positions of a page's events.
 const FOUND_MAX: usize = 200;
+/// At most this many problems are named in the banner.
 const NAMED_MAX: usize = 5;
-/// Events whose ids are asked for. A declaration may run a script for each.
-const ASKED_MAX: usize = 100;
+/// The limit on events, and on their ids, that are checked per declaration. A declaration may run a script for each.
+const CHECKED_MAX: usize = 100;
 
-/// The problems that some events have a part in.
+/// The problems (violated or stuck ids) in which some events are involved.
 #[derive(Default)]
 pub(crate) struct Violations(pub(super) Vec<Problem>);
 
 impl Violations {
-    /// Finds those of these events, and those of a key that is an id.
-    pub(crate) fn of(context: &PageContext<'_>, events: &[Arc<Event>], key: Option<&Key>) -> Result<Self, PageError> {
+    /// Finds the problems that involve `events`, and those whose id is `key`.
+    pub(crate) fn find(context: &PageContext<'_>, events: &[Arc<Event>], key: Option<&Key>) -> Result<Self, PageError> {
         let mut problems = Vec::new();
         if let Some(monitor) = context.log.monitor().filter(|monitor| monitor.status().has_caught_up) {
-            monitor.refresh(PATIENCE);
-            // An event that is not judged yet may end a stuck id, or forget a value that a message has.
+            monitor.refresh(REFRESH_TIMEOUT);
+            // Only a monitor that has caught up is used: a later event may end a stuck id, or erase a value that a message quotes.
             problems =
                 monitor.look(|it, status| if status.has_caught_up { find(it, events, key) } else { Ok(Vec::new()) })?;
         }
@@ -36,18 +37,18 @@ impl Violations {
         Ok(Self(problems))
     }
 
-    /// The events that have broken a rule.
+    /// Returns the positions of the events that have broken a rule.
     pub(crate) fn positions(&self) -> impl Iterator<Item = Position> {
         self.0.iter().filter_map(breaking_position)
     }
 
-    /// The worst in a word.
-    pub(crate) fn word(&self) -> Option<&'static str> {
+    /// Describes the worst problem in one word.
+    pub(crate) fn worst_label(&self) -> Option<&'static str> {
         self.0.first().map(|problem| if problem.is_stuck { "stuck" } else { "violated" })
     }
 
     pub(crate) fn banner(&self, context: &PageContext<'_>) -> Markup {
-        // Each page of a run begins with its violation.
+        // The run's own violation is left out, because each page of a run already begins with it.
         let others: Vec<_> =
             self.0.iter().filter(|it| !context.log.violation().is_some_and(|own| is_same(own, it))).collect();
         html! { @if !others.is_empty() { div.alert #violations {
@@ -58,7 +59,7 @@ impl Violations {
 }
 
 /// Names the violation of the run whose log is shown.
-pub(super) fn of_run(context: &PageContext<'_>) -> Markup {
+pub(super) fn run_banner(context: &PageContext<'_>) -> Markup {
     html! { @if let Some(run) = &context.run { @if let Some(violation) = &run.manifest.violation { div.alert #failure {
         a href={ "/run/" (encoded(&run.id)) } { "This run has failed" } ". "
         @match context.log.violation() {
@@ -68,7 +69,7 @@ pub(super) fn of_run(context: &PageContext<'_>) -> Markup {
     } } } }
 }
 
-/// Adds the violation of a run, if it is of this id or of these events.
+/// Inserts the recorded run's violation at the front of `problems`, if it concerns `id` or one of `events`.
 pub(super) fn add_recorded(context: &PageContext<'_>, problems: &mut Vec<Problem>, events: &[Arc<Event>], id: &str) {
     let Some(recorded) = context.log.violation() else { return };
     let is_concerned = recorded.id == id || events.iter().any(|event| recorded.positions.contains(&event.position));
@@ -89,27 +90,27 @@ fn sentence(context: &PageContext<'_>, problem: &Problem) -> Markup {
     }
 }
 
-/// Where the event stands that has broken a rule. A stuck id has none.
+/// Returns the position of the event that has broken the rule. A stuck id has no such event.
 pub(super) fn breaking_position(problem: &Problem) -> Option<Position> {
     problem.positions.last().copied().filter(|_| !problem.is_stuck)
 }
 
-/// The violated ones come first.
+/// Returns the problems that involve `events` or whose id is `key`, with violated ids before stuck ones.
 fn find(snapshot: &Snapshot<'_>, events: &[Arc<Event>], key: Option<&Key>) -> Result<Vec<Problem>, PageError> {
     let positions: BTreeSet<Position> = events.iter().map(|event| event.position).collect();
     let mut problems = Vec::new();
     let mut ids = BTreeSet::new();
-    for (place, declaration) in snapshot.rules.list().iter().enumerate() {
+    for (index, declaration) in snapshot.rules.list().iter().enumerate() {
         if let Some(key) = key {
-            problems.extend(snapshot.problem(place, key.as_str())?);
+            problems.extend(snapshot.problem(index, key.as_str())?);
         }
-        let taken = events.iter().filter(|event| declaration.type_of(event).is_some()).take(ASKED_MAX);
-        ids.extend(taken.flat_map(|event| declaration.ids_of(event)).take(ASKED_MAX).map(|id| (place, id)));
+        let relevant = events.iter().filter(|event| declaration.type_of(event).is_some()).take(CHECKED_MAX);
+        ids.extend(relevant.flat_map(|event| declaration.ids_of(event)).take(CHECKED_MAX).map(|id| (index, id)));
     }
     problems.extend(snapshot.problems_among(positions.iter().copied(), FOUND_MAX)?);
-    for (place, id) in ids {
-        let leads_to = |problem: &Problem| problem.positions.iter().any(|position| positions.contains(position));
-        problems.extend(snapshot.problem(place, &id)?.filter(leads_to));
+    for (index, id) in ids {
+        let is_involved = |problem: &Problem| problem.positions.iter().any(|position| positions.contains(position));
+        problems.extend(snapshot.problem(index, &id)?.filter(is_involved));
     }
     let mut seen = BTreeSet::new();
     problems.retain(|problem| seen.insert((problem.invariant.clone(), problem.id.clone())));

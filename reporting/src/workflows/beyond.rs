@@ -1,7 +1,7 @@
 //! Follows workflows beyond the part that was read, through the indexes of correlations and keys.
 //!
-//! A workflow that goes on after the part must not look as if it had stopped. The newest are followed first. When the
-//! reads are used up, the part is shortened to those that were followed, so that shares stay true.
+//! A workflow that continues after the part must not look as if it had stopped. The newest workflows are followed first.
+//! When the budget of reads is used up, the part is shortened to the workflows followed so far, so that percentages stay true.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -18,33 +18,34 @@ use dacapo_core::{
 use super::{Part, Workflow};
 use crate::log::{Log, PAYLOAD_BYTES_MAX, payload_bytes};
 
-/// Reads for one page. Each may be a round trip to a database.
+/// The budget of reads for one page. Each read may be a round trip to a database.
 const READS_MAX: usize = 600;
 const WORKFLOW_READS_MAX: usize = 100;
-/// Events that all these reads may return.
+/// All those reads together may return at most this many events.
 const EVENTS_MAX: usize = 12_000;
-/// A key with more events is shared, so its other correlations are not followed.
+/// A key with more events than this counts as shared, so its other correlations are not followed.
 const KEY_EVENTS_MAX: usize = 100;
 
+/// A key or correlation that may have further events of a workflow.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Lead {
     Key(Key),
     Correlation(CorrelationId),
 }
 
-/// The events that were found.
+/// The events that were found by following workflows, and how much of the budget that has used.
 #[derive(Default)]
 pub(super) struct Beyond {
     pub(super) events: BTreeMap<Position, Arc<Event>>,
     /// The correlations that were not read to their ends.
     pub(super) unread: BTreeSet<CorrelationId>,
     followed: BTreeSet<Lead>,
-    returned: usize,
-    bytes: usize,
+    events_read: usize,
+    bytes_read: usize,
 }
 
 impl Beyond {
-    /// Follows the workflows of a part that go on after it. It may shorten the part.
+    /// Follows the workflows of `part` that continue after it. Shortens `part` if the budget runs out.
     pub(super) fn follow_all(
         &mut self,
         log: &mut Log,
@@ -52,13 +53,13 @@ impl Beyond {
         events: &[Arc<Event>],
         workflows: &[Workflow],
     ) -> Result<(), StoreError> {
-        let keys = keys_that_go_on(log, events)?;
+        let keys = continuing_keys(log, events)?;
         let causes = causes_of_later_events(log, events, part.last)?;
         for workflow in workflows.iter().rev().filter(|workflow| !workflow.is_partial) {
-            let goes_on = |event: &Arc<Event>| {
+            let continues = |event: &Arc<Event>| {
                 causes.contains(&event.position) || (event.version.0 == 1 && keys.contains(&event.key))
             };
-            if !workflow.variant.waits && !workflow.events.iter().any(goes_on) {
+            if !workflow.variant.waits && !workflow.events.iter().any(continues) {
                 continue;
             }
             if self.followed.len() >= READS_MAX || self.is_full() {
@@ -77,14 +78,14 @@ impl Beyond {
     }
 
     fn is_full(&self) -> bool {
-        self.returned >= EVENTS_MAX || self.bytes >= PAYLOAD_BYTES_MAX
+        self.events_read >= EVENTS_MAX || self.bytes_read >= PAYLOAD_BYTES_MAX
     }
 
-    /// The key of an event is followed if the event has at most `version_max`.
+    /// Reads the correlations and keys of `from`, transitively. An event's key is followed only up to `version_max`.
     fn follow(&mut self, log: &mut Log, from: &[Arc<Event>], version_max: Version) -> Result<(), StoreError> {
-        let mut open = VecDeque::from(leads(from, version_max));
+        let mut queue = VecDeque::from(leads(from, version_max));
         let reads_max = self.followed.len() + WORKFLOW_READS_MAX;
-        while let Some(lead) = open.pop_front() {
+        while let Some(lead) = queue.pop_front() {
             if self.followed.contains(&lead) {
                 continue;
             }
@@ -100,10 +101,10 @@ impl Beyond {
                 Lead::Correlation(id) => Query { correlation: Some(id), ..Query::default() },
             };
             let page = log.ask(&query)?;
-            self.returned += page.events.len();
-            self.bytes += payload_bytes(&page.events);
+            self.events_read += page.events.len();
+            self.bytes_read += payload_bytes(&page.events);
             if page.next.is_none() {
-                open.extend(leads(&page.events, version_max));
+                queue.extend(leads(&page.events, version_max));
             } else {
                 self.unread.extend(query.correlation);
             }
@@ -124,8 +125,8 @@ fn leads(events: &[Arc<Event>], version_max: Version) -> Vec<Lead> {
     leads
 }
 
-/// The keys that began among these events, and have later ones.
-fn keys_that_go_on(log: &mut Log, events: &[Arc<Event>]) -> Result<BTreeSet<Key>, StoreError> {
+/// Returns the keys that began among `events` and have later events too.
+fn continuing_keys(log: &mut Log, events: &[Arc<Event>]) -> Result<BTreeSet<Key>, StoreError> {
     let mut versions: BTreeMap<&Key, Version> = BTreeMap::new();
     for event in events {
         if let Some(version) = versions.get_mut(&event.key) {
@@ -135,15 +136,15 @@ fn keys_that_go_on(log: &mut Log, events: &[Arc<Event>]) -> Result<BTreeSet<Key>
         }
     }
     let keys: Vec<Key> = versions.keys().copied().cloned().collect();
-    let mut going_on = BTreeSet::new();
+    let mut continuing = BTreeSet::new();
     for batch in keys.chunks(PAGE_EVENTS_MAX) {
         for (key, head) in log.reader().look_up(&LookUp { heads: batch.to_vec(), ..LookUp::default() })?.heads {
             if head.version > versions[&key] {
-                going_on.insert(key);
+                continuing.insert(key);
             }
         }
     }
-    Ok(going_on)
+    Ok(continuing)
 }
 
 /// The events whose handlers have produced events after `last`.

@@ -1,6 +1,7 @@
-//! The variants that campaigns have reached, to hold against those of a real log.
+//! The variants that simulation campaigns have reached, for comparison with those of a real log.
 //!
-//! Data can decide what steps do not. So a path that has both failed and passed counts as failed only for violated or stuck cases.
+//! The outcome can depend on data as well as on steps. So a path (a sequence of steps) that has both failed and passed in
+//! simulation counts as failed only for a violated or stuck case.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +49,7 @@ pub(crate) enum Coverage<'a> {
     /// No campaign's file was given.
     Unknown,
     Reached(&'a ReachedVariant),
-    /// Campaigns keep how workflows end, and not each state on the way.
+    /// The workflow has not ended. Campaigns record only how workflows end, not each state on the way.
     NotEnded,
     Never,
 }
@@ -116,7 +117,7 @@ impl Campaigns {
 
     /// Of the reached variants with the same beginning, the one that differs in the fewest steps.
     pub(crate) fn nearest(&self, variant: &Variant) -> Option<&ReachedVariant> {
-        let alike = self.reached.values().filter(|reached| reached.variant.begins == variant.begins);
-        alike.min_by_key(|reached| reached.variant.steps.symmetric_difference(&variant.steps).count())
+        let candidates = self.reached.values().filter(|reached| reached.variant.begins == variant.begins);
+        candidates.min_by_key(|reached| reached.variant.steps.symmetric_difference(&variant.steps).count())
     }
 }

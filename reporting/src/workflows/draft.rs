@@ -2,8 +2,8 @@
 //!
 //! * A draft is judged by the real evaluator, on all workflows that were counted. It is offered only if it violates none of
 //!   them, and leaves none of the completed ones open.
-//! * An ending is a last step that nothing follows in any of them. At other last steps, the draft lets a workflow wait.
-//! * The id is the key if that does, or else a field of the data, or else the correlation.
+//! * An ending is a last step that has no successor in any workflow. At other last steps, the draft lets a workflow wait.
+//! * The id is the key if that works, or else a field of the data, or else the correlation.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -14,21 +14,21 @@ use serde_json::Value;
 use super::{Beginning, Workflow, WorkflowCounts};
 use crate::progress::{Progress, called};
 
-/// These limit the drafts that are judged for one page.
+/// These two limit how many drafts are judged for one page.
 const BEGINNINGS_MAX: usize = 4;
 const FIELDS_MAX: usize = 3;
 /// A draft with more endings, or more steps to wait at, describes no workflow.
 const TYPES_MAX: usize = 8;
 const HOUR_SECONDS: u64 = 3_600;
 
-/// It is displayed in Lua.
+/// A suggested workflow declaration. `Display` prints it as Lua.
 pub(crate) struct Draft {
     name: String,
     begins: String,
     ends: BTreeSet<String>,
     /// Completed workflows have stopped at these steps, while others went on.
     pub(crate) waits_after: BTreeSet<String>,
-    by: By,
+    by: IdSource,
     repeats: bool,
     within_seconds: u64,
     /// The completed workflows that it was drafted from.
@@ -36,14 +36,14 @@ pub(crate) struct Draft {
 }
 
 #[derive(Clone)]
-enum By {
+enum IdSource {
     Key,
     Field(String),
     Correlation,
 }
 
 impl Draft {
-    /// The first that holds, for one of the commonest beginnings.
+    /// Returns the first draft that holds, trying the commonest beginnings in turn.
     pub(crate) fn of(counts: &WorkflowCounts) -> Option<Self> {
         let mut events: Vec<(&Arc<Event>, Progress)> = Vec::new();
         for (_, row) in counts.rows() {
@@ -51,15 +51,15 @@ impl Draft {
         }
         events.sort_by_key(|(event, _)| event.position);
         for beginning in counts.beginnings.iter().take(BEGINNINGS_MAX) {
-            let fields = shared_fields(beginning.usual().example()).into_iter().map(By::Field);
-            for by in [By::Key].into_iter().chain(fields).chain([By::Correlation]) {
-                let Some(mut draft) = Self::by(beginning, by) else { continue };
+            let fields = shared_fields(beginning.usual().example()).into_iter().map(IdSource::Field);
+            for by in [IdSource::Key].into_iter().chain(fields).chain([IdSource::Correlation]) {
+                let Some(mut draft) = Self::with_ids(beginning, by) else { continue };
                 if draft.holds(&events) {
                     return Some(draft);
                 }
-                // Any value that is used again would do for a field.
+                // Repeats are tried only with the key as the id: with them, any field whose values are reused would pass.
                 draft.repeats = true;
-                if matches!(draft.by, By::Key) && draft.holds(&events) {
+                if matches!(draft.by, IdSource::Key) && draft.holds(&events) {
                     return Some(draft);
                 }
             }
@@ -67,23 +67,23 @@ impl Draft {
         None
     }
 
-    /// None unless most completed workflows reach an ending under the id of their beginning.
-    fn by(beginning: &Beginning, by: By) -> Option<Self> {
+    /// Drafts a declaration with ids from `by`. `None` unless most completed workflows reach an ending under their first id.
+    fn with_ids(beginning: &Beginning, by: IdSource) -> Option<Self> {
         let example = beginning.usual().example();
         let begins = example.first().event_type.as_str();
-        let (mut followed, mut last_steps, mut longest_us) = (BTreeSet::from([begins]), Vec::new(), 0);
+        let (mut non_final, mut last_steps, mut longest_us) = (BTreeSet::from([begins]), Vec::new(), 0);
         for workflow in beginning.rows.iter().flat_map(|row| &row.workflows) {
             let id = by.id_of(workflow.first())?;
             let own = workflow.events.iter().filter(|event| by.id_of(event).as_ref() == Some(&id));
             let steps: Vec<&str> =
                 own.map(|event| event.event_type.as_str()).filter(|it| called(it).is_none()).collect();
-            followed.extend(steps.windows(2).filter(|pair| pair[1] != begins).map(|pair| pair[0]));
+            non_final.extend(steps.windows(2).filter(|pair| pair[1] != begins).map(|pair| pair[0]));
             if workflow.progress() == Progress::Completed {
                 last_steps.push(*steps.last()?);
             }
             longest_us = longest_us.max(planned_us(workflow));
         }
-        let (waiting, ended): (Vec<&str>, Vec<&str>) = last_steps.iter().partition(|step| followed.contains(*step));
+        let (waiting, ended): (Vec<&str>, Vec<&str>) = last_steps.iter().partition(|step| non_final.contains(*step));
         if ended.len() <= waiting.len() {
             return None;
         }
@@ -98,7 +98,7 @@ impl Draft {
         is_small.then_some(Self { name, begins, ends, waits_after, by, repeats: false, within_seconds, completed })
     }
 
-    /// Takes events in order, each with the progress of its workflow.
+    /// Whether the draft holds for `events`, which are in log order, each with the progress of its workflow.
     fn holds(&self, events: &[(&Arc<Event>, Progress)]) -> bool {
         let by = self.by.clone();
         let workflow =
@@ -132,10 +132,10 @@ impl fmt::Display for Draft {
             writeln!(f, "  waits_after = {{ {} }},", list(&self.waits_after))?;
         }
         match &self.by {
-            By::Key => {}
+            IdSource::Key => {}
             // The name may be a keyword of Lua.
-            By::Field(name) => writeln!(f, "  by = function(event) return event.data[{name:?}] end,")?,
-            By::Correlation => writeln!(f, "  by = function(event) return event.correlation end,")?,
+            IdSource::Field(name) => writeln!(f, "  by = function(event) return event.data[{name:?}] end,")?,
+            IdSource::Correlation => writeln!(f, "  by = function(event) return event.correlation end,")?,
         }
         if self.repeats {
             writeln!(f, "  repeats = true,")?;
@@ -144,7 +144,7 @@ impl fmt::Display for Draft {
     }
 }
 
-impl By {
+impl IdSource {
     fn id_of(&self, event: &Event) -> Option<String> {
         match self {
             Self::Key => Some(event.key.to_string()),
@@ -158,12 +158,12 @@ impl By {
     }
 }
 
-/// The fields that have the same value in the first event and in a later one. Personal ones make no id.
+/// Returns the fields that have the same value in the first event and in a later one. Personal data is never an id.
 fn shared_fields(workflow: &Workflow) -> Vec<String> {
     let first = workflow.first();
     let Ok(Value::Object(fields)) = first.data.to() else { return Vec::new() };
     let is_shared = |name: &String| {
-        let by = By::Field(name.clone());
+        let by = IdSource::Field(name.clone());
         let is_personal = personal::parts(first).iter().any(|part| part.field == *name);
         let id = by.id_of(first);
         id.is_some() && !is_personal && workflow.events[1..].iter().any(|later| by.id_of(later) == id)

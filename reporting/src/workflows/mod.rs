@@ -1,15 +1,15 @@
 //! The guessed workflows of a log, counted by their variants. [`dacapo_core::workflow`] defines both, as for campaigns.
 //!
-//! The counts are of the workflows that *began* in one part of the log, as they stand now. Their cost does not grow with
-//! the log. Only a fact makes one stuck, such as a parked key. Declared workflows are counted by [`dacapo_check`].
+//! Only workflows that *began* in one part of the log are counted, in their current state, so the cost does not grow with
+//! the log. One counts as stuck only on evidence, such as a parked key. Declared workflows are counted by [`dacapo_check`].
 //!
 //! | module | its job |
 //! |---|---|
 //! | `part` | which events are read |
-//! | `beyond` | the rest of workflows that leave the part |
+//! | `beyond` | the later events of workflows that continue after the part |
 //! | `workflow` | one workflow, and what it waits for |
-//! | `draft` | a declaration that holds for them |
-//! | `campaigns` | which a simulation has reached |
+//! | `draft` | a suggested declaration that holds for the workflows |
+//! | `campaigns` | which variants a simulation has reached |
 
 mod beyond;
 mod campaigns;
@@ -35,9 +35,9 @@ use crate::{
     progress::{Obstacles, Progress, has_ended_elsewhere, unended_timers},
 };
 
-/// A variant is rare if at most one in so many workflows of its beginning has it.
+/// A variant is rare if at most one in this many workflows with the same beginning has it.
 pub(crate) const RARE_ONE_IN: usize = 100;
-/// Timers whose keys are searched beyond the part. Further ones count as waiting.
+/// For at most this many timers, the key is searched beyond the part for the timer's end. Any others count as waiting.
 const TIMERS_CHECKED_MAX: usize = 200;
 
 pub(crate) struct WorkflowCounts {
@@ -45,7 +45,7 @@ pub(crate) struct WorkflowCounts {
     /// The events of the part, in order.
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) obstacles: Obstacles,
-    /// The commonest first.
+    /// Sorted with the commonest beginning first.
     pub(crate) beginnings: Vec<Beginning>,
     /// Workflows that are not counted, since they began before the part.
     pub(crate) begun_earlier: usize,
@@ -57,19 +57,19 @@ pub(crate) struct WorkflowCounts {
 pub(crate) struct Beginning {
     pub(crate) name: String,
     pub(crate) total: usize,
-    /// The commonest first.
+    /// Sorted with the commonest variant first.
     pub(crate) rows: Vec<Row>,
 }
 
-/// The workflows that have the same variant, and stand alike.
+/// The workflows that have the same variant and progress, and wait for the same type of event.
 pub(crate) struct Row {
-    /// The oldest first; at least one.
+    /// Sorted with the oldest first. Never empty.
     pub(crate) workflows: Vec<Workflow>,
     pub(crate) progress: Progress,
 }
 
 impl WorkflowCounts {
-    /// Counts the workflows of a span. It also finds that of the event `focus`.
+    /// Counts the workflows of `span`. Also finds the workflow of the event `focus`.
     pub(crate) fn of(
         log: &mut Log,
         standing: &Standing,
@@ -77,21 +77,21 @@ impl WorkflowCounts {
         focus: Option<&Arc<Event>>,
     ) -> Result<Self, StoreError> {
         let (mut part, mut events) = Part::read(log, span, standing.end)?;
-        let read = part;
+        let read_part = part;
         let mut beyond = Beyond::default();
         if let Some(event) = focus {
             beyond.follow_one(log, event)?;
         }
-        if read.last < read.log_end {
-            beyond.follow_all(log, &mut part, &events, &Workflow::all_of(&events))?;
+        if read_part.last < read_part.log_end {
+            beyond.follow_all(log, &mut part, &events, &Workflow::group(&events))?;
         }
-        events.extend(beyond.events.into_values().filter(|event| !read.contains(event.position)));
+        events.extend(beyond.events.into_values().filter(|event| !read_part.contains(event.position)));
         events.sort_by_key(|event| event.position);
 
-        let obstacles = obstacles(log, standing, read, &events)?;
-        let mut workflows = Workflow::all_of(&events);
-        workflow::assign(&mut workflows, &obstacles);
-        for workflow in workflows.iter_mut().filter(|workflow| !is_read_to_end(read, workflow.first())) {
+        let obstacles = obstacles(log, standing, read_part, &events)?;
+        let mut workflows = Workflow::group(&events);
+        workflow::assign_obstacles(&mut workflows, &obstacles);
+        for workflow in workflows.iter_mut().filter(|workflow| !is_read_to_end(read_part, workflow.first())) {
             workflow.has_more = workflow.events.iter().any(|event| beyond.unread.contains(&event.correlation));
         }
         let is_focus = |event: &Arc<Event>| focus.is_some_and(|focus| focus.position == event.position);
@@ -100,7 +100,7 @@ impl WorkflowCounts {
         events.retain(|event| part.contains(event.position));
         workflows.retain(|workflow| part.contains(workflow.first().position));
         let begun_earlier = workflows.extract_if(.., |workflow| workflow.is_partial).count();
-        Ok(Self { part, events, obstacles, beginnings: beginnings(workflows), begun_earlier, focus })
+        Ok(Self { part, events, obstacles, beginnings: group_by_beginning(workflows), begun_earlier, focus })
     }
 
     pub(crate) fn rows(&self) -> impl Iterator<Item = (&Beginning, &Row)> {
@@ -128,15 +128,15 @@ impl Row {
         &self.workflows[0]
     }
 
-    /// Its name in addresses. It is the same in every part of a log.
+    /// Returns the row's id for URLs. It is the same in every part of a log.
     pub(crate) fn id(&self) -> String {
         let example = self.example();
-        // The last member keeps the addresses of 0.5.0.
+        // The last member keeps the URLs of version 0.5.0 valid.
         let identity = (&example.variant, self.progress.name(), awaited(example), false);
         format!("{:016x}", digest_of(0, &identity))
     }
 
-    pub(crate) fn is_like(&self, workflow: &Workflow) -> bool {
+    pub(crate) fn matches(&self, workflow: &Workflow) -> bool {
         let own = self.example();
         (&own.variant, self.progress, awaited(own)) == (&workflow.variant, workflow.progress(), awaited(workflow))
     }
@@ -153,13 +153,13 @@ impl Row {
     }
 }
 
-/// The type of the event that a workflow waits at, or for.
+/// Returns the type of the event that a workflow waits at, or that its timer will append.
 pub(crate) fn awaited(workflow: &Workflow) -> Option<EventType> {
     let obstacle = workflow.obstacle.as_ref()?;
     Some(obstacle.timer().map_or_else(|| obstacle.event.event_type.clone(), |(event_type, _)| event_type))
 }
 
-/// Whether the part has an event, and all later ones.
+/// Whether the part contains `event` and all later events of the log.
 fn is_read_to_end(part: Part, event: &Event) -> bool {
     part.last == part.log_end && event.position >= part.first
 }
@@ -179,7 +179,7 @@ fn obstacles(log: &mut Log, standing: &Standing, read: Part, events: &[Arc<Event
     Ok(obstacles)
 }
 
-fn beginnings(workflows: Vec<Workflow>) -> Vec<Beginning> {
+fn group_by_beginning(workflows: Vec<Workflow>) -> Vec<Beginning> {
     let mut alike: BTreeMap<_, Vec<Workflow>> = BTreeMap::new();
     for workflow in workflows {
         alike.entry((workflow.variant.clone(), workflow.progress(), awaited(&workflow))).or_default().push(workflow);

@@ -15,12 +15,12 @@ use crate::{
     words::{count, grouped},
 };
 
-/// A span of so many events is read whole. That takes most of the second that a page may take.
+/// A span of up to this many events is read whole. That takes most of the one second allowed for a page.
 const WHOLE_EVENTS_MAX: usize = 30_000;
-/// Events of one part of a longer span. It is smaller, since its workflows may have to be followed beyond it.
+/// The size of one part of a longer span. It is smaller, since its workflows may have to be followed beyond it.
 const PART_EVENTS: usize = 12_000;
 
-/// What is asked for. Positions and `until` are exclusive.
+/// The requested range of the log. `after`, `before` and `until` are exclusive.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Span {
     pub(crate) from: Option<WallTime>,
@@ -35,7 +35,7 @@ impl From<Span> for Selection {
     }
 }
 
-/// What was read. It is empty if `first` lies after `last`.
+/// The range of the log that was read. It is empty if `first` lies after `last`.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(crate) struct Part {
     pub(crate) first: Position,
@@ -46,7 +46,7 @@ pub(crate) struct Part {
 }
 
 impl Part {
-    /// Returns the events in order.
+    /// Reads the newest events of `span`, and returns them in log order.
     pub(super) fn read(log: &mut Log, span: Span, log_end: Position) -> Result<(Self, Vec<Arc<Event>>), StoreError> {
         let mut after = span.after;
         let mut last = span.before.map_or(log_end, |before| log_end.min(Position(before.0.saturating_sub(1))));

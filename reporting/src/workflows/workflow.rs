@@ -1,4 +1,4 @@
-//! The workflows among some events, each with what it waits for.
+//! Groups events into guessed workflows, and finds what each workflow waits for.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,9 +25,9 @@ pub(crate) struct Workflow {
     pub(crate) key: Key,
     pub(crate) variant: Variant,
     pub(crate) obstacle: Option<Obstacle>,
-    /// Its beginning was not read.
+    /// Whether the workflow's beginning was not read.
     pub(crate) is_partial: bool,
-    /// Its end was not read.
+    /// Whether the workflow's end was not read.
     pub(crate) has_more: bool,
 }
 
@@ -40,10 +40,10 @@ pub(crate) struct Step {
 }
 
 impl Workflow {
-    /// Groups events that are in order. The workflows are in the order of their beginnings.
-    pub(super) fn all_of(events: &[Arc<Event>]) -> Vec<Self> {
+    /// Groups `events`, which are in log order, into workflows, sorted by their first events.
+    pub(super) fn group(events: &[Arc<Event>]) -> Vec<Self> {
         let mut all = Steps::default();
-        let of_steps: Vec<_> = events.iter().filter(|event| all.push(event).is_some()).collect();
+        let step_events: Vec<_> = events.iter().filter(|event| all.push(event).is_some()).collect();
         let mut workflows = Vec::new();
         for found in all.workflows() {
             let (mut events, mut steps) = (Vec::new(), Vec::new());
@@ -51,7 +51,7 @@ impl Workflow {
                 let step = &all.all()[index];
                 let cause = step.cause.and_then(|cause| found.steps.binary_search(&cause).ok());
                 steps.push(Step { name: step.name(), cause });
-                events.push(Arc::clone(of_steps[index]));
+                events.push(Arc::clone(step_events[index]));
             }
             let (key, variant, is_partial) = (all.key_of(&found).clone(), all.variant(&found), found.is_partial);
             workflows.push(Self { events, steps, key, variant, obstacle: None, is_partial, has_more: false });
@@ -76,7 +76,7 @@ impl Workflow {
         happened(event).0.saturating_sub(happened(self.first()).0)
     }
 
-    /// Since when it stands as it does.
+    /// Returns the time since which the workflow has been in its current state.
     pub(crate) fn since(&self) -> WallTime {
         self.obstacle.as_ref().map_or(happened(self.last()), |obstacle| obstacle.event.time)
     }
@@ -89,19 +89,19 @@ impl Workflow {
         }
     }
 
-    /// The names of its steps, each once, in the order in which they first came.
-    pub(crate) fn names(&self) -> Vec<&str> {
-        let mut places = BTreeMap::new();
-        for (place, step) in self.steps.iter().enumerate() {
-            places.entry(step.name.as_str()).or_insert(place);
+    /// Returns the names of the steps, each once, in order of first occurrence.
+    pub(crate) fn step_names(&self) -> Vec<&str> {
+        let mut first_index = BTreeMap::new();
+        for (index, step) in self.steps.iter().enumerate() {
+            first_index.entry(step.name.as_str()).or_insert(index);
         }
-        let mut names: Vec<&str> = places.keys().copied().collect();
-        names.sort_by_key(|name| places[name]);
+        let mut names: Vec<&str> = first_index.keys().copied().collect();
+        names.sort_by_key(|name| first_index[name]);
         names
     }
 
-    /// The names of its steps, with a call for each kind of response. All calls to one external service have one name, so a charge and
-    /// its refund would look like a repeated charge. Each name comes with whether it is repeated.
+    /// Returns the step names, each with whether it is repeated. A call is listed once for each type of response: all calls
+    /// to one external service have the same name, so a charge and its refund would otherwise look like a repeated charge.
     pub(crate) fn path(&self) -> Vec<(&str, bool)> {
         let mut responses = vec![None; self.steps.len()];
         for step in &self.steps {
@@ -120,9 +120,9 @@ impl Workflow {
     }
 }
 
-/// Gives each workflow its worst obstacle. A timer or a skip is no step: it belongs to the only workflow of its key, or
-/// else to that of its correlation.
-pub(super) fn assign(workflows: &mut [Workflow], obstacles: &Obstacles) {
+/// Gives each workflow its worst obstacle. A timer or a skip is not a step, so it is given to the only workflow of its key,
+/// or else to the workflow of its correlation.
+pub(super) fn assign_obstacles(workflows: &mut [Workflow], obstacles: &Obstacles) {
     for workflow in workflows.iter_mut() {
         workflow.obstacle = obstacles.worst_of(&workflow.events).cloned();
     }
@@ -130,17 +130,17 @@ pub(super) fn assign(workflows: &mut [Workflow], obstacles: &Obstacles) {
     if others.is_empty() {
         return;
     }
-    let mut of_key: Unordered<Key, Option<usize>> = Unordered::default();
-    let mut of_correlation: Unordered<CorrelationId, usize> = Unordered::default();
+    let mut by_key: Unordered<Key, Option<usize>> = Unordered::default();
+    let mut by_correlation: Unordered<CorrelationId, usize> = Unordered::default();
     for (index, workflow) in workflows.iter().enumerate() {
         for event in &workflow.events {
-            of_key.entry(event.key.clone()).or_insert(Some(index)).take_if(|owner| *owner != index);
-            of_correlation.entry(event.correlation.clone()).or_insert(index);
+            by_key.entry(event.key.clone()).or_insert(Some(index)).take_if(|owner| *owner != index);
+            by_correlation.entry(event.correlation.clone()).or_insert(index);
         }
     }
     for obstacle in others {
-        let owner = of_key.get(&obstacle.event.key).and_then(Option::as_ref);
-        if let Some(&index) = owner.or_else(|| of_correlation.get(&obstacle.event.correlation))
+        let owner = by_key.get(&obstacle.event.key).and_then(Option::as_ref);
+        if let Some(&index) = owner.or_else(|| by_correlation.get(&obstacle.event.correlation))
             && workflows[index].progress() < obstacle.progress
         {
             workflows[index].obstacle = Some(obstacle.clone());

@@ -14,11 +14,11 @@ pub struct Breach {
     pub id: String,
     /// What is wrong with it.
     pub message: String,
-    /// The line that has objected. Only a declaration has one.
+    /// The source line that raised the objection. Only a declaration has one.
     pub line: String,
     /// The events that count for the violation, in order.
     pub positions: Vec<Position>,
-    /// What the last of them has to do with it.
+    /// How the last of those events relates to the violation.
     pub ending: Ending,
     /// The newest events of their correlations, each with the instance that wrote it and its source line, where known.
     pub writers: BTreeMap<Position, (Option<String>, Option<String>)>,
@@ -30,14 +30,14 @@ pub struct Breach {
     pub read: Vec<(String, String)>,
 }
 
-/// What the last event of an id has to do with its violation.
+/// How the last event of an id relates to its violation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Ending {
     /// It breaks the rule.
     Violates,
-    /// A further step has to follow it.
+    /// The id is stuck: a further step should have followed the event.
     Stuck,
     /// The violation was seen later, as in a response.
     #[default]

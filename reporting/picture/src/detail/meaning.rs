@@ -1,4 +1,4 @@
-//! What actions mean for the data, and which data is wrong. Stories are made from this while a run is in memory. It is not stored.
+//! What actions do to data, and which data is wrong. Stories are built from this while a run is in memory. It is not stored.
 
 use std::sync::Arc;
 
@@ -11,19 +11,19 @@ pub type Cell = (String, String);
 pub struct Meaning {
     /// What it does. Of several statements, the one with the greatest effect counts.
     pub operation: Operation,
-    /// What the program has sent, read, written or printed, without the words that its text puts around that.
+    /// What the program has sent, read, written or printed, without the words that the action's text puts around it.
     pub content: String,
     /// The path that a file had before it was renamed.
     pub source: String,
     /// How many rows its reply has.
     pub row_count: u64,
-    /// What it uses.
+    /// The objects that the action uses.
     pub accesses: Vec<Access>,
     /// The cells of the first row of its reply.
     pub row: Vec<Cell>,
-    /// It has neither found nor changed anything.
+    /// Whether the action has neither found nor changed anything.
     pub is_empty: bool,
-    /// How its transaction stands afterwards.
+    /// The state of its transaction afterwards.
     pub transaction: Transaction,
     /// The calls that have led to it, the innermost first. It is empty unless they are certain.
     pub stack: Arc<[Frame]>,
@@ -35,9 +35,9 @@ pub struct Meaning {
 pub struct Frame {
     /// The path that the program or its compiler has seen.
     pub file: String,
-    /// From 1. It is 0 if it is not known.
+    /// The line number, from 1. It is 0 if it is not known.
     pub line: u32,
-    /// It may be empty.
+    /// The function's name, which may be empty.
     pub function: String,
     /// The words that the line must have, if it is known only from a source map that may be outdated.
     pub words: Vec<String>,
@@ -57,7 +57,7 @@ pub enum Transaction {
     /// All its changes count.
     #[default]
     Committed,
-    /// It goes on, or no reply says otherwise.
+    /// The transaction is still open, or no reply says otherwise.
     Open,
     /// None of its changes count.
     RolledBack,
@@ -69,7 +69,7 @@ pub enum Transaction {
 pub struct Access {
     /// What kind of thing the object is.
     pub store: Store,
-    /// Its name. It is empty if that may be any of its store.
+    /// The object's name. It is empty if the object may be any in its store.
     pub object: String,
     /// That name without secrets.
     pub label: String,
@@ -79,7 +79,7 @@ pub struct Access {
     pub operation: Operation,
     /// The values by which rows are chosen.
     pub conditions: Vec<Cell>,
-    /// The values that the program has written out, as opposed to those that the store computes.
+    /// The values that the program has given literally, as opposed to those that the store computes.
     pub written: Vec<Cell>,
     /// All columns that it changes, with their old values where those are known.
     pub replaced: Vec<Cell>,
@@ -95,7 +95,7 @@ pub enum Store {
     Key,
     /// A file.
     File,
-    /// A service that stands in for a public name, or takes mails.
+    /// A mock of a public host, or a service that accepts mail.
     Provider,
 }
 
@@ -105,7 +105,7 @@ pub enum Store {
 pub enum Operation {
     /// It is read.
     Read,
-    /// It gets a new row, or is made unless it exists.
+    /// It gets a new row, or is created unless it exists.
     Insert,
     /// Values are replaced, whatever they were.
     Overwrite,
@@ -117,11 +117,11 @@ pub enum Operation {
     CallWithoutKey(u64),
     /// A file is opened.
     Open,
-    /// A file gets another length.
+    /// A file's length is set.
     Truncate,
-    /// A file gets another name.
+    /// A file is renamed.
     Rename,
-    /// A file gets a further name.
+    /// A file gets a hard link.
     Link,
     /// A transaction begins.
     Begin,
@@ -133,7 +133,7 @@ pub enum Operation {
     Savepoint(u64),
     /// A transaction goes back to that savepoint.
     RollbackTo(u64),
-    /// It uses no data, as a log-in, a setting, a lock or a sync.
+    /// It uses no data. Examples are a log-in, a setting, a lock or a sync.
     Upkeep,
     /// It is not understood.
     #[default]
@@ -146,7 +146,7 @@ pub enum Operation {
 pub struct Differing {
     /// The table or provider.
     pub object: Option<(Store, String)>,
-    /// Or else the step at which the later request was sent whose response differs.
+    /// Without an `object`: the step at which the later request was sent whose response differs.
     pub request: Option<u64>,
     /// The column or field, if one differs.
     pub field: String,
@@ -158,7 +158,7 @@ pub struct Differing {
     pub is_late: bool,
 }
 
-/// What is equal for two actions that do the same, at any time and on any host.
+/// A value that is equal for two actions that do the same thing, at any time and on any host.
 pub type Signature = (Operation, super::Effect, bool, [String; 3]);
 
 impl super::Action {
@@ -171,7 +171,7 @@ impl super::Action {
 }
 
 impl Access {
-    /// One without values.
+    /// Creates an access without any values.
     pub fn new(store: Store, object: &str, operation: Operation) -> Self {
         let (masked_columns, conditions, written, replaced) = Default::default();
         Self {

@@ -1,6 +1,6 @@
 //! The detail of a run of programs: its messages and file calls, each tied to the request that caused it.
 //!
-//! It stands beside the records, so it changes neither steps nor fingerprint.
+//! The detail is stored separately from the records, so it changes neither step numbers nor the fingerprint.
 
 mod breach;
 #[doc(hidden)]
@@ -20,27 +20,27 @@ pub use self::{
 };
 use crate::words::shortened;
 
-/// The columns of a `SELECT` are left out of a brief text if they are longer.
+/// A brief text leaves out the columns of a `SELECT` if they are longer than this.
 const COLUMNS_CHARS_MAX: usize = 40;
 
 /// All detail of a run.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Detail {
-    /// In the order of their ids.
+    /// What the programs did, ordered by id.
     pub actions: Vec<Action>,
     /// What went over connections, as a pcapng file.
     pub packets: Vec<u8>,
-    /// The secrets that its run has shown, until its source lines are masked. They are never stored.
+    /// The secrets seen in the run, kept until its source lines are masked. They are never stored.
     #[doc(hidden)]
     pub secrets: BTreeSet<String>,
     /// The hosts on which a process has loaded Node. They are never stored.
     #[doc(hidden)]
     pub node_hosts: BTreeSet<dacapo_core::NodeName>,
-    /// Who has answered the operation of a history that began at each step, and whom that has asked. They are never stored.
+    /// By the first step of each operation of a history: the host that answered it, and the hosts that this one asked. Never stored.
     #[doc(hidden)]
     pub servers: BTreeMap<u64, Vec<NodeName>>,
-    /// What differs from calm runs, if it is of a trial.
+    /// For a trial, what differs from calm runs.
     #[doc(hidden)]
     pub differing: Vec<meaning::Differing>,
     /// What led to the violation of its run.
@@ -60,13 +60,13 @@ pub struct Detail {
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Action {
-    /// Its number, from 1, in the order of the run.
+    /// The action's number, from 1, in the order of the run.
     pub id: u64,
-    /// The last record before it.
+    /// The step of the last record before the action.
     pub step: u64,
-    /// When.
+    /// When the action happened.
     pub at: Timestamp,
-    /// Whose doing.
+    /// The host that performed it.
     pub host: String,
     /// The process on that host.
     #[serde(skip_serializing_if = "is_default")]
@@ -74,9 +74,9 @@ pub struct Action {
     /// Its thread.
     #[serde(skip_serializing_if = "is_default")]
     pub thread: u32,
-    /// What kind.
+    /// The kind of action.
     pub kind: Kind,
-    /// In words, without secrets.
+    /// A description in words, without secrets.
     pub text: String,
     /// The host at the other end.
     #[serde(skip_serializing_if = "is_default")]
@@ -105,22 +105,22 @@ pub struct Action {
     /// The message that it serves or answers.
     #[serde(skip_serializing_if = "is_default")]
     pub cause: Option<u64>,
-    /// It may belong to another request, or to none.
+    /// Whether `request` is a guess: the action may belong to another request, or to none.
     #[serde(skip_serializing_if = "is_default")]
     pub is_guess: bool,
-    /// It has failed, or tells of a failure.
+    /// Whether the action has failed, or reports a failure.
     #[serde(skip_serializing_if = "is_default")]
     pub is_error: bool,
-    /// Its host is a database.
+    /// Whether its host is a database.
     #[serde(skip_serializing_if = "is_default")]
     pub is_of_database: bool,
-    /// The story of the violation tells it.
+    /// Whether the story of the violation mentions it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_told: bool,
-    /// It is one of the few told steps that decide the outcome, such as a stale read and the write that rests on it.
+    /// Whether it is one of the story's few steps that decide the outcome, such as a stale read and the write based on it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_deciding: bool,
-    /// Where the application has made it, if that is certain.
+    /// Where in the application's source the action was made, if that is certain.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "is_default")]
     pub source: Option<Box<Source>>,
@@ -143,7 +143,7 @@ pub enum Kind {
     Call,
     /// That reply.
     Reply,
-    /// Any other message.
+    /// The reply to a `Call`.
     Message,
     /// A file is opened, read, changed, renamed or deleted.
     File,
@@ -155,7 +155,7 @@ pub enum Kind {
     Log,
     /// A host stops while it serves the request.
     Stop,
-    /// What that request goes on to do in a run without faults.
+    /// What the interrupted request would have done next in a run without faults.
     Undone,
     /// Threads are blocked when a stuck run ends.
     Wait,
@@ -188,7 +188,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Detail {
-    /// That of a run which was not observed.
+    /// The empty detail of a run that was not observed.
     pub const NONE: &'static Self = &Self {
         actions: Vec::new(),
         packets: Vec::new(),
@@ -211,13 +211,13 @@ impl Detail {
         self.actions.iter().rev().filter(|it| it.kind == Kind::Reply).filter_map(|it| Some((it.cause?, it))).collect()
     }
 
-    /// What a trace adds after the record of a step.
+    /// Returns the actions that a trace shows after the record of `step`.
     pub fn after(&self, step: u64) -> impl Iterator<Item = &Action> {
         let rest = &self.actions[self.actions.partition_point(|it| it.step < step)..];
         rest.iter().take_while(move |it| it.step == step).filter(|it| it.kind != Kind::Undone)
     }
 
-    /// The actions of [`Self::after`] in words, without what the record says itself.
+    /// Formats the actions of [`Self::after`] as lines, except for output and stops, which the records already show.
     pub fn lines_after(&self, step: u64) -> impl Iterator<Item = (String, &Action)> {
         self.after(step).filter(|it| !matches!(it.kind, Kind::Log | Kind::Stop)).map(|it| {
             let request = it.request.map(|step| format!("; for step {step}{}", if it.is_guess { "?" } else { "" }));
@@ -229,7 +229,7 @@ impl Detail {
 }
 
 impl Action {
-    /// An action of which nothing else is known yet.
+    /// Creates an action with only a kind and a text.
     pub fn new(kind: Kind, text: String) -> Self {
         Self { kind, text, ..Self::default() }
     }
@@ -254,7 +254,7 @@ impl Action {
         self.kind == Kind::Call && self.object.starts_with('/')
     }
 
-    /// Whether it is folded away: the upkeep of a connection, and what a database does inside.
+    /// Whether the action is collapsed by default: the upkeep of a connection, or a database's internal work.
     pub fn is_routine(&self) -> bool {
         let is_upkeep = matches!(self.kind, Kind::Connect | Kind::Close) || self.effect == Effect::Session;
         let is_inside = self.is_of_database && (self.is_on_file() || self.kind == Kind::Log);
@@ -273,21 +273,21 @@ impl Action {
         all.iter().filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {n}")).collect::<Vec<_>>().join(", ")
     }
 
-    /// Its text within so many characters. A long statement first loses the quotes and columns that frameworks write.
+    /// Shortens the text to `chars_max` characters. A long statement first loses the quotes and columns that frameworks write.
     pub fn brief(&self, chars_max: usize) -> String {
         shortened(&self.plain(chars_max), chars_max)
     }
 
-    /// Its text, without those quotes and columns if it has more characters.
+    /// Returns the text. SQL that is longer than `chars_max` loses its quotes, table prefixes and long lists of columns.
     #[doc(hidden)]
     pub fn plain(&self, chars_max: usize) -> String {
         let mut text = self.text.clone();
         let is_sql = ["select", "insert", "update", "delete"].contains(&&*text.get(..6).unwrap_or("").to_lowercase());
         if is_sql && text.chars().count() > chars_max && !self.object.is_empty() && !self.object.starts_with('/') {
             text = text.replace(['"', '`'], "").replace(&format!("{}.", self.object), "");
-            let small = text.to_ascii_lowercase();
+            let lowercase = text.to_ascii_lowercase();
             if let Some(from) =
-                small.find(" from ").filter(|at| *at > COLUMNS_CHARS_MAX && small.starts_with("select "))
+                lowercase.find(" from ").filter(|at| *at > COLUMNS_CHARS_MAX && lowercase.starts_with("select "))
             {
                 text.replace_range("select ".len()..from, "…");
             }
@@ -296,16 +296,16 @@ impl Action {
     }
 }
 
-/// Whether a line of output seems to tell of a failure.
+/// Whether a line of output seems to report a failure.
 pub fn tells_of_error(line: &str) -> bool {
     const SIGNS: &str = "error|exception|fatal|panic|critical|fail|cannot |could not |unable to |refused|timed out|econn|\
                          epipe|etimedout|denied|deadlock";
     let line = line.to_lowercase();
-    // Frames of a backtrace are set in.
+    // Indented lines are the frames of a backtrace.
     !line.starts_with([' ', '\t']) && SIGNS.split('|').any(|sign| line.contains(sign))
 }
 
-/// The words and numbers of a text, by which two texts are found to be about the same thing.
+/// Splits a text into words and numbers. Two texts that share one are taken to be about the same thing.
 pub fn values(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_alphanumeric() && !matches!(it, '.' | '-' | '_')).filter(|word| !word.is_empty())
 }

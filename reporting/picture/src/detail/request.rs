@@ -13,7 +13,7 @@ use dacapo_core::{
 use super::{Action, Detail};
 use crate::words::clipped;
 
-/// Of a body.
+/// Bodies are cut to this length.
 const BODY_CHARS_MAX: usize = 60;
 
 /// A request with all its attempts, or an operation.
@@ -22,7 +22,7 @@ const BODY_CHARS_MAX: usize = 60;
 pub struct Request<'a> {
     /// The step at which it began.
     pub step: u64,
-    /// When that was.
+    /// The time at which it began.
     pub at: Timestamp,
     /// Its customer or client.
     pub host: String,
@@ -30,9 +30,9 @@ pub struct Request<'a> {
     pub asked: String,
     /// How it ended.
     pub outcome: String,
-    /// The step and the time of that.
+    /// The step and the time at which it ended.
     pub end: Option<(u64, Timestamp)>,
-    /// It has an answer, which is no error of a server.
+    /// Whether it has a response that is not a server error.
     pub has_succeeded: bool,
     /// The status of its last response.
     #[doc(hidden)]
@@ -42,26 +42,26 @@ pub struct Request<'a> {
 }
 
 impl Detail {
-    /// The requests among these records, by their first steps.
+    /// Returns the requests in `records`, by their first steps.
     pub fn requests(&self, records: &[Record]) -> BTreeMap<u64, Request<'_>> {
-        let (mut all, mut first) = (BTreeMap::<u64, Request<'_>>::new(), BTreeMap::new());
-        let with =
+        let (mut all, mut first_step) = (BTreeMap::<u64, Request<'_>>::new(), BTreeMap::new());
+        let with_body =
             |head: String, body: &str| format!("{head} {}", clipped(body.trim(), BODY_CHARS_MAX)).trim().to_owned();
         for &Record { step, at, ref node, ref what } in records {
             let (operation, outcome, status) = match what {
                 What::OperationSent { operation, method, path, body, .. } => {
-                    let (asked, outcome) = (with(format!("{method} {path}"), body), "no response".to_owned());
+                    let (asked, outcome) = (with_body(format!("{method} {path}"), body), "no response".to_owned());
                     let request = Request { step, at, host: node.to_string(), asked, outcome, ..Request::default() };
-                    all.entry(*first.entry(operation).or_insert(step)).or_insert(request);
+                    all.entry(*first_step.entry(operation).or_insert(step)).or_insert(request);
                     continue;
                 }
                 What::OperationAnswered { operation, status, body, .. } => {
-                    (operation, with(status.to_string(), body), Some(*status))
+                    (operation, with_body(status.to_string(), body), Some(*status))
                 }
                 What::OperationUnknown { operation, .. } => (operation, "no response".to_owned(), None),
                 _ => continue,
             };
-            if let Some(request) = first.get(operation).and_then(|step| all.get_mut(step)) {
+            if let Some(request) = first_step.get(operation).and_then(|step| all.get_mut(step)) {
                 (request.outcome, request.status, request.end) = (outcome, status, Some((step, at)));
                 request.has_succeeded = status.is_some_and(|status| status < 500);
             }

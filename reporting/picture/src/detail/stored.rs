@@ -1,4 +1,4 @@
-//! Detail in files: beside a recorded run, and within a trace.
+//! Reads and writes the detail: as files in a recorded run's directory, and within a trace.
 
 use std::{fs, io, path::Path};
 
@@ -11,22 +11,22 @@ use dacapo_core::{
 use super::{Action, Detail, Kind};
 use crate::run::Run;
 
-/// The file of a recorded run with an action in each line.
+/// The file of a recorded run that holds one action per line.
 pub const DETAIL: &str = "detail.jsonl";
-/// The one with its packets.
+/// The file that holds the run's packets.
 pub const PACKETS: &str = "packets.pcapng";
-/// The one with the lines of its story.
+/// The file that holds the lines of the run's story.
 #[doc(hidden)]
 pub const STORY: &str = "story.json";
-/// The one with a state that a program has reported in each line.
+/// The file that holds one reported state of a program per line.
 #[doc(hidden)]
 pub const STATES: &str = "states.jsonl";
-/// The one with the id that has failed.
+/// The file that describes the id that has failed.
 #[doc(hidden)]
 pub const BREACH: &str = "breach.json";
 
 impl Detail {
-    /// The actions of a recorded run. If they cannot be read, a note stands in their place.
+    /// Reads the detail of a recorded run. If its actions cannot be read, a note replaces them.
     pub fn of(run: &Run) -> Self {
         let file = run.path.join(DETAIL);
         if run.path.as_os_str().is_empty() {
@@ -65,7 +65,7 @@ impl Detail {
         fs::write(directory.join(PACKETS), &self.packets)
     }
 
-    /// A record in each line. The actions that follow it are its member `detail`.
+    /// Formats a trace with one record per line. The actions that follow a record become its member `detail`.
     pub fn trace(&self, records: &[Record]) -> String {
         let mut text = String::new();
         for record in records {
@@ -81,13 +81,13 @@ impl Detail {
     }
 }
 
-/// Only the steps of the story keep the lines around their sources, since a run may have many thousands of actions.
+/// Encodes an action as JSON. Only the story's steps keep the surrounding source lines, as a run may have thousands of actions.
 fn encode(action: &Action) -> String {
     let mut action = action.clone();
-    let mut untold = if action.is_told || action.is_deciding { None } else { action.source.as_deref_mut() };
-    while let Some(source) = untold {
+    let mut to_strip = if action.is_told || action.is_deciding { None } else { action.source.as_deref_mut() };
+    while let Some(source) = to_strip {
         (source.before, source.after) = (Vec::new(), Vec::new());
-        untold = source.caller.as_deref_mut();
+        to_strip = source.caller.as_deref_mut();
     }
     json::one_line(serde_json::to_string(&action).unwrap_or_else(|error| panic!("actions are plain data: {error}")))
 }

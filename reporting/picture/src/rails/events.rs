@@ -23,10 +23,10 @@ use crate::{
 };
 
 const NAME_CHARS_MAX: usize = 80;
-/// The event's own page has all of a payload.
+/// Payloads are cut to this length. The event's own page shows all of it.
 const PAYLOAD_CHARS_MAX: usize = 2_000;
 
-/// Makes the rows of some events.
+/// Builds the rows of some events.
 pub struct EventRows<'a> {
     events: &'a [Arc<Event>],
     causes: &'a [Option<usize>],
@@ -43,7 +43,7 @@ pub struct EventRows<'a> {
 pub struct Notes {
     /// The address of the event's page.
     pub link: Option<String>,
-    /// What stands behind its name.
+    /// The chips that follow the event's name.
     pub chips: Markup,
     /// Who wrote and who handled it.
     pub by: Markup,
@@ -51,17 +51,17 @@ pub struct Notes {
     pub errors: Markup,
 }
 
-/// What a row calls its event.
+/// The label of an event's row.
 struct Caption {
     shape: Shape,
-    /// Stands before the name, such as `Timer set`.
+    /// The words before the name, such as `Timer set`.
     kind: &'static str,
     name: String,
-    rest: Markup,
+    details: Markup,
 }
 
 impl<'a> EventRows<'a> {
-    /// The events are in order, and `causes` is what [`crate::causes::among`] says of them.
+    /// `events` are in log order, and `causes` is the result of [`crate::causes::among`] for them.
     pub fn new(
         events: &'a [Arc<Event>],
         causes: &'a [Option<usize>],
@@ -78,7 +78,7 @@ impl<'a> EventRows<'a> {
 
     /// The row of the event with this index. `cause` is the row of its nearest cause that is shown.
     pub fn row(&self, index: usize, cause: Option<usize>, notes: &Notes) -> Row {
-        let (event, Caption { shape, kind, name, rest }) = (&self.events[index], self.caption(index));
+        let (event, Caption { shape, kind, name, details: rest }) = (&self.events[index], self.caption(index));
         let has_payload = !matches!(event.data.as_str(), "null" | "{}");
         let content = html! {
             div.what {
@@ -113,38 +113,38 @@ impl<'a> EventRows<'a> {
     fn caption(&self, index: usize) -> Caption {
         let event = &self.events[index];
         let caption =
-            |shape, kind, name: &str, rest| Caption { shape, kind, name: clipped(name, NAME_CHARS_MAX), rest };
+            |shape, kind, name: &str, details| Caption { shape, kind, name: clipped(name, NAME_CHARS_MAX), details };
         if let Some(Answered { status, body, request: Some(asked), .. }) = Answered::of(event) {
             if asked.is_timer() {
                 return caption(Shape::Timer, "Tick", &asked.route, html! {});
             }
             let is_refused = status >= 400;
-            let rest = html! {
+            let details = html! {
                 "→ " (status) @if is_refused { " " bdi { (clipped(&body, NAME_CHARS_MAX)) } }
                 @if let Some(caller) = &asked.caller { ", asked by " bdi { (caller) } }
             };
             let kind = if is_refused { "Refused" } else { "Request" };
-            return caption(Shape::Request, kind, &format!("{} {}", asked.method, asked.path()), rest);
+            return caption(Shape::Request, kind, &format!("{} {}", asked.method, asked.path()), details);
         }
         if let Some(set) = SetTimer::read(&event.event_type, &event.data) {
-            let rest = html! { "due in " (lasting(set.due(event.time).0.saturating_sub(event.time.0))) };
-            return caption(Shape::Timer, "Timer set", set.event_type.as_str(), rest);
+            let details = html! { "due in " (lasting(set.due(event.time).0.saturating_sub(event.time.0))) };
+            return caption(Shape::Timer, "Timer set", set.event_type.as_str(), details);
         }
         let name = event.event_type.as_str();
         if let Some(change) = Change::of(event).filter(|_| name == timer::CANCELLED) {
             let is_late = self.too_late.contains(&event.position);
-            let rest = html! { @if is_late { span.chip.warn { "too late: it had fired" } } };
-            return caption(Shape::Timer, "Timer cancelled", &change.timer.name, rest);
+            let details = html! { @if is_late { span.chip.warn { "too late: it had fired" } } };
+            return caption(Shape::Timer, "Timer cancelled", &change.timer.name, details);
         }
         if let Some(Call { outside, request, .. }) = Call::of(event) {
             return caption(Shape::Call, "Call to", &outside, html! { bdi { (clipped(&request, NAME_CHARS_MAX)) } });
         }
-        let said = html! { bdi { (summary(self.declared, event)) } };
+        let data = html! { bdi { (summary(self.declared, event)) } };
         match self.causes[index].and_then(|cause| called(self.events[cause].event_type.as_str())) {
-            _ if is_of_timer(event) => caption(Shape::Timer, "Timer fired", name, said),
-            _ if is_bookkeeping(&event.event_type) => caption(Shape::Bookkeeping, "", name, said),
-            Some(_) => caption(Shape::Call, "Response", name, said),
-            None => caption(Shape::Event, "", name, said),
+            _ if is_of_timer(event) => caption(Shape::Timer, "Timer fired", name, data),
+            _ if is_bookkeeping(&event.event_type) => caption(Shape::Bookkeeping, "", name, data),
+            Some(_) => caption(Shape::Call, "Response", name, data),
+            None => caption(Shape::Event, "", name, data),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Rails: a row for each event, and lines that lead down from causes to effects. They draw every id, key and correlation.
+//! Rails: a row for each event, with lines that lead down from causes to effects. Every id, key and correlation is drawn so.
 //!
 //! * Rows are HTML, so they wrap, and a browser can search them.
 //! * A bar shows the time from a row's cause to the row.
-//! * In the order of the log, the rows long before the first wrong one are closed. So that one is on the first screen.
+//! * In log order, the rows long before the first wrong row are collapsed, so that the wrong row is on the first screen.
 
 mod events;
 mod outline;
@@ -21,7 +21,7 @@ use crate::{
     words::{count, day_and_clock, lasting},
 };
 
-/// So many rows fit above the first wrong one. Of more, only the last few stay open.
+/// This many rows fit above the first wrong row. If there are more, only the last `LEAD_ROWS_OPEN` stay expanded.
 const LEAD_ROWS_MAX: usize = 9;
 const LEAD_ROWS_OPEN: usize = 7;
 
@@ -33,7 +33,7 @@ const LEGEND: [(Shape, &str); 5] = [
     (Shape::Awaited, "awaited"),
 ];
 
-/// How rows are ordered, and what their times count.
+/// How rows are ordered, and which kind of time they show.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Order {
     /// As in the log, with wall times.
@@ -47,18 +47,18 @@ pub enum Order {
 /// How a row stands out.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum Tone {
-    /// It does not.
+    /// The row is not highlighted.
     #[default]
     Plain,
-    /// It is only shown as the cause of another.
+    /// The row is shown only as the cause of another.
     Dimmed,
-    /// The page is about it.
+    /// The page is about this row's event.
     Selected,
-    /// It breaks a rule, or has failed.
+    /// The event breaks a rule, or has failed.
     Wrong,
-    /// The simulator has disturbed the run.
+    /// The row is a fault or a clock jump that the simulator has caused.
     Fault,
-    /// It stands for events that are not shown.
+    /// The row replaces events that are not shown.
     Fold,
 }
 
@@ -70,11 +70,11 @@ pub struct Row {
     pub cause: Option<usize>,
     /// Rows of one correlation have the same number.
     pub colour: usize,
-    /// When its cause happened and when it did, in microseconds.
+    /// The time of the row's cause and the row's own time, in microseconds.
     pub times: Option<(u64, u64)>,
     /// How it stands out.
     pub tone: Tone,
-    /// None for a row that the rails only pass.
+    /// The row's symbol. It is `None` for a row that the rails only pass by.
     shape: Option<Shape>,
     content: Markup,
     position: Option<Position>,
@@ -83,7 +83,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// A row that is no event.
+    /// Creates a row that is not an event.
     pub fn new(shape: Option<Shape>, tone: Tone, content: Markup) -> Self {
         Self { tone, shape, content, ..Self::default() }
     }
@@ -101,14 +101,14 @@ pub fn list(rows: &[Row], order: Order) -> Markup {
     let ended = times.map(|(_, own)| own).max().unwrap_or_default();
     let first_wrong = rows.iter().position(|row| row.tone == Tone::Wrong).unwrap_or(0);
     let closed = if order != Order::Causes && first_wrong > LEAD_ROWS_MAX { first_wrong - LEAD_ROWS_OPEN } else { 0 };
-    let (mut items, mut former) = (Vec::new(), None);
+    let (mut items, mut previous) = (Vec::new(), None);
     for (number, (row, rail)) in rows.iter().zip(tracks::draw(rows, order)).enumerate() {
-        former = former.filter(|_| number != closed);
-        let when = row.times.map(|times| when(times, former.replace(times.1), (began, ended), order));
+        previous = previous.filter(|_| number != closed);
+        let when = row.times.map(|times| time_cell(times, previous.replace(times.1), (began, ended), order));
         items.push(item(row, &rail, when));
     }
     html! {
-        // Only a narrow screen has this switch, and hides these rows.
+        // Only a narrow screen shows this switch, which reveals the rows before the first wrong one.
         @if order != Order::Causes && first_wrong > 1 { label.lead { input type="checkbox"; " Show what came before" } }
         ol.history aria-label=(if order == Order::Causes { "Events below their causes" } else { "Events in the order of the log" }) {
             @if closed > 0 { li.earlier { details {
@@ -149,8 +149,8 @@ fn item(row: &Row, rail: &tracks::Rail, when: Option<Markup>) -> Markup {
     } }
 }
 
-/// The events of one commit have one time, which is told once.
-fn when((from, own): (u64, u64), former: Option<u64>, (began, ended): (u64, u64), order: Order) -> Markup {
+/// Renders a row's time, and the bar from its cause's time. The time is left out if the row before has it, as in one commit.
+fn time_cell((from, own): (u64, u64), former: Option<u64>, (began, ended): (u64, u64), order: Order) -> Markup {
     let share = |time: u64| time.clamp(began, own).saturating_sub(began) as f64 * 96.0 / (ended - began).max(1) as f64;
     let day = |time: u64| day_and_clock(WallTime(time)).0;
     html! { div.when.dated[former.is_none_or(|former| day(former) != day(own))] {

@@ -1,4 +1,4 @@
-//! The lines in which the events of an id are shown.
+//! Decides in which order the events of an id are shown, and which are collapsed ("folded") into one line.
 //!
 //! * Lines follow the log. Only the record of a request moves up, before the events that it wrote.
 //! * The middle of a stretch that repeats is folded. So is the middle of a history that is still long.
@@ -10,18 +10,18 @@ use dacapo_core::{Event, Position};
 
 use crate::repeats;
 
-/// Lines that are shown at each end of a long history.
+/// This many lines are shown at each end of a long history.
 const END_LINES: usize = 50;
-/// Causes of a marked event that are shown, and lines on each side of it.
+/// This many causes of a marked event are shown, and this many lines on each side of it.
 const CONTEXT_LINES: usize = 3;
 
 /// An event, or several that are folded.
 #[derive(Clone, Copy)]
 #[expect(missing_docs, reason = "each variant explains its fields")]
 pub enum Line {
-    /// By its index. `cause` is the line of its nearest cause that is shown.
+    /// One event, by its index. `cause` is the line of its nearest cause that is shown.
     Event { index: usize, cause: Option<usize> },
-    /// So many events, from the one with this index.
+    /// A number of folded events, starting at the index `first`.
     Fold { first: usize, events: usize, is_repeat: bool },
 }
 
@@ -32,9 +32,9 @@ enum Visibility {
     Cut,
 }
 
-/// The events are in order, and `causes` is what [`crate::causes::among`] says of them.
+/// Returns the lines. `events` are in log order, and `causes` is the result of [`crate::causes::among`] for them.
 pub fn outline(events: &[Arc<Event>], causes: &[Option<usize>], marked: &BTreeSet<Position>) -> Vec<Line> {
-    let order = order(events, causes);
+    let order = display_order(events, causes);
     let mut lines = Vec::new();
     // For each event: its line, or else that of its nearest cause that is shown.
     let mut anchors: Vec<Option<usize>> = vec![None; order.len()];
@@ -58,7 +58,7 @@ pub fn outline(events: &[Arc<Event>], causes: &[Option<usize>], marked: &BTreeSe
 }
 
 /// The indices of the events, in the order of their lines.
-fn order(events: &[Arc<Event>], causes: &[Option<usize>]) -> Vec<usize> {
+fn display_order(events: &[Arc<Event>], causes: &[Option<usize>]) -> Vec<usize> {
     let mut order = Vec::with_capacity(events.len());
     let mut is_placed = vec![false; events.len()];
     for (index, cause) in causes.iter().enumerate() {
@@ -72,7 +72,7 @@ fn order(events: &[Arc<Event>], causes: &[Option<usize>]) -> Vec<usize> {
     order
 }
 
-/// One for each place of `order`.
+/// Returns the visibility of each entry of `order`.
 fn visibilities(
     events: &[Arc<Event>],
     causes: &[Option<usize>],

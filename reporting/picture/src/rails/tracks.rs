@@ -1,23 +1,23 @@
-//! Draws causes as rails beside a list, as a graph of commits has them. Each row has a small picture of its own, so
-//! rows may have any height.
+//! Draws causes as rails beside a list, like a graph of Git commits. Each row has its own small picture, so rows may
+//! have any height. A *track* is one vertical column of the rails.
 //!
-//! * A row keeps its track until its last effect, which goes on in that track. Other effects branch off.
-//! * The number of tracks is limited. A row that finds none stands beside them, and its effects get no rail.
+//! * A row holds its track until its last effect, which continues in that track. Other effects branch off.
+//! * The number of tracks is limited. A row that finds no free track is drawn beside them, and its effects get no rail.
 
 use maud::{Markup, html};
 
 use super::{Order, Row, Tone};
 
-/// The number of tracks and the width of each. A tree is deeper than a log is wide, and its rows are indented.
-const OF_LOG: (usize, i32) = (5, 26);
-const OF_TREE: (usize, i32) = (9, 18);
+/// The number of tracks and the width of each, for log order and for a tree of causes, which is deeper and indents its rows.
+const LOG_TRACKS: (usize, i32) = (5, 26);
+const TREE_TRACKS: (usize, i32) = (9, 18);
 /// The height of a node's middle in its row.
 const NODE_Y: i32 = 22;
 const BEND: i32 = 12;
 /// The colours of the stylesheet: `.r0` to `.r3`.
 const COLOURS: usize = 4;
 
-/// The sign of a row.
+/// The symbol of a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each is what its name says")]
 pub enum Shape {
@@ -32,12 +32,12 @@ pub enum Shape {
 /// The picture of a row.
 pub(super) struct Rail {
     pub(super) picture: Markup,
-    /// A rail leads to the row.
+    /// Whether a rail leads to the row.
     pub(super) has_cause: bool,
 }
 
 /// For each track, the row whose effects it leads to.
-type Tracks = [Option<usize>; OF_TREE.0];
+type Tracks = [Option<usize>; TREE_TRACKS.0];
 
 struct RowLayout {
     above: Tracks,
@@ -48,17 +48,17 @@ struct RowLayout {
     from: Option<usize>,
 }
 
-/// One for each row.
-pub(super) fn draw(stops: &[Row], order: Order) -> Vec<Rail> {
-    let (tracks_max, track_width) = if order == Order::Causes { OF_TREE } else { OF_LOG };
-    let placed = place(stops, tracks_max);
-    let widest = placed.iter().map(|row| row.track).max().unwrap_or(0);
-    let rail = |(stop, row): (&Row, &RowLayout)| {
-        let last_used = row.above.iter().rposition(Option::is_some).unwrap_or(0).max(row.track);
+/// Draws the rail of each row.
+pub(super) fn draw(rows: &[Row], order: Order) -> Vec<Rail> {
+    let (tracks_max, track_width) = if order == Order::Causes { TREE_TRACKS } else { LOG_TRACKS };
+    let placed = assign_tracks(rows, tracks_max);
+    let widest = placed.iter().map(|layout| layout.track).max().unwrap_or(0);
+    let rail = |(row, layout): (&Row, &RowLayout)| {
+        let last_used = layout.above.iter().rposition(Option::is_some).unwrap_or(0).max(layout.track);
         let tracks = 1 + if order == Order::Causes { last_used } else { widest };
-        Rail { picture: picture(stops, stop, row, track_width, tracks), has_cause: row.from.is_some() }
+        Rail { picture: picture(rows, row, layout, track_width, tracks), has_cause: layout.from.is_some() }
     };
-    stops.iter().zip(&placed).map(rail).collect()
+    rows.iter().zip(&placed).map(rail).collect()
 }
 
 /// A node by itself, for a legend.
@@ -66,56 +66,56 @@ pub(super) fn sample(shape: Shape, is_wrong: bool) -> Markup {
     html! { svg.rail width="22" height="22" viewBox="-11 -11 22 22" aria-hidden="true" { g.r0 { (node(shape, is_wrong)) } } }
 }
 
-fn place(stops: &[Row], tracks_max: usize) -> Vec<RowLayout> {
-    let mut last_effects: Vec<Option<usize>> = vec![None; stops.len()];
-    for (row, stop) in stops.iter().enumerate() {
-        if let Some(cause) = stop.cause {
-            last_effects[cause] = Some(row);
+fn assign_tracks(rows: &[Row], tracks_max: usize) -> Vec<RowLayout> {
+    let mut last_effects: Vec<Option<usize>> = vec![None; rows.len()];
+    for (index, row) in rows.iter().enumerate() {
+        if let Some(cause) = row.cause {
+            last_effects[cause] = Some(index);
         }
     }
     let (mut tracks, mut placed) = (Tracks::default(), Vec::new());
-    for (row, stop) in stops.iter().enumerate() {
+    for (index, row) in rows.iter().enumerate() {
         let above = tracks;
-        if stop.shape.is_none() {
+        if row.shape.is_none() {
             placed.push(RowLayout { above, below: above, track: 0, from: None });
             continue;
         }
-        let from = stop.cause.and_then(|cause| tracks.iter().position(|holder| *holder == Some(cause)));
-        let is_last_effect = stop.cause.is_some_and(|cause| last_effects[cause] == Some(row));
+        let from = row.cause.and_then(|cause| tracks.iter().position(|holder| *holder == Some(cause)));
+        let is_last_effect = row.cause.is_some_and(|cause| last_effects[cause] == Some(index));
         let track = match from {
             Some(from) if is_last_effect => from,
             _ => (from.unwrap_or(0)..tracks_max).find(|track| tracks[*track].is_none()).unwrap_or(tracks_max),
         };
         if track < tracks_max {
-            tracks[track] = last_effects[row].map(|_| row);
+            tracks[track] = last_effects[index].map(|_| index);
         }
         placed.push(RowLayout { above, below: tracks, track, from });
     }
     placed
 }
 
-fn picture(stops: &[Row], stop: &Row, row: &RowLayout, track_width: i32, tracks: usize) -> Markup {
+fn picture(rows: &[Row], row: &Row, layout: &RowLayout, track_width: i32, tracks: usize) -> Markup {
     let x = |track: usize| track_width * track as i32 + track_width / 2;
-    let class = |stop: &Row| format!("r{}", stop.colour % COLOURS);
+    let class = |row: &Row| format!("r{}", row.colour % COLOURS);
     html! { svg.rail width=(track_width * tracks as i32) aria-hidden="true" {
-        @for (track, holder) in row.above.iter().enumerate() {
-            @if let Some(holder) = holder.filter(|_| row.below[track] == *holder) {
-                line .(class(&stops[holder])) .folded[stop.tone == Tone::Fold] x1=(x(track)) x2=(x(track)) y2="100%" {}
+        @for (track, holder) in layout.above.iter().enumerate() {
+            @if let Some(holder) = holder.filter(|_| layout.below[track] == *holder) {
+                line .(class(&rows[holder])) .folded[row.tone == Tone::Fold] x1=(x(track)) x2=(x(track)) y2="100%" {}
             }
         }
-        @if let Some(shape) = stop.shape { g class=(class(stop)) {
-            @let own = x(row.track);
-            @if let Some(from) = row.from.map(x) {
+        @if let Some(shape) = row.shape { g class=(class(row)) {
+            @let own = x(layout.track);
+            @if let Some(from) = layout.from.map(x) {
                 @let bend = if from == own { String::new() } else { format!("V{}q0 {BEND} {BEND} {BEND}H{own}", NODE_Y - BEND) };
                 path.track.awaited[shape == Shape::Awaited] d={ "M" (from) " 0" (bend) "V" (NODE_Y) } {}
             }
-            @if row.below.get(row.track).is_some_and(Option::is_some) { line x1=(own) x2=(own) y1=(NODE_Y) y2="100%" {} }
-            g transform={ "translate(" (own) " " (NODE_Y) ")" } { (node(shape, stop.tone == Tone::Wrong)) }
+            @if layout.below.get(layout.track).is_some_and(Option::is_some) { line x1=(own) x2=(own) y1=(NODE_Y) y2="100%" {} }
+            g transform={ "translate(" (own) " " (NODE_Y) ")" } { (node(shape, row.tone == Tone::Wrong)) }
         } }
     } }
 }
 
-/// A shape about the origin.
+/// Draws a shape, centred on the origin.
 fn node(shape: Shape, is_wrong: bool) -> Markup {
     html! { @match shape {
         _ if is_wrong => { circle.wrong r="10" {} path.sign d="M0-5V1M0 4.6V5" {} }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::Node;
 use crate::{detail::Request, words::clipped};
 
-const HEIGHT: usize = 42;
+const BOX_HEIGHT: usize = 42;
 const ROW: usize = 52;
 const MARGIN: usize = 12;
 const DEPTH_MAX: usize = 5;
@@ -14,14 +14,14 @@ const DEPTH_MAX: usize = 5;
 /// The sizes for a kind of screen.
 struct Layout {
     class: &'static str,
-    /// Of a tree.
+    /// The width of a tree.
     width: usize,
-    /// From one tree to the next.
+    /// The distance from one tree to the next.
     pitch: usize,
     indent: usize,
 }
 
-/// Draws it for wide and for narrow screens; the stylesheet shows one. In the narrow one the trees overlap.
+/// Draws the graph twice, for wide and for narrow screens. The stylesheet shows one. In the narrow one the trees overlap.
 pub(super) fn draw(nodes: &[Node<'_>], columns: usize) -> Markup {
     let width = (1_280 / columns).clamp(400, 760);
     html! {
@@ -37,9 +37,9 @@ impl Layout {
             svg .(self.class) width=(width) height=(height) viewBox={ "0 0 " (width) " " (height) } role="group" aria-label="Requests and their effects" {
                 @for (row, node) in nodes.iter().enumerate() {
                     @if let Some(above) = nodes.iter().position(|it| Some(&it.id) == node.cause.as_ref()) {
-                        @let ((from_x, from_y), (x, y)) = (self.place(&nodes[above], above), self.place(node, row));
+                        @let ((from_x, from_y), (x, y)) = (self.origin(&nodes[above], above), self.origin(node, row));
                         path .edge .guess[node.is_guess()] data-from=(nodes[above].id) data-to=(node.id)
-                            d={ "M" (from_x + self.indent / 3) " " (from_y + HEIGHT) "V" (y + HEIGHT / 2) "H" (x) "m-5 -4l5 4l-5 4" } {}
+                            d={ "M" (from_x + self.indent / 3) " " (from_y + BOX_HEIGHT) "V" (y + BOX_HEIGHT / 2) "H" (x) "m-5 -4l5 4l-5 4" } {}
                     }
                 }
                 @for (row, node) in nodes.iter().enumerate() { (self.node(node, row, columns > 1)) }
@@ -47,22 +47,22 @@ impl Layout {
         }
     }
 
-    fn place(&self, node: &Node<'_>, row: usize) -> (usize, usize) {
+    fn origin(&self, node: &Node<'_>, row: usize) -> (usize, usize) {
         (MARGIN + node.column * self.pitch + node.depth.min(DEPTH_MAX) * self.indent, MARGIN + row * ROW)
     }
 
     fn node(&self, node: &Node<'_>, row: usize, has_letter: bool) -> Markup {
-        let ((x, y), width) = (self.place(node, row), self.width - node.depth.min(DEPTH_MAX) * self.indent);
+        let ((x, y), width) = (self.origin(node, row), self.width - node.depth.min(DEPTH_MAX) * self.indent);
         let left = if has_letter { 32 } else { 10 };
         let chars = (width - left - 6) * 10 / 73;
         let time = if self.class == "wide" { node.times().0.to_string() + " " } else { String::new() };
-        let below = format!("{time}{}: {}", node.who(), readable(node.result()));
+        let below = format!("{time}{}: {}", node.actor(), readable(node.result()));
         html! {
-            a .node .critical[node.action.is_some_and(|it| it.is_deciding)] .wrong[node.is_wrong()] data-p=(node.id) data-title=(node.who()) tabindex="0" {
-                rect.box x=(x) y=(y) width=(width) height=(HEIGHT) rx="8" {}
+            a .node .critical[node.action.is_some_and(|it| it.is_deciding)] .wrong[node.is_wrong()] data-p=(node.id) data-title=(node.actor()) tabindex="0" {
+                rect.box x=(x) y=(y) width=(width) height=(BOX_HEIGHT) rx="8" {}
                 @if has_letter { g class={ "glyph c" (node.column % 8) } {
-                    circle cx=(x + 16) cy=(y + HEIGHT / 2) r="10" {}
-                    text x=(x + 16) y=(y + HEIGHT / 2 + 3) { (Request::letter(node.column)) }
+                    circle cx=(x + 16) cy=(y + BOX_HEIGHT / 2) r="10" {}
+                    text x=(x + 16) y=(y + BOX_HEIGHT / 2 + 3) { (Request::letter(node.column)) }
                 } }
                 text.name x=(x + left) y=(y + 18) { (node.name(chars)) }
                 text.sub x=(x + left) y=(y + 34) { (clipped(below.trim_end_matches([':', ' ']), chars)) }

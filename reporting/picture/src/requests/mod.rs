@@ -1,4 +1,4 @@
-//! The part of a run's page that shows what requests caused: a graph and a timeline for those of the story, and for any other.
+//! The section of a run's page that shows what requests caused, as a graph and a timeline. The story's requests come first.
 
 mod graph;
 
@@ -13,13 +13,13 @@ use crate::{
     words::{clipped, count, span},
 };
 
-/// Of one request in a graph.
+/// A graph has at most this many nodes of one request, unless the story mentions them.
 const NODES_MAX: usize = 60;
-/// A page that stands alone draws requests up to so many nodes.
+/// A standalone page draws further requests only up to this total number of nodes.
 const PAGE_NODES_MAX: usize = 1_000;
-/// Requests that the viewer lists.
+/// The viewer lists at most this many requests.
 const LISTED_MAX: usize = 2_000;
-/// Routine actions that are listed below a graph.
+/// At most this many collapsed actions are listed below a graph.
 const FOLDED_MAX: usize = 40;
 
 /// A request, or an action with its reply.
@@ -34,8 +34,8 @@ struct Node<'a> {
     reply: Option<&'a Action>,
 }
 
-/// The section, unless no request has caused anything. The viewer has an `address` for the run, and shows the `chosen`
-/// request; a page that stands alone has the requests in itself.
+/// Renders the section, unless no request has caused anything. The viewer passes the run's URL as `address`, and shows the
+/// `chosen` request. A standalone page passes `None`, and has the graphs of the other requests embedded.
 pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option<u64>) -> Option<Markup> {
     let (requests, replies) = (detail.requests(&run.records), detail.replies());
     let notes: Vec<_> = detail.actions.iter().filter(|it| it.kind == Kind::Note).collect();
@@ -58,12 +58,12 @@ pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option
         section #requests {
             h2 { "What the requests did" }
             @for note in notes { p.alert { (note.text) } }
-            @if !first.is_empty() { (drawn(&first, &replies)) }
+            @if !first.is_empty() { (draw(&first, &replies)) }
             @if all > 0 { details.twin.others open[first.is_empty() && all <= 10] {
                 summary { @if first.is_empty() { (count(all as u64, "request", "requests")) } @else { (count(all as u64, "other request", "other requests")) } }
                 @for request in &others { @match address {
                     Some(address) => p { a href={ (address) "?request=" (request.step) "#requests" } { (title(request)) } },
-                    None => details { summary { (title(request)) } (drawn(&[request], &replies)) },
+                    None => details { summary { (title(request)) } (draw(&[request], &replies)) },
                 } }
                 @if others.len() < all { p.faint { "These are the nearest " (others.len()) ". " @if address.is_none() { code { "dacapo view" } " shows more." } } }
             } }
@@ -71,12 +71,12 @@ pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option
     })
 }
 
-/// Leads from the verdict to that section.
+/// Renders the button that leads from the verdict to the section.
 pub fn link() -> Markup {
     html! { p.actions { a.button.to-requests href="#requests" { "What the requests did" } } }
 }
 
-fn drawn(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
+fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
     let (mut nodes, mut folded) = (Vec::<Node<'_>>::new(), Vec::new());
     for (column, request) in requests.iter().enumerate() {
         let root = nodes.len();
@@ -111,7 +111,7 @@ fn drawn(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup 
     nodes.sort_by_key(|node| node.action.map_or((node.request.step, 0), |it| (it.step, it.id)));
     folded.sort_by_key(|it| it.id);
     html! {
-        @for node in &nodes { pre hidden data-payload=(node.id) { (node.whole()) } }
+        @for node in &nodes { pre hidden data-payload=(node.id) { (node.details()) } }
         div.picture.calls tabindex="0" aria-label="Causation graph" { (graph::draw(&nodes, requests.len())) }
         (graph::legend())
         details.twin { summary { "Timeline" } (timeline(&nodes, requests.len() > 1)) }
@@ -130,7 +130,7 @@ fn timeline(nodes: &[Node<'_>], has_letters: bool) -> Markup {
     html! { div.bars { @for node in nodes {
         @let (from, to) = node.times();
         div .named[node.action.is_some_and(|it| it.is_deciding)] {
-            span { @if has_letters { b { (Request::letter(node.column)) } " " } (node.who()) " " code { (node.name(120)) } @if node.is_guess() { " " span.chip.warn { "guess" } } }
+            span { @if has_letters { b { (Request::letter(node.column)) } " " } (node.actor()) " " code { (node.name(120)) } @if node.is_guess() { " " span.chip.warn { "guess" } } }
             span.mono.faint { (from) @if to > from { ", " (span(to.0 - from.0)) } }
             svg viewBox="0 0 1000 18" preserveAspectRatio="none" aria-hidden="true" { rect x=(share(from.0 - begin)) y="3" width=(share(to.0 - from.0).max(4)) height="12" {} }
         }
@@ -142,7 +142,7 @@ impl Node<'_> {
         readable(&self.action.map_or_else(|| clipped(&self.request.asked, chars_max), |it| it.brief(chars_max))).into()
     }
 
-    fn who(&self) -> String {
+    fn actor(&self) -> String {
         match self.action {
             Some(it) if !it.peer.is_empty() => format!("{} → {}", it.host, it.peer),
             Some(it) => it.host.clone(),
@@ -178,10 +178,10 @@ impl Node<'_> {
         (from, to.unwrap_or(from).max(from))
     }
 
-    fn whole(&self) -> String {
+    fn details(&self) -> String {
         let place = self.action.map(Action::place).unwrap_or_default();
         let guess = if self.is_guess() { "That it belongs to this request is a guess." } else { "" };
-        let when = format!("{} at {}\n{place}", self.who(), self.times().0);
+        let when = format!("{} at {}\n{place}", self.actor(), self.times().0);
         let parts = [&self.name(usize::MAX), &*readable(self.result()), when.trim(), guess];
         parts.into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>().join("\n\n")
     }

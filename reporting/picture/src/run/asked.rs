@@ -1,5 +1,5 @@
-//! Requests of customers to programs. The trace tells of each twice: what the customer asked and was answered, and the
-//! messages that carried it. A reader needs one of them.
+//! Merges the two records of each customer's request to a program. The trace has both the operation with its response,
+//! and the messages that carried them. A reader needs only one of the two.
 
 use std::collections::BTreeMap;
 
@@ -10,38 +10,38 @@ use dacapo_core::{
 
 use super::{Fate, Message};
 
-/// An attempt that is under way.
-struct Open {
-    asked: u64,
+/// An attempt in flight: the steps of its operation, of the request's message and of the response's message.
+struct Attempt {
+    sent: u64,
     request: Option<u64>,
-    answer: Option<u64>,
+    response: Option<u64>,
 }
 
-/// Moves messages that carry a request or its answer to the step at which the customer asks or is answered. Returns where
-/// each was, and where it is now.
-pub(super) fn join(records: &[Record], messages: &mut [Message]) -> BTreeMap<u64, u64> {
-    let mut open: BTreeMap<&NodeName, Open> = BTreeMap::new();
+/// Moves each message that carries a request or a response to the step at which the customer sends or receives it.
+/// Returns a map from each moved message's old step to its new step.
+pub(super) fn merge(records: &[Record], messages: &mut [Message]) -> BTreeMap<u64, u64> {
+    let mut open: BTreeMap<&NodeName, Attempt> = BTreeMap::new();
     let mut moved: BTreeMap<u64, u64> = BTreeMap::new();
     for record in records {
         let node = &record.node;
         match &record.what {
             What::OperationSent { .. } => {
-                open.insert(node, Open { asked: record.step, request: None, answer: None });
+                open.insert(node, Attempt { sent: record.step, request: None, response: None });
             }
             What::Message { to, .. } => {
                 if let Some(open) = open.get_mut(node).filter(|open| open.request.is_none()) {
                     open.request = Some(record.step);
-                    moved.insert(record.step, open.asked);
+                    moved.insert(record.step, open.sent);
                 } else if let Some(open) = open.get_mut(to) {
-                    open.answer = Some(record.step);
+                    open.response = Some(record.step);
                 }
             }
             What::OperationAnswered { .. } => {
-                if let Some(answer) = open.remove(node).and_then(|open| open.answer) {
+                if let Some(answer) = open.remove(node).and_then(|open| open.response) {
                     moved.insert(answer, record.step);
                 }
             }
-            // An answer that came and was not taken is told by itself.
+            // A response that arrived but was not accepted keeps its own row.
             What::OperationUnknown { .. } => drop(open.remove(node)),
             _ => {}
         }

@@ -13,7 +13,7 @@ use dacapo_core::{
 use super::{Knew, Known};
 use crate::declared::Declared;
 
-/// The number of records that two runs begin with alike, if they differ at all: the first that differs has this index.
+/// Returns the index of the first record in which two runs differ, or `None` if they are equal.
 pub fn divergence(a: &[Record], b: &[Record]) -> Option<usize> {
     let equal = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     (equal < a.len() || equal < b.len()).then_some(equal)
@@ -22,16 +22,16 @@ pub fn divergence(a: &[Record], b: &[Record]) -> Option<usize> {
 /// What was known of a key in one of two runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Side {
-    /// When the run reached the step; none if it had ended.
+    /// The time at which the run reached the step, or `None` if it had ended.
     pub at: Option<Timestamp>,
-    /// In the log.
+    /// The key's state in the log.
     pub log: Known,
-    /// By the node; none if it knew nothing of the key.
+    /// The key's state at the node, or `None` if the node knew nothing of the key.
     pub node: Option<Known>,
 }
 
 impl Side {
-    /// Whether both know the same, whenever that was.
+    /// Whether both sides have the same states, regardless of their times.
     pub fn knows_as(&self, other: &Self) -> bool {
         (self.log, self.node) == (other.log, other.node)
     }
@@ -42,12 +42,12 @@ impl Side {
 pub struct Beside {
     /// The step.
     pub step: u64,
-    /// In the one and in the other.
+    /// The states in the first and in the second run.
     pub sides: [Side; 2],
 }
 
 impl Beside {
-    /// After a step, and after each later one that changed what the log or the node knew in either run.
+    /// Compares the runs after step `from`, and after each later step that changed the log's or the node's state in either run.
     pub fn of(
         runs: [&[Record]; 2],
         key: &Key,
@@ -55,7 +55,7 @@ impl Beside {
         from: u64,
         declared: Option<&Declared>,
     ) -> Vec<Self> {
-        let known = runs.map(|records| states(records, key, node, declared));
+        let known = runs.map(|records| state_changes(records, key, node, declared));
         let later = known.iter().flat_map(|states| states.keys().copied()).filter(|step| *step > from);
         let steps: BTreeSet<u64> = later.chain([from]).collect();
         let side = |run: usize, step: u64| {
@@ -68,8 +68,8 @@ impl Beside {
     }
 }
 
-/// What the log and the node knew from each step on at which that changed.
-fn states(
+/// Returns the key's state in the log and at the node, by the steps at which either changed.
+fn state_changes(
     records: &[Record],
     key: &Key,
     node: Option<&NodeName>,
@@ -86,8 +86,8 @@ fn states(
     found
 }
 
-/// The node and the key that the difference is told by, if nobody has chosen: of the first state that either run
-/// changes where they no longer agree. A service's state says more than the log alone.
+/// Picks the default node and key for showing a difference: those of the first state that either run changes from the index
+/// `from` on, where they no longer agree. A service's state says more than the log alone.
 pub fn telling(a: &[Record], b: &[Record], from: usize) -> (Option<NodeName>, Option<Key>) {
     let applied = |records: &[Record]| {
         records.iter().skip(from).find_map(|record| match &record.what {

@@ -11,27 +11,27 @@ use dacapo_core::{
     wire::{FromBus, ToBus},
 };
 
-/// How often each event met a conflict: completions of it, and publications of it before the one that was accepted.
+/// Counts each event's conflicts: those of its completions, and those of attempts to publish it before it was accepted.
 pub fn conflicts(records: &[Record]) -> BTreeMap<Position, u64> {
     let mut found: BTreeMap<Position, u64> = BTreeMap::new();
-    let mut asked: BTreeMap<(u64, u64), Vec<&EventId>> = BTreeMap::new();
-    let mut in_vain: BTreeMap<&EventId, u64> = BTreeMap::new();
+    let mut publishing: BTreeMap<(u64, u64), Vec<&EventId>> = BTreeMap::new();
+    let mut rejections: BTreeMap<&EventId, u64> = BTreeMap::new();
     for record in records {
         match &record.what {
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 if let ToBus::Publish(publish) = &**frame {
                     let ids = publish.events.iter().map(|event| &event.id).collect();
-                    asked.insert((*connection, publish.request), ids);
+                    publishing.insert((*connection, publish.request), ids);
                 }
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
                 FromBus::Conflict(conflict) => *found.entry(conflict.position).or_default() += 1,
                 FromBus::Receipts(receipts) => {
-                    let ids = asked.remove(&(*connection, receipts.request)).unwrap_or_default();
-                    // A batch enters whole or not at all: the conflict is all of its events'.
+                    let ids = publishing.remove(&(*connection, receipts.request)).unwrap_or_default();
+                    // A batch is accepted whole or not at all, so the conflict counts for all its events.
                     if receipts.receipts.iter().any(|receipt| matches!(receipt, Receipt::Inconsistent { .. })) {
                         for id in ids {
-                            *in_vain.entry(id).or_default() += 1;
+                            *rejections.entry(id).or_default() += 1;
                         }
                     }
                 }
@@ -39,7 +39,7 @@ pub fn conflicts(records: &[Record]) -> BTreeMap<Position, u64> {
             },
             What::CommitDurable { commit } => {
                 for event in &commit.events {
-                    if let Some(times) = in_vain.remove(&event.id) {
+                    if let Some(times) = rejections.remove(&event.id) {
                         *found.entry(event.position).or_default() += times;
                     }
                 }

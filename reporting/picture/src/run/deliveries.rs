@@ -15,9 +15,9 @@ use super::{Fate, messages};
 pub struct Delivery {
     /// The step at which it was sent.
     pub step: u64,
-    /// When.
+    /// The time at which it was sent.
     pub at: Timestamp,
-    /// To whom; none if nobody can tell.
+    /// The receiving node, or `None` if that is unknown.
     pub to: Option<NodeName>,
     /// Its token.
     pub token: Token,
@@ -43,20 +43,20 @@ pub fn deliveries(records: &[Record], position: Position) -> Vec<Delivery> {
                     answers: Vec::new(),
                 }),
                 FromBus::Conflict(conflict) if conflict.position == position => {
-                    answer(&mut found, conflict.token, record.step, "conflict".to_owned());
+                    record_answer(&mut found, conflict.token, record.step, "conflict".to_owned());
                 }
                 FromBus::Fenced(fenced) if fenced.position == position => {
-                    answer(&mut found, fenced.token, record.step, format!("fenced: {}", fenced.reason));
+                    record_answer(&mut found, fenced.token, record.step, format!("fenced: {}", fenced.reason));
                 }
                 _ => {}
             },
             Frame::ToBus(frame) => match &**frame {
                 ToBus::Complete(complete) if complete.position == position => {
-                    answer(&mut found, complete.token, record.step, "complete".to_owned());
+                    record_answer(&mut found, complete.token, record.step, "complete".to_owned());
                 }
                 ToBus::Nack(nack) if nack.position == position => {
                     let kind = if nack.pause().is_some() { "pause" } else { "nack" };
-                    answer(&mut found, nack.token, record.step, format!("{kind}: {}", nack.text()));
+                    record_answer(&mut found, nack.token, record.step, format!("{kind}: {}", nack.text()));
                 }
                 _ => {}
             },
@@ -73,8 +73,8 @@ pub fn deliveries(records: &[Record], position: Position) -> Vec<Delivery> {
     found
 }
 
-/// Notes an answer at the last delivery with this token.
-fn answer(found: &mut [Delivery], token: Token, step: u64, what: String) {
+/// Records an answer on the last delivery with this token.
+fn record_answer(found: &mut [Delivery], token: Token, step: u64, what: String) {
     if let Some(delivery) = found.iter_mut().rev().find(|delivery| delivery.token == token) {
         delivery.answers.push((step, what));
     }

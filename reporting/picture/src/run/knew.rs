@@ -12,45 +12,45 @@ use dacapo_core::{
 
 use crate::declared::Declared;
 
-/// What one knows of a key.
+/// The state of a key, at one node or in the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Known {
     /// The version.
     pub version: Version,
-    /// The state's digest; none for the log.
+    /// The state's digest, or `None` for the log.
     pub digest: Option<u64>,
     /// The balance at that version, if payloads are declared.
     pub balance: Option<i128>,
 }
 
-/// A change of what somebody knew.
+/// A change of the key's state, at a node or in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// The step.
     pub step: u64,
-    /// When.
+    /// The time of that step.
     pub at: Timestamp,
-    /// Who: none for the log itself.
+    /// The node whose state has changed, or `None` if the log has changed.
     pub node: Option<NodeName>,
-    /// What everybody knew after it: the log, then each node.
+    /// The key's state in the log after the change.
     pub log: Known,
-    /// By node; a node that is not here knows nothing.
+    /// The key's state at each node after the change. A node that is missing knows nothing of the key.
     pub nodes: BTreeMap<NodeName, Known>,
 }
 
-/// What was known of a key over a run.
+/// The history of a key's state over a run, in the log and at each node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Knew {
     /// The key.
     pub key: Key,
-    /// Every node that ever knew something.
+    /// Every node that ever had a state of the key.
     pub nodes: Vec<NodeName>,
-    /// In order.
+    /// The changes, in order.
     pub changes: Vec<Change>,
 }
 
 impl Knew {
-    /// What was known of this key.
+    /// Collects the history of `key` from the records.
     pub fn of(records: &[Record], key: &Key, declared: Option<&Declared>) -> Self {
         let mut log = Known {
             balance: declared.filter(|declared| declared.account(key).is_some()).map(|_| 0),
@@ -77,9 +77,9 @@ impl Knew {
                     None
                 }
                 What::LogReplaced { as_of, .. } => {
-                    let then =
+                    let restored =
                         changes.iter().rev().find(|change| change.step <= *as_of).map_or(empty, |change| change.log);
-                    if std::mem::replace(&mut log, then).version == then.version {
+                    if std::mem::replace(&mut log, restored).version == restored.version {
                         continue;
                     }
                     None
@@ -107,7 +107,7 @@ impl Knew {
         Self { key: key.clone(), nodes: all, changes }
     }
 
-    /// The keys of the events that some steps are about, in the order of the steps: what a violation is about.
+    /// Returns the keys that `steps`, such as those of a violation, are mainly about.
     pub fn keys_of(records: &[Record], steps: &[u64]) -> Vec<Key> {
         let mut keys = Vec::new();
         for step in steps.iter().collect::<BTreeSet<_>>() {
@@ -119,20 +119,20 @@ impl Knew {
                 keys.push(key.clone());
             }
         }
-        // What several steps are about comes first.
+        // Keys that occur most often come first. Ties keep the order of the steps.
         let mut counts: BTreeMap<&Key, usize> = BTreeMap::new();
         for key in &keys {
             *counts.entry(key).or_default() += 1;
         }
         let mut sorted: Vec<Key> = counts.keys().map(|key| (*key).clone()).collect();
         sorted.sort_by_key(|key| (std::cmp::Reverse(counts[key]), keys.iter().position(|other| other == key)));
-        // One that several steps are about says most; the others are about something else as well.
+        // Keep the keys that occur more than once, or else only the first. The others are incidental.
         let shared = sorted.iter().filter(|key| counts[key] > 1).count().max(1);
         sorted.truncate(shared);
         sorted
     }
 
-    /// Positions in a run's log that some steps are about.
+    /// Returns the positions of the events that were committed at `steps`.
     pub fn positions_of(records: &[Record], steps: &[u64]) -> Vec<Position> {
         let mut positions = Vec::new();
         for step in steps {

@@ -15,37 +15,37 @@ use dacapo_core::{
 /// What became of a frame that was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It arrived.
+    /// The frame arrived.
     Received {
         /// At this step.
         step: u64,
     },
-    /// It never did, though what was sent later on that connection may have.
+    /// The frame never arrived, though later frames on its connection may have.
     Lost,
-    /// The run ended before.
+    /// The run ended before the frame could arrive.
     OnItsWay,
 }
 
-/// A frame on its way.
+/// A frame or a program's message, from its sender to its receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// The step at which it was sent.
     pub sent: u64,
     /// Who sent it.
     pub from: NodeName,
-    /// Who received it, or was to.
+    /// The node that received it, or should have.
     pub to: Option<NodeName>,
     /// What became of it.
     pub fate: Fate,
 }
 
-/// Who received what was sent at a step, or was to. The messages are in the order of their sending.
+/// Returns the receiver of the message sent at the step `sent`. `messages` must be sorted by that step.
 pub(super) fn receiver(messages: &[Message], sent: u64) -> Option<&NodeName> {
     let index = messages.binary_search_by_key(&sent, |message| message.sent).ok()?;
     messages[index].to.as_ref()
 }
 
-/// An end of a connection.
+/// One end of a connection: a node, and its own number for the connection.
 type End = (NodeName, u64);
 
 /// A frame that was sent and has not arrived.
@@ -56,17 +56,17 @@ struct SentFrame {
 
 #[derive(Default)]
 struct Matching {
-    /// By the end that sent them.
-    open: BTreeMap<End, VecDeque<SentFrame>>,
-    /// The other end.
-    links: BTreeMap<End, End>,
-    /// By step of the sending.
+    /// The frames that have not arrived yet, by the end that sent them.
+    in_flight: BTreeMap<End, VecDeque<SentFrame>>,
+    /// For each end, the other end of its connection.
+    peers: BTreeMap<End, End>,
+    /// For each step that sent a frame, the step that received it.
     received: BTreeMap<u64, u64>,
 }
 
-/// All frames that were sent, in order; and what programs sent, of which only the sending is known.
+/// Returns all sent frames, and the messages of programs, in order. Of the latter, only the sending is recorded.
 pub fn messages(records: &[Record]) -> Vec<Message> {
-    let mut messages = frames(records);
+    let mut messages = match_frames(records);
     let before = messages.len();
     messages.extend(records.iter().filter_map(|record| match &record.what {
         What::Message { to, .. } => Some(Message {
@@ -83,7 +83,7 @@ pub fn messages(records: &[Record]) -> Vec<Message> {
     messages
 }
 
-fn frames(records: &[Record]) -> Vec<Message> {
+fn match_frames(records: &[Record]) -> Vec<Message> {
     let mut matching = Matching::default();
     let mut sent: Vec<(u64, End)> = Vec::new();
     let mut last_link: BTreeMap<End, NodeName> = BTreeMap::new();
@@ -93,25 +93,25 @@ fn frames(records: &[Record]) -> Vec<Message> {
             What::FrameSent { connection, frame } => {
                 let end = (record.node.clone(), *connection);
                 let digest = digest_of(0, frame);
-                matching.open.entry(end.clone()).or_default().push_back(SentFrame { step: record.step, digest });
+                matching.in_flight.entry(end.clone()).or_default().push_back(SentFrame { step: record.step, digest });
                 sent.push((record.step, end));
             }
             What::FrameReceived { connection, frame } => {
                 let end = (record.node.clone(), *connection);
-                if let Some((other, step)) = matching.take(&end, digest_of(0, frame), is_hello(frame)) {
+                if let Some((other, step)) = matching.match_arrival(&end, digest_of(0, frame), is_hello(frame)) {
                     matching.received.insert(step, record.step);
                     last_link.insert(other.clone(), end.0.clone());
                     last_link.insert(end, other.0);
                 }
             }
             What::Disconnected { connection } => {
-                matching.open.remove(&(record.node.clone(), *connection));
+                matching.in_flight.remove(&(record.node.clone(), *connection));
             }
             _ => {}
         }
     }
-    // What is still open when the records end may be on its way; what was sent before something that arrived is lost.
-    let open: BTreeSet<u64> = matching.open.values().flatten().map(|sent| sent.step).collect();
+    // A frame that is still in flight when the records end may yet arrive. One that a later frame has overtaken is lost.
+    let open: BTreeSet<u64> = matching.in_flight.values().flatten().map(|sent| sent.step).collect();
     sent.into_iter()
         .map(|(step, end)| {
             let fate = match matching.received.get(&step) {
@@ -136,37 +136,37 @@ fn is_hello(frame: &Frame) -> bool {
 }
 
 impl Matching {
-    /// A process that begins or ends has no connections.
+    /// Drops the connections of `node`, since a process that starts or stops has none.
     fn forget(&mut self, node: &NodeName) {
-        self.links.retain(|end, other| end.0 != *node && other.0 != *node);
-        // What others sent to it is gone with it, and so is what it sent and nobody has read; but parcels that travel
-        // may still arrive, so that they are kept until their connection ends.
+        self.peers.retain(|end, other| end.0 != *node && other.0 != *node);
+        // Frames to or from the node are not dropped here: one that is still travelling may arrive, so they are kept
+        // until their connection ends.
     }
 
-    /// The sending that arrives at this end now.
-    fn take(&mut self, end: &End, digest: u64, hello: bool) -> Option<(End, u64)> {
-        let known = self.links.get(end).cloned().filter(|other| !hello && self.place(other, digest).is_some());
+    /// Matches a frame that arrives at `end` with a sent one. Returns the sender's end and the step of the sending.
+    fn match_arrival(&mut self, end: &End, digest: u64, hello: bool) -> Option<(End, u64)> {
+        let known = self.peers.get(end).cloned().filter(|other| !hello && self.find(other, digest).is_some());
         let other = known.or_else(|| {
-            // A new connection, or one whose hello was not seen: the oldest sending like this by somebody else.
+            // For a new connection, or one whose `hello` was not seen, take the oldest equal frame that another node has sent.
             let fits =
-                |(other, _): &(&End, &VecDeque<SentFrame>)| other.0 != end.0 && self.place(other, digest).is_some();
+                |(other, _): &(&End, &VecDeque<SentFrame>)| other.0 != end.0 && self.find(other, digest).is_some();
             let step = |(other, open): &(&End, &VecDeque<SentFrame>)| {
-                self.place(other, digest).and_then(|place| open.get(place)).map(|sent| sent.step)
+                self.find(other, digest).and_then(|index| open.get(index)).map(|sent| sent.step)
             };
-            self.open.iter().filter(fits).min_by_key(step).map(|(other, _)| other.clone())
+            self.in_flight.iter().filter(fits).min_by_key(step).map(|(other, _)| other.clone())
         })?;
-        let place = self.place(&other, digest)?;
-        let open = self.open.get_mut(&other)?;
-        let step = open.get(place)?.step;
-        // What stands before it in the same direction was lost.
-        open.drain(..=place);
-        self.links.insert(end.clone(), other.clone());
-        self.links.insert(other.clone(), end.clone());
+        let index = self.find(&other, digest)?;
+        let open = self.in_flight.get_mut(&other)?;
+        let step = open.get(index)?.step;
+        // The frames that were sent before it in the same direction are lost.
+        open.drain(..=index);
+        self.peers.insert(end.clone(), other.clone());
+        self.peers.insert(other.clone(), end.clone());
         Some((other, step))
     }
 
-    fn place(&self, end: &End, digest: u64) -> Option<usize> {
-        self.open.get(end)?.iter().position(|sent| sent.digest == digest)
+    fn find(&self, end: &End, digest: u64) -> Option<usize> {
+        self.in_flight.get(end)?.iter().position(|sent| sent.digest == digest)
     }
 }
 

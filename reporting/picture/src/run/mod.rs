@@ -58,42 +58,42 @@ pub const LOG: &str = "log.db";
 pub struct Manifest {
     /// [`VERSION`].
     pub version: u32,
-    /// In a few words, such as `seed 6`.
+    /// A short name, such as `seed 6`.
     pub name: String,
-    /// What the plan was drawn from.
+    /// The seed from which the plan was drawn.
     pub seed: u64,
     /// What was simulated.
     pub scenario: String,
-    /// With which profile.
+    /// The name of the profile of faults.
     pub profile: String,
-    /// By which engine.
+    /// The name of the engine that ran it.
     pub engine: String,
     /// The planted bug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
     /// The chained hash of the trace.
     pub fingerprint: String,
-    /// Of which code.
+    /// Which code was run.
     pub provenance: String,
     /// How long it took in the simulated world.
     pub simulated_us: u64,
-    /// The property that broke; none if all held.
+    /// The property that was violated, or `None` if all held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<Violation>,
-    /// Where it was lost; none if nobody asked.
+    /// The step from which the run was bound to fail, or `None` if that was not searched for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blamed: Option<Blamed>,
     /// The plan's faults.
     pub faults: Vec<Fault>,
     /// What customers were to do.
     pub operations: Vec<Operation>,
-    /// The properties, each with how often it was in a position to fail.
+    /// The properties, each with the number of checks at which it could have failed.
     pub properties: Vec<(String, u64)>,
     /// Commands that can be pasted as they are, each with what it does.
     pub commands: Vec<(String, String)>,
     /// The command that repeats the run; `--without-fault N` may follow.
     pub replay: String,
-    /// Runs beside this one: what each is, and the name of its directory.
+    /// Related runs to compare with: a description of each, and the name of its directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<(String, String)>,
     /// Why the store does not hold the whole log, if it does not.
@@ -104,54 +104,54 @@ pub struct Manifest {
 /// A broken property.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// Its name.
+    /// The property's name.
     pub property: String,
-    /// Its sentence.
+    /// The sentence that states the property.
     pub sentence: String,
     /// Who did what: what was [seen](Self::seen), and below it the [story](Self::story) and the
     /// [timeline](Self::timeline), if there are any.
     pub message: String,
-    /// Where it was seen; 0: at the end of the run.
+    /// The step at which it was seen, or 0 for the end of the run.
     pub step: u64,
     /// The steps that belong to it.
     pub steps: Vec<u64>,
 }
 
-/// Stands between what was seen and the story.
-const STORY: &str = "\n\nWhat led to it:\n";
+/// Separates what was seen from the story in a violation's message.
+const STORY_HEADER: &str = "\n\nWhat led to it:\n";
 
-/// Stands before the timeline.
-const TIMELINE: &str = "\n\nRequests and faults:\n";
+/// Precedes the timeline in a violation's message.
+const TIMELINE_HEADER: &str = "\n\nRequests and faults:\n";
 
 impl Violation {
-    /// Adds what led to it, in sentences of one line each.
+    /// Adds the story to the message, one sentence per line.
     pub fn tell(&mut self, story: &[String]) {
         if !story.is_empty() {
-            self.message = [self.seen(), STORY, &story.join("\n")].concat();
+            self.message = [self.seen(), STORY_HEADER, &story.join("\n")].concat();
         }
     }
 
-    /// Adds the requests and faults of the run, a line each, behind the story.
+    /// Adds the timeline after the story: the requests and faults of the run, one per line.
     pub fn list(&mut self, timeline: &[String]) {
         if !timeline.is_empty() {
-            self.message = [self.before_timeline(), TIMELINE, &timeline.join("\n")].concat();
+            self.message = [self.before_timeline(), TIMELINE_HEADER, &timeline.join("\n")].concat();
         }
     }
 
     /// What the property saw.
     pub fn seen(&self) -> &str {
         let message = self.before_timeline();
-        message.rsplit_once(STORY).map_or(message, |(seen, _)| seen)
+        message.rsplit_once(STORY_HEADER).map_or(message, |(seen, _)| seen)
     }
 
     /// What led to it, in sentences.
     pub fn story(&self) -> Vec<&str> {
-        self.before_timeline().rsplit_once(STORY).map_or_else(Vec::new, |(_, story)| story.lines().collect())
+        self.before_timeline().rsplit_once(STORY_HEADER).map_or_else(Vec::new, |(_, story)| story.lines().collect())
     }
 
-    /// The requests and faults of the run, unless the story tells them.
+    /// Returns the requests and faults of the run. It is empty if the story already describes them.
     pub fn timeline(&self) -> Vec<&str> {
-        self.message.rsplit_once(TIMELINE).map_or_else(Vec::new, |(_, timeline)| timeline.lines().collect())
+        self.message.rsplit_once(TIMELINE_HEADER).map_or_else(Vec::new, |(_, timeline)| timeline.lines().collect())
     }
 
     /// Whether its sentence says more than its name.
@@ -160,7 +160,7 @@ impl Violation {
     }
 
     fn before_timeline(&self) -> &str {
-        self.message.rsplit_once(TIMELINE).map_or(&self.message, |(before, _)| before)
+        self.message.rsplit_once(TIMELINE_HEADER).map_or(&self.message, |(before, _)| before)
     }
 }
 
@@ -171,14 +171,14 @@ pub struct Fault {
     pub id: u32,
     /// Its family.
     pub family: String,
-    /// In words.
+    /// A description in words.
     pub text: String,
-    /// The nodes that it strikes; none: all, or none in particular.
+    /// The nodes that it hits. It is empty if it hits all, or none in particular.
     pub hosts: Vec<String>,
-    /// Whether the property holds without it; none if that was not tried.
+    /// Whether the violation needs this fault, so that the property holds without it. `None` if that was not tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needed: Option<bool>,
-    /// Ways on which nothing passes while it lasts.
+    /// The directions in which no traffic passes while it lasts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cut: Vec<Way>,
     /// What is wrong with the clocks of its hosts, in a word or two, such as `+1.5 s`.
@@ -186,16 +186,16 @@ pub struct Fault {
     pub clock: Option<String>,
 }
 
-/// One way between two sets of nodes.
+/// One direction of traffic between two sets of nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Way {
-    /// Who speaks.
+    /// The senders.
     pub from: Vec<String>,
-    /// Who would hear it.
+    /// The receivers.
     pub to: Vec<String>,
 }
 
-/// Where a run was lost: the step from which on most of its possible futures fail.
+/// The step from which most possible continuations of a run fail.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blamed {
     /// The step.
@@ -209,18 +209,18 @@ pub struct Blamed {
 pub struct Operation {
     /// Its number in the plan.
     pub id: u64,
-    /// When, at the earliest.
+    /// The earliest time at which it is sent.
     pub at_us: u64,
-    /// Who.
+    /// The customer who sends it.
     pub customer: String,
-    /// In words.
+    /// A description in words.
     pub text: String,
 }
 
 /// Why a directory cannot be read, or written, as a run.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The file system refuses.
+    /// An operation on the file system has failed.
     #[error("cannot {doing} {}: {source}; use the directory of a recorded run", path.display())]
     Io {
         /// What was tried.
@@ -230,7 +230,7 @@ pub enum RunError {
         /// Why not.
         source: io::Error,
     },
-    /// A file of it is of another shape.
+    /// One of the run's files has an unexpected format.
     #[error("{} is not a file of a recorded run: {why}; record the run again", path.display())]
     Malformed {
         /// Which file.
@@ -238,7 +238,7 @@ pub enum RunError {
         /// What is wrong.
         why: String,
     },
-    /// Its store.
+    /// The run's store has failed.
     #[error("{0}")]
     Store(#[from] StoreError),
 }
@@ -289,7 +289,7 @@ impl Run {
         self.records.iter().any(|record| matches!(record.what, What::Program(InProgram::Trial { .. })))
     }
 
-    /// Where its log is, if a bus took part.
+    /// Returns the path of the run's log, which exists if a bus took part.
     pub fn log(&self) -> PathBuf {
         self.path.join(LOG)
     }
@@ -304,7 +304,7 @@ impl Run {
     }
 }
 
-/// Whether a bus took part in a run with these records; of no records nobody knows, so that one may have.
+/// Whether a bus took part in a run with these records. Without any records that is unknown, and the result is `true`.
 pub fn has_bus(records: &[Record]) -> bool {
     let is_of_bus = |record: &Record| {
         matches!(
@@ -321,14 +321,14 @@ pub fn has_bus(records: &[Record]) -> bool {
     records.is_empty() || records.iter().any(is_of_bus)
 }
 
-/// A run's manifest alone.
+/// Reads only the manifest of a run.
 pub fn manifest(path: &Path) -> Result<Manifest, RunError> {
     let file = path.join(MANIFEST);
     let malformed = |why: String| RunError::Malformed { path: file.clone(), why };
     let mut manifest: Manifest = serde_json::from_str(&read(&file)?).map_err(|error| malformed(error.to_string()))?;
     match manifest.version {
         2..=VERSION => {}
-        1 => of_version_1(&mut manifest),
+        1 => upgrade_version_1(&mut manifest),
         version => {
             return Err(malformed(format!("it is of version {version}, this program reads versions up to {VERSION}")));
         }
@@ -336,8 +336,8 @@ pub fn manifest(path: &Path) -> Result<Manifest, RunError> {
     Ok(manifest)
 }
 
-/// Names the engine of a manifest of version 1 as it is called now, also in its commands.
-fn of_version_1(manifest: &mut Manifest) {
+/// Upgrades a manifest of version 1: renames the engine `turmoil` to `stack`, also in its commands.
+fn upgrade_version_1(manifest: &mut Manifest) {
     let Manifest { engine, commands, replay, .. } = manifest;
     if engine == "turmoil" {
         "stack".clone_into(engine);
@@ -349,16 +349,16 @@ fn of_version_1(manifest: &mut Manifest) {
 
 /// The runs below a directory, by name. Those that cannot be read are left out, and [`unreadable`] says why.
 pub fn list(path: &Path) -> Result<Vec<(String, Manifest)>, RunError> {
-    Ok(below(path)?.iter().filter_map(|path| Some((id_of(path), manifest(path).ok()?))).collect())
+    Ok(run_directories(path)?.iter().filter_map(|path| Some((id_of(path), manifest(path).ok()?))).collect())
 }
 
 /// Why runs below a directory cannot be read, such as those of another version.
 pub fn unreadable(path: &Path) -> Result<Vec<RunError>, RunError> {
-    Ok(below(path)?.iter().filter_map(|path| manifest(path).err()).collect())
+    Ok(run_directories(path)?.iter().filter_map(|path| manifest(path).err()).collect())
 }
 
-/// The directories of the runs below one, by name.
-fn below(path: &Path) -> Result<Vec<PathBuf>, RunError> {
+/// Returns the directories of the runs in `path`, sorted by name.
+fn run_directories(path: &Path) -> Result<Vec<PathBuf>, RunError> {
     let io = |source| RunError::Io { doing: "read", path: path.to_owned(), source };
     let mut found = Vec::new();
     for entry in fs::read_dir(path).map_err(io)? {
@@ -371,7 +371,7 @@ fn below(path: &Path) -> Result<Vec<PathBuf>, RunError> {
     Ok(found)
 }
 
-/// The name of its directory, by which addresses name it.
+/// Returns a run's id for URLs, which is the name of its directory.
 pub fn id_of(path: &Path) -> String {
     let whole = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     whole.file_name().map_or_else(|| "run".to_owned(), |name| name.to_string_lossy().into_owned())

@@ -13,17 +13,17 @@ use crate::declared::Declared;
 /// A node at a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moment {
-    /// Whose.
+    /// The node.
     pub node: NodeName,
-    /// When.
+    /// The step after which the node is described.
     pub step: u64,
-    /// Since which step it has been alive; none if it was not.
+    /// The step at which the node was started, or `None` if it was not running.
     pub alive_since: Option<u64>,
-    /// What it had not finished.
+    /// The work that it had not finished.
     pub open: Vec<Open>,
-    /// What it knew, by key: its own, and the log's at that step.
+    /// For each key that the node had a state of: the key, the node's state, and the log's state at that step.
     pub knew: Vec<(Key, Known, Known)>,
-    /// The last record of its own, up to this step.
+    /// The step of the node's last record up to `step`.
     pub last: Option<u64>,
 }
 
@@ -31,17 +31,17 @@ impl Moment {
     /// A node after a step.
     pub fn of(records: &[Record], rows: &Rows, node: &NodeName, step: u64, declared: Option<&Declared>) -> Self {
         let alive = rows.lives.iter().find(|uptime| uptime.node == *node && uptime.from <= step && step < uptime.to);
-        // A life that the run ends with is not over at its last step.
+        // A node that runs until the end of the run is still running at the last step.
         let last = records.last().map_or(0, |record| record.step);
         let alive = alive
             .or_else(|| rows.lives.iter().find(|uptime| uptime.node == *node && uptime.to == last && step == last));
         let mut log: BTreeMap<&Key, Known> = BTreeMap::new();
         let mut balances: BTreeMap<(&Key, Version), i128> = BTreeMap::new();
         let mut knew: BTreeMap<&Key, Known> = BTreeMap::new();
-        let mut own = None;
+        let mut last_own_step = None;
         for record in records.iter().take_while(|record| record.step <= step) {
             if record.node == *node {
-                own = Some(record.step);
+                last_own_step = Some(record.step);
             }
             match &record.what {
                 What::CommitDurable { commit } => {
@@ -78,7 +78,7 @@ impl Moment {
                 .into_iter()
                 .map(|(key, known)| (key.clone(), known, log.get(key).copied().unwrap_or_default()))
                 .collect(),
-            last: own,
+            last: last_own_step,
         }
     }
 }

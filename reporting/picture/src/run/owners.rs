@@ -13,14 +13,14 @@ use dacapo_core::{
 
 use super::{Message, messages::receiver, rows::service_of};
 
-/// A key of a service, in one instance's hands.
+/// A period during which one instance of a service owned a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {
-    /// Whose.
+    /// The instance.
     pub node: NodeName,
-    /// What.
+    /// The key.
     pub key: Key,
-    /// In which epoch of the lane.
+    /// The epoch of the lane.
     pub epoch: u64,
     /// From this step.
     pub from: u64,
@@ -28,7 +28,7 @@ pub struct Owner {
     pub to: u64,
 }
 
-/// Who owned each of these keys, in the order of the steps.
+/// Returns the owners of each of `keys`, in the order of the steps.
 pub fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Owner> {
     let last = records.last().map_or(0, |record| record.step);
     let mut leader = None;
@@ -46,12 +46,12 @@ pub fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Own
                     continue;
                 }
                 let owner = Owner { node, key: key.clone(), epoch, from: record.step, to: last };
-                if let Some(former) = owned.insert(lane, owner) {
-                    owners.push(Owner { to: record.step, ..former });
+                if let Some(previous) = owned.insert(lane, owner) {
+                    owners.push(Owner { to: record.step, ..previous });
                 }
             }
             What::Recovered { .. } => leader = Some(&record.node),
-            // The bus's own end ends all; an instance's, what it had.
+            // When the bus stops, every ownership ends. When an instance stops, only its own do.
             What::Stopped { .. } => {
                 let is_bus = leader == Some(&record.node);
                 owned.retain(|_, owner| {

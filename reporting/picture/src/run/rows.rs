@@ -1,5 +1,5 @@
-//! A run as rows: one for each important record, one for several less important ones, and everything that spans several
-//! rows.
+//! Turns a run into rows: one for each important record, and one *fold* for each series of minor ("quiet") records.
+//! It also collects what spans several rows: messages, uptimes, faults and unfinished work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +11,15 @@ use dacapo_core::{
 
 use super::{
     Fate, Knew, Message, Owner, Run,
-    asked::join,
+    asked::merge,
     messages::{messages, receiver},
     owners::owners,
 };
 
-/// A pause longer than this is told, in microseconds.
+/// A pause of at least this many microseconds is shown.
 const PAUSE_US: u64 = 150_000;
 
-/// What kind of thing a row is; the picture's classes.
+/// The kind of a row, which decides its CSS class in the picture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RowKind {
     /// A frame was sent.
@@ -42,35 +42,35 @@ pub enum RowKind {
     Fault,
     /// Everything else.
     Other,
-    /// Several quieter records.
+    /// Several minor records, collapsed into one row.
     Fold,
 }
 
 /// A row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// Its record's step; a fold's first.
+    /// The step of the row's record, or the first step of a fold.
     pub step: u64,
     /// A fold's last step; the same step for other rows.
     pub through: u64,
-    /// When.
+    /// The time of that step.
     pub at: Timestamp,
     /// The time since the row before, if that was long.
     pub pause_us: Option<u64>,
-    /// Whose doing.
+    /// The node that acted.
     pub node: NodeName,
-    /// What kind.
+    /// The kind of row.
     pub kind: RowKind,
-    /// In words.
+    /// A description in words.
     pub text: String,
-    /// It belongs to the violation.
+    /// Whether the row belongs to the violation.
     pub story: bool,
 }
 
-/// A stretch of a node's life.
+/// A period during which a node was running.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Life {
-    /// Whose.
+    /// The node.
     pub node: NodeName,
     /// From this step.
     pub from: u64,
@@ -78,7 +78,7 @@ pub struct Life {
     pub to: u64,
 }
 
-/// Something that is open between two steps.
+/// Work that was in progress between two steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Open {
     /// At this node.
@@ -87,7 +87,7 @@ pub struct Open {
     pub from: u64,
     /// Up to this step.
     pub to: u64,
-    /// `delivery`, `rebuild`, `commit` or `operation`: the picture's classes.
+    /// The CSS class in the picture: `delivery`, `rebuild`, `commit` or `operation`.
     pub class: &'static str,
     /// In words.
     pub text: String,
@@ -100,25 +100,25 @@ pub struct Rows {
     pub rows: Vec<Row>,
     /// Frames between nodes.
     pub messages: Vec<Message>,
-    /// When processes lived.
+    /// When each node was running.
     pub lives: Vec<Life>,
-    /// What was open.
+    /// The work that was in progress.
     pub open: Vec<Open>,
-    /// When faults were on: number, first step, last step.
+    /// When each fault was active: its number, first step and last step.
     pub faults: Vec<(u32, u64, u64)>,
-    /// Deliveries that had been made before: the step of the sending, and that of the first one.
+    /// Redeliveries: for the step that sent each, the step of the first delivery.
     pub again: BTreeMap<u64, u64>,
     /// Who owned the keys that the violation is about.
     pub owners: Vec<Owner>,
 }
 
 impl Rows {
-    /// A run as rows; with `quiet`, the quieter records have rows too.
+    /// Builds the rows of a run. With `quiet`, minor records get their own rows too.
     pub fn of(run: &Run, quiet: bool) -> Self {
         let last = run.records.last().map_or(0, |record| record.step);
         let mut rows = Self { messages: messages(&run.records), ..Self::default() };
-        rows.stretches(&run.records, last);
-        let joined = if quiet || run.has_bus() { BTreeMap::new() } else { join(&run.records, &mut rows.messages) };
+        rows.collect_spans(&run.records, last);
+        let joined = if quiet || run.has_bus() { BTreeMap::new() } else { merge(&run.records, &mut rows.messages) };
         let story: BTreeSet<u64> = run
             .manifest
             .violation
@@ -130,23 +130,23 @@ impl Rows {
             run.manifest.faults.iter().map(|fault| (fault.id, fault.text.as_str())).collect();
         let lost: BTreeSet<u64> =
             rows.messages.iter().filter(|message| message.fate == Fate::Lost).map(|message| message.sent).collect();
-        // A receipt is as quiet as its sending; one that was lost never is.
+        // Receiving a frame is as minor as sending it. A frame that was lost always gets a row.
         let mut fold: Vec<&Record> = Vec::new();
-        let mut before = Timestamp::ZERO;
+        let mut previous_at = Timestamp::ZERO;
         let is_detail = |record: &Record| match &record.what {
             What::Program(InProgram::Headers { .. } | InProgram::Found(_) | InProgram::Raced(_)) => !quiet,
             What::Program(InProgram::Assertion(assertion)) => assertion.evaluation == Evaluation::Declared,
             _ => false,
         };
         for record in run.records.iter().filter(|record| !joined.contains_key(&record.step) && !is_detail(record)) {
-            let is_loud = quiet || story.contains(&record.step) || lost.contains(&record.step) || loud(&record.what);
+            let is_loud = quiet || story.contains(&record.step) || lost.contains(&record.step) || matters(&record.what);
             if !is_loud {
                 fold.push(record);
                 continue;
             }
-            rows.close(&mut fold, &mut before);
-            let pause = record.at.0.saturating_sub(before.0);
-            before = record.at;
+            rows.flush_fold(&mut fold, &mut previous_at);
+            let pause = record.at.0.saturating_sub(previous_at.0);
+            previous_at = record.at;
             rows.rows.push(Row {
                 step: record.step,
                 through: record.step,
@@ -154,23 +154,23 @@ impl Rows {
                 pause_us: Some(pause).filter(|pause| *pause >= PAUSE_US),
                 node: record.node.clone(),
                 kind: kind(&record.what),
-                text: words(record, &faults),
+                text: describe(record, &faults),
                 story: story.contains(&record.step),
             });
         }
-        rows.close(&mut fold, &mut before);
+        rows.flush_fold(&mut fold, &mut previous_at);
         let steps: Vec<u64> = story.into_iter().collect();
         rows.owned(&run.records, &Knew::keys_of(&run.records, &steps));
         rows
     }
 
-    /// Tells of the owners of these keys instead.
+    /// Replaces `owners` with the owners of `keys`.
     pub fn owned(&mut self, records: &[Record], keys: &[Key]) {
         self.owners = owners(records, &self.messages, keys);
     }
 
-    /// Finds the pauses anew, when rows were left out.
-    pub(super) fn note_pauses(&mut self) {
+    /// Recomputes the pauses, after rows were removed.
+    pub(super) fn recompute_pauses(&mut self) {
         let mut before = Timestamp::ZERO;
         for row in &mut self.rows {
             row.pause_us = Some(row.at.0.saturating_sub(before.0)).filter(|pause| *pause >= PAUSE_US);
@@ -178,7 +178,8 @@ impl Rows {
         }
     }
 
-    fn close(&mut self, fold: &mut Vec<&Record>, before: &mut Timestamp) {
+    /// Adds one row for the minor records in `fold`, if there are any, and empties it.
+    fn flush_fold(&mut self, fold: &mut Vec<&Record>, before: &mut Timestamp) {
         let (Some(first), Some(last)) = (fold.first(), fold.last()) else { return };
         let mut counts: BTreeMap<&'static str, u64> = BTreeMap::new();
         for record in fold.iter() {
@@ -200,8 +201,8 @@ impl Rows {
         fold.clear();
     }
 
-    /// What stretches over several records.
-    fn stretches(&mut self, records: &[Record], last: u64) {
+    /// Collects what spans several records: uptimes, faults, work in progress and redeliveries.
+    fn collect_spans(&mut self, records: &[Record], last: u64) {
         let mut lives: BTreeMap<NodeName, u64> = BTreeMap::new();
         let mut faults: BTreeMap<u32, u64> = BTreeMap::new();
         let mut open: BTreeMap<(NodeName, &'static str, u64), (u64, String)> = BTreeMap::new();
@@ -223,7 +224,7 @@ impl Rows {
                     let gone: Vec<_> =
                         open.keys().filter(|(own, class, _)| own == node && *class != "operation").cloned().collect();
                     for key in gone {
-                        self.end(&mut open, key, step);
+                        self.close_span(&mut open, key, step);
                     }
                 }
                 What::FaultBegun { fault } => {
@@ -264,8 +265,8 @@ impl Rows {
                 }
                 What::FrameSent { frame: Frame::FromBus(frame), .. } => {
                     if let FromBus::Deliver(deliver) = &**frame {
-                        // To whichever instance: the message tells to whom, and services are apart by their instances'
-                        // names.
+                        // A redelivery may go to any instance of the service. The message names the instance,
+                        // and the instance's name gives the service.
                         let service = receiver(&self.messages, step).map_or_else(|| NodeName::of("nobody"), service_of);
                         match delivered.get(&(service.clone(), deliver.event.position)) {
                             Some(first) => drop(self.again.insert(step, *first)),
@@ -281,7 +282,7 @@ impl Rows {
                 _ => {}
             }
             if let Some((class, id)) = end {
-                self.end(&mut open, (node.clone(), class, id), step);
+                self.close_span(&mut open, (node.clone(), class, id), step);
             }
         }
         for (node, from) in lives {
@@ -292,13 +293,13 @@ impl Rows {
         }
         let rest: Vec<_> = open.keys().cloned().collect();
         for key in rest {
-            self.end(&mut open, key, last);
+            self.close_span(&mut open, key, last);
         }
         self.faults.sort_unstable_by_key(|(fault, from, _)| (*from, *fault));
         self.open.sort_by_key(|open| (open.from, open.to));
     }
 
-    fn end(
+    fn close_span(
         &mut self,
         open: &mut BTreeMap<(NodeName, &'static str, u64), (u64, String)>,
         key: (NodeName, &'static str, u64),
@@ -328,17 +329,17 @@ pub fn lanes(records: &[Record]) -> Vec<NodeName> {
         .collect::<BTreeSet<_>>()
         .into_iter()
         .collect();
-    let asks: BTreeSet<&NodeName> = records
+    let customers: BTreeSet<&NodeName> = records
         .iter()
         .filter(|record| matches!(record.what, What::OperationSent { .. } | What::OperationSkipped { .. }))
         .map(|record| &record.node)
         .collect();
-    let commits: BTreeSet<&NodeName> = records
+    let buses: BTreeSet<&NodeName> = records
         .iter()
         .filter(|record| matches!(record.what, What::CommitSubmitted { .. } | What::Recovered { .. }))
         .map(|record| &record.node)
         .collect();
-    nodes.sort_by_key(|node| (!asks.contains(node), commits.contains(node), node.clone()));
+    nodes.sort_by_key(|node| (!customers.contains(node), buses.contains(node), node.clone()));
     nodes
 }
 
@@ -355,7 +356,7 @@ fn is_of_simulator(record: &Record) -> bool {
 }
 
 /// Whether a record has a row of its own.
-fn loud(what: &What) -> bool {
+fn matters(what: &What) -> bool {
     match what {
         What::FrameSent { frame, .. } | What::FrameReceived { frame, .. } => match frame {
             Frame::ToBus(frame) => matches!(
@@ -444,8 +445,8 @@ fn kind(what: &What) -> RowKind {
     }
 }
 
-/// The record in words; a fault with what it is.
-fn words(record: &Record, faults: &BTreeMap<u32, &str>) -> String {
+/// Describes a record in words. A fault gets its description from the plan.
+fn describe(record: &Record, faults: &BTreeMap<u32, &str>) -> String {
     let text = |fault: &u32| faults.get(fault).copied().unwrap_or("not in the plan");
     match &record.what {
         What::FaultBegun { fault } => format!("fault #{fault} begins: {}", text(fault)),

@@ -1,4 +1,4 @@
-//! A run with a bus in the user's words: requests, the events of services, faults, and what went wrong.
+//! The story view of a run with a bus, in the user's terms: requests, the events of services, faults, and what went wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,26 +10,26 @@ use dacapo_core::{
     wire::{FromBus, ToBus},
 };
 
-use super::{Row, RowKind, Rows, Run, asked::join, rows::service_of};
-use crate::demands::demanded;
+use super::{Row, RowKind, Rows, Run, asked::merge, rows::service_of};
+use crate::demands::format_demands;
 
-/// Records of the bus that are shown because the violation names them: the last so many.
+/// Of the bus's records that the violation names, the last this many are shown whatever their kind.
 const NAMED_MAX: usize = 4;
 
 impl Rows {
-    /// What a run opens on. A row's node is its actor: for events, the instance that wrote them.
+    /// Builds the rows that a run's page shows by default. A row's node is its actor: for events, the instance that wrote them.
     pub fn story(run: &Run) -> Self {
         if !run.has_bus() {
             return Self::of(run, false);
         }
         let mut all = Self::of(run, true);
         all.messages.retain(|it| run.at(it.sent).is_some_and(|record| matches!(record.what, What::Message { .. })));
-        let joined = join(&run.records, &mut all.messages);
+        let joined = merge(&run.records, &mut all.messages);
         let named = all.rows.iter().rev().filter(|row| row.story).take(NAMED_MAX).map(|row| row.step).collect();
         let mut story = Story { named, ..Story::default() };
         for row in std::mem::take(&mut all.rows).into_iter().filter(|row| !joined.contains_key(&row.step)) {
             if let Some(record) = run.at(row.step) {
-                story.take(record, row);
+                story.add_record(record, row);
             }
         }
         all.open.retain(|open| open.class == "operation");
@@ -37,11 +37,11 @@ impl Rows {
             if times > 1 { Row { text: format!("{} ({times} times from here on)", row.text), ..row } } else { row }
         };
         all.rows = story.rows.into_iter().map(counted).collect();
-        all.note_pauses();
+        all.recompute_pauses();
         all
     }
 
-    /// Keeps the rows of a host or a service that contain a text, in capitals or not. Faults stay with every host.
+    /// Keeps the rows of a host or service that contain `text`, ignoring case. Faults count as rows of every host.
     pub fn filter(&mut self, run: &Run, host: Option<&str>, text: Option<&str>) {
         let text = text.unwrap_or_default().trim().to_lowercase();
         self.rows.retain(|row| {
@@ -50,21 +50,21 @@ impl Rows {
                 Some(What::OperationSent { body, .. } | What::OperationAnswered { body, .. }) => body,
                 _ => "",
             };
-            let is_its = |host| row.node.as_str() == host || service_of(&row.node).as_str() == host;
-            (row.kind == RowKind::Fault || host.is_none_or(is_its))
+            let is_of_host = |host| row.node.as_str() == host || service_of(&row.node).as_str() == host;
+            (row.kind == RowKind::Fault || host.is_none_or(is_of_host))
                 && format!("{} {} {whole}", row.node, row.text).to_lowercase().contains(&text)
         });
-        self.note_pauses();
+        self.recompute_pauses();
     }
 }
 
 #[derive(Default)]
 struct Story<'a> {
-    /// Each with how often it happened.
+    /// The rows, each with how often it happened.
     rows: Vec<(Row, u64)>,
     /// The steps that are shown whatever their records are.
     named: BTreeSet<u64>,
-    /// The rows since a fault last began, so that what repeats is only counted.
+    /// The index of each row since a fault last began, by node and text, so that repeats are only counted.
     row_of_text: BTreeMap<(NodeName, String), usize>,
     /// For each event, who last sent it at which step, and what that write demanded.
     writers: BTreeMap<&'a EventId, (&'a NodeName, u64, Option<String>)>,
@@ -73,25 +73,25 @@ struct Story<'a> {
 }
 
 impl<'a> Story<'a> {
-    fn take(&mut self, record: &'a Record, row: Row) {
+    fn add_record(&mut self, record: &'a Record, row: Row) {
         let is_named = self.named.contains(&row.step);
         let text = match &record.what {
-            What::CommitDurable { commit } => return self.commit(commit, row, is_named),
+            What::CommitDurable { commit } => return self.add_commit(commit, row, is_named),
             What::FaultBegun { .. } => {
                 self.row_of_text.clear();
                 return self.rows.push((row, 1));
             }
-            // The answer says how many attempts it took.
+            // Retries get no rows, since the response says how many attempts it took.
             What::OperationSent { attempt: 1, .. }
             | What::OperationUnknown { attempt: 1, .. }
             | What::OperationAnswered { attempt: 1, .. }
             | What::OperationAnswered { status: ..500, .. }
             | What::Program(InProgram::History(_))
             | What::FaultEnded { .. } => return self.rows.push((row, 1)),
-            What::FrameSent { frame: Frame::ToBus(frame), .. } => self.sent(record, frame),
+            What::FrameSent { frame: Frame::ToBus(frame), .. } => self.on_frame_sent(record, frame),
             What::FrameReceived { frame: Frame::FromBus(frame), .. } => match &**frame {
                 FromBus::Conflict(conflict) => {
-                    Some(format!("decides again on {}, since a state has changed", self.event(conflict.position)))
+                    Some(format!("decides again on {}, since a state has changed", self.event_name(conflict.position)))
                 }
                 _ => None,
             },
@@ -115,25 +115,25 @@ impl<'a> Story<'a> {
         }
     }
 
-    /// Notes who writes what, and returns the words for a delivery that failed or paused.
-    fn sent(&mut self, record: &'a Record, frame: &'a ToBus) -> Option<String> {
+    /// Records who writes which events. Returns a description if the frame says that a delivery failed or paused.
+    fn on_frame_sent(&mut self, record: &'a Record, frame: &'a ToBus) -> Option<String> {
         let (events, guards) = match frame {
             ToBus::Publish(publish) => (&publish.events, &publish.guards),
             ToBus::Complete(complete) => (&complete.events, &complete.guards),
             ToBus::Nack(nack) => {
                 let does = if nack.pause().is_some() { "pauses" } else { "fails at" };
-                return Some(format!("{does} {}: {}", self.event(nack.position), nack.text()));
+                return Some(format!("{does} {}: {}", self.event_name(nack.position), nack.text()));
             }
             _ => return None,
         };
         let own: Vec<NewEvent> = events.iter().filter(|event| !is_bookkeeping(&event.event_type)).cloned().collect();
-        let writer = (&record.node, record.step, demanded(&own, guards));
+        let writer = (&record.node, record.step, format_demands(&own, guards));
         self.writers.extend(events.iter().map(|event| (&event.id, writer.clone())));
         None
     }
 
-    /// A row for each write of a commit.
-    fn commit(&mut self, commit: &'a Commit, row: Row, is_named: bool) {
+    /// Adds a row for each write of a commit.
+    fn add_commit(&mut self, commit: &'a Commit, row: Row, is_named: bool) {
         self.events.extend(commit.events.iter().map(|event| (event.position, &**event)));
         let own: Vec<_> = commit.events.iter().filter(|event| !is_bookkeeping(&event.event_type)).collect();
         for events in own.chunk_by(|one, next| self.writers.get(&one.id) == self.writers.get(&next.id)) {
@@ -153,7 +153,7 @@ impl<'a> Story<'a> {
         }
     }
 
-    fn event(&self, position: Position) -> String {
+    fn event_name(&self, position: Position) -> String {
         let words = |event: &&Event| format!("{} on {}@{}", event.event_type, event.key, event.version);
         self.events.get(&position).map_or_else(|| format!("event {position}"), words)
     }

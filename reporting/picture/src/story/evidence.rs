@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use super::with_code;
 
-/// A table of the differences among these lines.
+/// Renders a table of the comparisons among `lines`.
 pub(super) fn comparisons(lines: &[Line]) -> Markup {
     html! { table.compared {
         thead { tr { th { "What" } th { "Expected" } th { "Actual" } } }
@@ -19,8 +19,8 @@ pub(super) fn comparisons(lines: &[Line]) -> Markup {
     } }
 }
 
-/// The deciding lines with their surroundings. Those whose surroundings touch share one excerpt.
-pub(super) fn code(story: &[Line]) -> Markup {
+/// Renders the deciding source lines with their surroundings. Lines whose surroundings touch share one excerpt.
+pub(super) fn excerpts(story: &[Line]) -> Markup {
     let diagnosis = Diagnosis::of_story(story, None);
     let mut places: Vec<&Source> = diagnosis.sources.iter().map(outermost).collect();
     places.sort_by_key(|place| (&place.path, place.line));
@@ -62,7 +62,7 @@ mod tests {
             (line.is_deciding, line.source) = (true, Some(Box::new(source)));
             line
         });
-        let page = code(&story).into_string();
+        let page = excerpts(&story).into_string();
         assert_eq!(["<figure", "marked", ">a &lt;b&gt;<"].map(|part| page.matches(part).count()), [2, 3, 3], "{page}");
     }
 }

@@ -1,10 +1,10 @@
-//! Stories of which only the text is known, as in the runs and journals of earlier releases.
+//! Parses stories of which only the text is known, as in the runs and journals of earlier releases.
 
 use dacapo_core::finding::{self, Line, LineKind};
 
 /// Reads the kinds of lines from their indentation and first words.
 pub fn lines_of(texts: &[impl AsRef<str>], is_trial: bool) -> Vec<Line> {
-    let mut lines: Vec<Line> = texts.iter().map(|text| line_of(text.as_ref())).collect();
+    let mut lines: Vec<Line> = texts.iter().map(|text| parse_line(text.as_ref())).collect();
     if lines.get(1).is_some_and(|line| line.to_string().starts_with("was ")) {
         lines[0] = LineKind::Request.line(lines[0].to_string());
     }
@@ -17,12 +17,12 @@ pub fn lines_of(texts: &[impl AsRef<str>], is_trial: bool) -> Vec<Line> {
     lines
 }
 
-/// Joins the request of a trial with what was done to it, which its record keeps apart.
+/// Joins the line of a trial's request with the line that says what was done to it, which are stored separately.
 pub fn whole_sentences(lines: &[impl AsRef<str>]) -> Vec<String> {
     finding::whole_sentences(&lines_of(lines, false)).iter().map(Line::to_string).collect()
 }
 
-fn line_of(text: &str) -> Line {
+fn parse_line(text: &str) -> Line {
     if let Some(text) = text.strip_prefix("    ") {
         LineKind::Detail.line(text)
     } else if let Some(text) = text.strip_prefix("  ") {

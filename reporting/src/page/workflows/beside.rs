@@ -1,4 +1,4 @@
-//! A workflow beside an example of the usual variant, step by step.
+//! Compares a workflow, step by step, with an example of the usual variant.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +11,17 @@ use crate::{
     workflows::{Beginning, Workflow},
 };
 
-/// Different steps that are compared.
+/// At most this many distinct steps are compared.
 const ROWS_MAX: usize = 100;
 
-/// Nothing if the workflow has the usual variant.
+/// Renders the comparison, or nothing if the workflow has the usual variant.
 pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginning) -> Markup {
     let row = beginning.usual();
     let usual = row.example();
     if usual.variant == workflow.variant {
         return html! {};
     }
-    let names = merged(workflow, usual);
+    let names = merge_steps(workflow, usual);
     let kind = |side: &Workflow, name: &str| (side.variant.steps.contains(name), side.variant.repeated.contains(name));
     html! { section {
         h2 #usual { "Beside the usual variant" }
@@ -38,11 +38,11 @@ pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginn
     } }
 }
 
-/// The steps of both, each once. The usual one's further steps stand before the next step that both have.
-fn merged<'a>(own: &'a Workflow, usual: &'a Workflow) -> Vec<&'a str> {
-    let mut others = usual.names().into_iter();
+/// Lists the steps of both workflows, each once. A step that only `usual` has comes before the next step that both have.
+fn merge_steps<'a>(own: &'a Workflow, usual: &'a Workflow) -> Vec<&'a str> {
+    let mut others = usual.step_names().into_iter();
     let (mut names, mut passed) = (Vec::new(), BTreeSet::new());
-    for name in own.names() {
+    for name in own.step_names() {
         while usual.variant.steps.contains(name)
             && !passed.contains(name)
             && let Some(other) = others.next()
@@ -59,9 +59,9 @@ fn merged<'a>(own: &'a Workflow, usual: &'a Workflow) -> Vec<&'a str> {
 }
 
 fn cell(pages: &Pages<'_>, workflow: &Workflow, name: &str) -> Markup {
-    let mut alike = workflow.steps.iter().zip(&workflow.events).filter(|(step, _)| step.name == name);
-    let Some((_, event)) = alike.next() else { return html! { "–" } };
-    let times = 1 + alike.count();
+    let mut occurrences = workflow.steps.iter().zip(&workflow.events).filter(|(step, _)| step.name == name);
+    let Some((_, event)) = occurrences.next() else { return html! { "–" } };
+    let times = 1 + occurrences.count();
     html! {
         a href=(pages.context.event(event)) { (step_name(name)) } @if times > 1 { " ×" (times) } " "
         span.mono.nowrap { "+" (lasting(workflow.offset_us(event))) }

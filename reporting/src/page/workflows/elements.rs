@@ -15,11 +15,11 @@ use crate::{
 };
 
 /// Rows of a list on one page.
-const ROWS: usize = 100;
-/// Steps that are shown in a line.
+const ROWS_PER_PAGE: usize = 100;
+/// At most this many steps are shown in one line.
 const STEPS_MAX: usize = 40;
 
-/// What pages of workflows work with.
+/// What a page of workflows is rendered from: the log, the query, and the variants that campaigns have reached.
 pub(super) struct Pages<'a> {
     pub(super) context: &'a PageContext<'a>,
     pub(super) ask: &'a Ask,
@@ -39,7 +39,7 @@ impl Pages<'_> {
         self.link(&["workflow", workflow.first().id.as_str()], &[])
     }
 
-    /// A workflow by its key.
+    /// Renders a link to a workflow, labelled with its key.
     pub(super) fn workflow(&self, workflow: &Workflow) -> Markup {
         let key = &workflow.key;
         html! { a.mono href=(self.workflow_link(workflow)) title=(key) { (shortened(key.as_str(), 30)) } }
@@ -70,30 +70,30 @@ impl Pages<'_> {
         html! { p.crumbs { a href=(self.link(&["workflows"], &[])) { "Workflows" } " › " (what) } }
     }
 
-    /// The rows of the page that is asked for, and the way to the others.
-    pub(super) fn page_of<'r, T>(&self, path: &[&str], all: &'r [T]) -> (&'r [T], Markup) {
-        let (range, others) = self.range_of(path, all.len());
-        (&all[range], others)
+    /// Returns the rows of the requested page, and the links to the previous and next pages.
+    pub(super) fn paginate<'r, T>(&self, path: &[&str], all: &'r [T]) -> (&'r [T], Markup) {
+        let (range, navigation) = self.page_range(path, all.len());
+        (&all[range], navigation)
     }
 
-    /// The indices of those rows, in a list of so many.
-    pub(super) fn range_of(&self, path: &[&str], all: usize) -> (Range<usize>, Markup) {
-        let last = all.saturating_sub(1) / ROWS;
-        let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last);
-        let (from, to) = (number * ROWS, all.min((number + 1) * ROWS));
+    /// Like `paginate`, but returns the rows' indices in a list of `total` rows.
+    pub(super) fn page_range(&self, path: &[&str], total: usize) -> (Range<usize>, Markup) {
+        let last_page = total.saturating_sub(1) / ROWS_PER_PAGE;
+        let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last_page);
+        let (from, to) = (number * ROWS_PER_PAGE, total.min((number + 1) * ROWS_PER_PAGE));
         let [show, group, cause] = ["show", "group", "cause"].map(|name| self.ask.get(name).unwrap_or_default());
         let link = |number: usize| {
             self.link(path, &[("show", show), ("group", group), ("cause", cause), ("page", &number.to_string())])
         };
-        let others = html! { @if last > 0 { nav.pages aria-label="Pages of the list" {
+        let navigation = html! { @if last_page > 0 { nav.pages aria-label="Pages of the list" {
             @if number > 0 { a rel="prev" href=(link(number - 1)) { "Previous" } }
-            span { (from + 1) " to " (to) " of " (grouped(all as u64)) }
-            @if number < last { a rel="next" href=(link(number + 1)) { "Next" } }
+            span { (from + 1) " to " (to) " of " (grouped(total as u64)) }
+            @if number < last_page { a rel="next" href=(link(number + 1)) { "Next" } }
         } } };
-        (from..to, others)
+        (from..to, navigation)
     }
 
-    /// Whether a campaign has reached the variant of a workflow, with the command that shows it.
+    /// Says whether a campaign has reached the workflow's variant, with the command that replays it or the nearest one.
     pub(super) fn simulation_card(&self, workflow: &Workflow) -> Markup {
         html! { @match self.campaigns.judge(workflow) {
             Coverage::Unknown | Coverage::NotEnded => {}
@@ -114,7 +114,7 @@ impl Pages<'_> {
     }
 }
 
-/// Where a workflow stands. Nothing says whether its last step is an ending.
+/// Says where a workflow stands. It says "Last step", because nothing tells whether that step is an ending.
 pub(super) fn title(workflow: &Workflow) -> String {
     let awaited = awaited(workflow);
     let awaited = awaited.as_ref().map_or("", |event_type| event_type.as_str());
@@ -123,14 +123,14 @@ pub(super) fn title(workflow: &Workflow) -> String {
         Progress::Pending => ("Waits at", awaited),
         Progress::Failing => ("Fails at", awaited),
         Progress::Parked => ("Parked at", awaited),
-        Progress::Unknown => ("Read up to", ending(workflow)),
-        _ => ("Last step", ending(workflow)),
+        Progress::Unknown => ("Read up to", last_step(workflow)),
+        _ => ("Last step", last_step(workflow)),
     };
     format!("{words} {}", step_name(step))
 }
 
-/// The last step on its own key, or the last of all if it went on only on other keys.
-fn ending(workflow: &Workflow) -> &str {
+/// Returns the last step on the workflow's own key, or the last step of all if it continued only on other keys.
+fn last_step(workflow: &Workflow) -> &str {
     match workflow.steps.last() {
         Some(last) if workflow.variant.ends == workflow.variant.begins && last.cause.is_some() => &last.name,
         _ => &workflow.variant.ends,
@@ -141,7 +141,7 @@ pub(super) fn state_chip(progress: Progress) -> Markup {
     html! { @if progress > Progress::Unknown { (state::chip(progress)) } }
 }
 
-/// The steps of a row in a line. Those that the usual variant lacks are marked.
+/// Renders the steps of `row` in one line, and marks those that the usual variant lacks.
 pub(super) fn steps(row: &Row, usual: &Row) -> Markup {
     let names = row.example().path();
     html! { ol.path {
@@ -166,11 +166,12 @@ pub(super) fn percent(part: u64, all: u64) -> String {
     }
 }
 
+/// Renders the command that replays a run, with a button that copies it.
 pub(super) fn command(replay: &str) -> Markup {
     copyable(replay, "Replay command")
 }
 
-/// A command with a button that copies it.
+/// Renders a command with a button that copies it.
 pub(crate) fn copyable(command: &str, what: &str) -> Markup {
     html! { div.command-line {
         code { (command) }

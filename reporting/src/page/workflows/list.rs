@@ -1,4 +1,4 @@
-//! `/workflows`: the variants of each beginning.
+//! `/workflows`: lists the variants of guessed workflows, grouped by their *beginning*, which is their first step.
 
 use maud::{Markup, html};
 
@@ -13,9 +13,9 @@ use crate::{
     workflows::{Beginning, Campaigns, Coverage, Draft, Row, WorkflowCounts},
 };
 
-/// Cards of stuck workflows above the list of all.
+/// At most this many cards of stuck workflows are shown above the list.
 const CARDS_MAX: usize = 3;
-/// Workflows that a card or a row names. The variant's page has all.
+/// A card or a row names at most this many workflows. The variant's page has all of them.
 const NAMED_MAX: usize = 8;
 
 struct Tab {
@@ -23,7 +23,7 @@ struct Tab {
     parameter: &'static str,
     name: &'static str,
     explanation: &'static str,
-    has: fn(&Campaigns, &Beginning, &Row) -> bool,
+    lists: fn(&Campaigns, &Beginning, &Row) -> bool,
 }
 
 pub(super) const NEVER_SIMULATED: &str = "never-simulated";
@@ -33,44 +33,44 @@ const TABS: [Tab; 5] = [
         parameter: "",
         name: "All",
         explanation: "A workflow is all that belongs to one order or sign-up. Those with the same steps are one variant. + marks steps that the usual one lacks.",
-        has: |_, _, _| true,
+        lists: |_, _, _| true,
     },
     Tab {
         parameter: "stuck",
         name: "Stuck",
         explanation: "A handler or a timer has failed. A workflow that only stops is not noticed, unless it is declared.",
-        has: |_, _, row| row.is_stuck(),
+        lists: |_, _, row| row.is_stuck(),
     },
     Tab {
         parameter: "waiting",
         name: "Waiting",
         explanation: "They wait for a service, a call or a timer.",
-        has: |_, _, row| row.progress.is_open() && !row.is_stuck(),
+        lists: |_, _, row| row.progress.is_open() && !row.is_stuck(),
     },
     Tab {
         parameter: "rare",
         name: "Rare",
         explanation: "At most 1 % of the workflows that began alike went this way.",
-        has: |_, beginning, row| beginning.is_rare(row),
+        lists: |_, beginning, row| beginning.is_rare(row),
     },
     Tab {
         parameter: NEVER_SIMULATED,
         name: "Never simulated",
         explanation: "These endings are in this log, and no seed has reached them.",
-        has: |campaigns, _, row| campaigns.judge(row.example()) == Coverage::Never,
+        lists: |campaigns, _, row| campaigns.judge(row.example()) == Coverage::Never,
     },
 ];
 
-/// The page, or the same as JSON.
+/// Renders the page, or its data as JSON for `?as=json`.
 pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &Ask) -> Result<Reply, PageError> {
     let asked = ask.get("show").unwrap_or_default();
     let unknown =
         || PageError::Asked(format!("there is no list {asked:?}; use stuck, waiting, rare or {NEVER_SIMULATED}"));
     let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or_else(unknown)?;
-    let span = span::asked(context, ask)?;
+    let span = span::parse(context, ask)?;
     let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     match ask.get("as") {
-        // One line is JSON and JSON Lines alike. `Kind` is released, and cannot grow.
+        // A single line is valid as both JSON and JSON Lines. `Kind` is a released API, so it cannot get a variant for JSON.
         Some("json") => {
             return Ok(Reply::of(Kind::JsonLines, format!("{}\n", export::workflows::json(&counts, campaigns))));
         }
@@ -78,12 +78,12 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
         None => {}
     }
     let pages = Pages { context, ask, campaigns };
-    let listed: Vec<_> = counts.rows().filter(|(beginning, row)| (tab.has)(campaigns, beginning, row)).collect();
-    let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
+    let listed: Vec<_> = counts.rows().filter(|(beginning, row)| (tab.lists)(campaigns, beginning, row)).collect();
+    let (shown, other_pages) = pages.paginate(&["workflows"], &listed);
     let body = html! {
         (pages.heading(&example_key(&counts)))
-        (guess(context, &counts))
-        (span::read(context, ask, &["workflows"], &counts))
+        (guess_card(context, &counts))
+        (span::coverage_note(context, ask, &["workflows"], &counts))
         (span::form(context, ask, "workflows"))
         @if asked.is_empty() { (stuck_cards(&pages, &counts)) }
         (tabs(&pages, &counts, asked))
@@ -97,11 +97,11 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
         (other_pages)
         @if !campaigns.files.is_empty() { (pages.compared_with()) }
     };
-    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
+    Ok(Reply::page(frame::item_page(context, frame::WORKFLOWS, "Workflows", &body)))
 }
 
 /// Says that the grouping is a guess, and offers a declaration if one holds for these workflows.
-fn guess(context: &PageContext<'_>, counts: &WorkflowCounts) -> Markup {
+fn guess_card(context: &PageContext<'_>, counts: &WorkflowCounts) -> Markup {
     let file = html! { code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } };
     html! { div.card #guess {
         h3 { "This grouping is a guess" }
@@ -130,7 +130,7 @@ fn example_key(counts: &WorkflowCounts) -> String {
 fn tabs(pages: &Pages<'_>, counts: &WorkflowCounts, asked: &str) -> Markup {
     html! { nav.tabs aria-label="Lists" {
         @for (number, tab) in (1..).zip(&TABS).filter(|(_, tab)| pages.context.live || tab.parameter != NEVER_SIMULATED) {
-            @let rows = counts.rows().filter(|(beginning, row)| (tab.has)(pages.campaigns, beginning, row));
+            @let rows = counts.rows().filter(|(beginning, row)| (tab.lists)(pages.campaigns, beginning, row));
             a href=(pages.link(&["workflows"], &[("show", tab.parameter)])) aria-current=[(tab.parameter == asked).then_some("page")] data-key=(number) {
                 (tab.name)
                 @if tab.parameter != NEVER_SIMULATED || !pages.campaigns.files.is_empty() {
@@ -161,7 +161,7 @@ fn examples(pages: &Pages<'_>, row: &Row) -> Markup {
     } }
 }
 
-/// The table of rows with one beginning.
+/// Renders the table for `rows`, which all have the same beginning.
 fn table(pages: &Pages<'_>, rows: &[(&Beginning, &Row)]) -> Markup {
     let beginning = rows[0].0;
     html! { section {

@@ -1,4 +1,4 @@
-//! The pages of workflows: all variants, one variant, and one id. The lists in `declared` do not guess.
+//! The pages of workflows: all variants, one variant, and one id. The lists in `declared` show declared workflows, not guessed ones.
 
 mod beside;
 pub(crate) mod declared;

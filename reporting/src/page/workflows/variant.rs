@@ -10,14 +10,14 @@ use crate::{
     workflows::{Beginning, Campaigns, Row, WorkflowCounts},
 };
 
-/// The page.
+/// Renders the page of the variant `id`.
 pub(crate) fn show(
     context: &mut PageContext<'_>,
     campaigns: &Campaigns,
     id: &str,
     ask: &Ask,
 ) -> Result<Markup, PageError> {
-    let span = span::asked(context, ask)?;
+    let span = span::parse(context, ask)?;
     let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     let pages = Pages { context, ask, campaigns };
     let found = counts.rows().find(|(_, row)| row.id() == id);
@@ -25,13 +25,13 @@ pub(crate) fn show(
     let body = html! {
         (pages.crumbs("Variant"))
         h1 { (title) @if let Some((_, row)) = found { " " (state_chip(row.progress)) } }
-        (span::read(context, ask, &["variant", id], &counts))
+        (span::coverage_note(context, ask, &["variant", id], &counts))
         @match found {
             Some((beginning, row)) => { (facts(&pages, beginning, row)) (examples(&pages, beginning, row)) }
             None => p.empty { "No workflow that began among these events has this variant now." },
         }
     };
-    Ok(frame::of_list(context, frame::WORKFLOWS, &title, &body))
+    Ok(frame::item_page(context, frame::WORKFLOWS, &title, &body))
 }
 
 fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
@@ -52,7 +52,7 @@ fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
 
 fn examples(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
     let newest_first: Vec<_> = row.workflows.iter().rev().collect();
-    let (shown, other_pages) = pages.page_of(&["variant", &row.id()], &newest_first);
+    let (shown, other_pages) = pages.paginate(&["variant", &row.id()], &newest_first);
     let is_unusual = row.example().variant != beginning.usual().example().variant;
     html! {
         h2 { "Examples, newest first" }

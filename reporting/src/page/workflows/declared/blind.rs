@@ -1,4 +1,4 @@
-//! What the declarations do not see: the ids that are not judged, the warnings, and when each type last came.
+//! Shows the blind spots of declarations: ids that are not judged, warnings, and when each event type last occurred.
 
 use dacapo_check::Row;
 use maud::{Markup, html};
@@ -9,14 +9,15 @@ use crate::{
     words::grouped,
 };
 
-/// The value of `?show=` for the list.
+/// The value of `?show=` that lists the ids that are not judged.
 pub(super) const NOT_JUDGED: &str = "not-judged";
 
-/// The ids or warnings that a card names.
+/// A card names at most this many ids or warnings.
 const NAMED_MAX: usize = 3;
 
 impl Verdicts<'_> {
-    /// A card for each declaration that leaves ids out, and one for the warnings. One run is too short for most of those.
+    /// Renders a card for each declaration that leaves ids unjudged. Unused declarations and warnings get cards only
+    /// on a live log, because a single run is too short for most of them.
     pub(crate) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
         let (list, warnings) = (context.link(&["workflows"]), self.snapshot.warnings());
         let idle: Vec<&str> = rows.iter().filter(|row| row.ids == 0).map(|row| row.name.as_str()).collect();
@@ -38,8 +39,8 @@ impl Verdicts<'_> {
 
     /// One page of the ids that are not judged, by declaration, the oldest first.
     pub(super) fn not_judged(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
-        let all: u64 = rows.iter().map(|row| row.not_judged).sum();
-        let (range, other_pages) = self.pages(context).range_of(&["workflows"], all as usize);
+        let total: u64 = rows.iter().map(|row| row.not_judged).sum();
+        let (range, other_pages) = self.pages(context).page_range(&["workflows"], total as usize);
         let (mut shown, mut skipped) = (Vec::new(), range.start as u64);
         for (declaration, row) in rows.iter().enumerate() {
             shown.extend(self.snapshot.not_judged(declaration, skipped, range.len() - shown.len())?);
@@ -59,13 +60,13 @@ impl Verdicts<'_> {
         })
     }
 
-    /// The oldest comes first, since that may have been renamed.
+    /// Lists when each event type last occurred. The oldest comes first, since that type may have been renamed.
     pub(super) fn last_events(&self) -> Markup {
         let mut types = Vec::from_iter(self.snapshot.last_events());
         types.sort_by_key(|(_, time)| *time);
         html! { @if !types.is_empty() { p.faint #last-came {
             "Last came: "
-            @for (place, (name, time)) in types.iter().enumerate() { @if place > 0 { ", " } strong { (name) } " " (self.age(*time)) }
+            @for (index, (name, time)) in types.iter().enumerate() { @if index > 0 { ", " } strong { (name) } " " (self.age(*time)) }
             "."
         } } }
     }

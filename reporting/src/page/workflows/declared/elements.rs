@@ -19,14 +19,14 @@ use crate::{
     workflows::{Campaigns, InCampaign},
 };
 
-/// What these pages work with.
+/// The monitor's verdicts on the log, with all else that a page of declared workflows is rendered from.
 pub(crate) struct Verdicts<'a> {
     pub(crate) snapshot: &'a Snapshot<'a>,
     pub(super) status: &'a Status,
     pub(super) campaigns: &'a Campaigns,
     pub(super) ask: &'a Ask,
     pub(super) bus: Option<&'a dyn RunningBus>,
-    /// That of the run whose log it is.
+    /// The violation of the recorded run, if this log is the log of a failed run.
     pub(crate) violation: Option<Problem>,
 }
 
@@ -40,7 +40,7 @@ impl Verdicts<'_> {
     }
 
     pub(super) fn selection(&self) -> Result<Selection, PageError> {
-        Ok(span::ending_at(self.ask, self.snapshot.last_time())?.into())
+        Ok(span::parse_ending_at(self.ask, self.snapshot.last_time())?.into())
     }
 
     pub(super) fn variant_id(&self, variant: &Variant) -> String {
@@ -59,7 +59,7 @@ impl Verdicts<'_> {
     pub(crate) fn alerts(&self) -> Markup {
         let (status, behind) = (self.status, self.status.step.end.0.saturating_sub(self.snapshot.position().0));
         html! {
-            @if let Some(why) = &status.bad_edit { p.alert { "The edited file cannot be used, so the former one judges: " (why) } }
+            @if let Some(reason) = &status.bad_edit { p.alert { "The edited file cannot be used, so the former one judges: " (reason) } }
             @if let Some(error) = &status.error { p.alert { "New events are not judged: " (error) } }
             @else if behind > 0 { p.alert { "The newest " (grouped(behind)) " events are not judged yet." } }
             @for mistake in self.snapshot.mistakes() { p.alert { bdi { (mistake) } } }
@@ -67,8 +67,8 @@ impl Verdicts<'_> {
         }
     }
 
-    /// Offers the replay of a campaign that has broken an invariant: by the same steps as this id, or else by others.
-    pub(crate) fn replay(&self, invariant: &str, id: &str) -> Result<Markup, PageError> {
+    /// Offers the replay of a simulated run that broke `invariant`, preferably one with the same steps as `id`.
+    pub(crate) fn replay_offer(&self, invariant: &str, id: &str) -> Result<Markup, PageError> {
         let Some(any) = self.campaigns.failures(invariant).next() else { return Ok(html! {}) };
         let dossier = self.snapshot.dossier(id)?.unwrap_or_default();
         let mut cases = Vec::new();

@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use super::{
     blind::NOT_JUDGED,
     elements::{Verdicts, chip, steps, title},
-    problems::number,
+    problems::id_count,
 };
 use crate::{
     export,
@@ -29,11 +29,11 @@ struct Tab {
     parameter: &'static str,
     name: &'static str,
     explanation: &'static str,
-    lists: Lists,
+    content: Content,
 }
 
 #[derive(Clone, Copy)]
-enum Lists {
+enum Content {
     Ids(State),
     NotJudged,
     Variants(fn(&Line<'_>) -> bool),
@@ -44,57 +44,58 @@ const TABS: [Tab; 7] = [
         parameter: "",
         name: "All",
         explanation: "Cases with the same declared steps in the same order are one variant. Times run from the first step to the last.",
-        lists: Lists::Variants(|_| true),
+        content: Content::Variants(|_| true),
     },
     Tab {
         parameter: "violated",
         name: "Violated",
         explanation: "These ids of the whole log have broken an invariant, grouped by what broke. In the list, the oldest come first. An id counts once for each invariant.",
-        lists: Lists::Ids(State::Violated),
+        content: Content::Ids(State::Violated),
     },
     Tab {
         parameter: "stuck",
         name: "Stuck",
         explanation: "These ids of the whole log have been open for longer than their declaration allows, grouped by cause. In the list, the oldest come first. An id counts once for each declaration.",
-        lists: Lists::Ids(State::Stuck),
+        content: Content::Ids(State::Stuck),
     },
     Tab {
         parameter: "waiting",
         name: "Waiting",
         explanation: "They have not ended, and are in time.",
-        lists: Lists::Variants(|line| matches!(line.variant.state, State::Open | State::Waiting)),
+        content: Content::Variants(|line| matches!(line.variant.state, State::Open | State::Waiting)),
     },
     Tab {
         parameter: "rare",
         name: "Rare",
         explanation: "At most 1 % of the cases of their workflow went this way.",
-        lists: Lists::Variants(|line| line.variant.count * RARE_ONE_IN as u64 <= line.total),
+        content: Content::Variants(|line| line.variant.count * RARE_ONE_IN as u64 <= line.total),
     },
     Tab {
         parameter: NEVER_SIMULATED,
         name: "Never simulated",
         explanation: "These variants are in this log, and no seed has reached them.",
-        lists: Lists::Variants(|line| line.simulated == InCampaign::Never),
+        content: Content::Variants(|line| line.simulated == InCampaign::Never),
     },
     Tab {
         parameter: NOT_JUDGED,
         name: "Not judged",
         explanation: "For these ids a function has failed, or has read a forgotten value. Their later events are not judged.",
-        lists: Lists::NotJudged,
+        content: Content::NotJudged,
     },
 ];
 
-/// A tab has the numbers of so many declarations.
-const ADDENDS_MAX: usize = 3;
+/// A tab shows the counts of at most this many declarations.
+const TAB_COUNTS_MAX: usize = 3;
 
+/// A variant, with the figures that its table row needs.
 struct Line<'a> {
     variant: Variant,
-    /// The cases of its workflow.
+    /// The number of cases of the variant's workflow, over all variants.
     total: u64,
     simulated: InCampaign<'a>,
 }
 
-/// The page, or the same as JSON.
+/// Renders the page, or its data as JSON for `?as=json`.
 pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Result<Reply, PageError> {
     let Verdicts { snapshot, campaigns, ask, .. } = *judged;
     let asked = ask.get("show").unwrap_or_default();
@@ -109,10 +110,10 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
         None => {}
     }
-    let (rows, lines) = (snapshot.rows()?, lines(judged)?);
-    let problems = match tab.lists {
-        Lists::Ids(State::Violated) => judged.violated_list(context, &rows)?,
-        Lists::Ids(_) => judged.stuck_list(context, &rows)?,
+    let (rows, lines) = (snapshot.rows()?, variant_lines(judged)?);
+    let problems = match tab.content {
+        Content::Ids(State::Violated) => judged.violated_list(context, &rows)?,
+        Content::Ids(_) => judged.stuck_list(context, &rows)?,
         _ if asked.is_empty() => {
             let (overview, _) = attention::overview(context, judged.bus)?;
             attention::list(context, &overview, Some(judged), judged.bus)?
@@ -123,15 +124,15 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
     let body = html! {
         (pages.heading("an id"))
         p.part { "The whole log: " (count(snapshot.position().0, "event", "events")) ", judged by " code { (snapshot.rules.name) } "." }
-        @if let Lists::Variants(_) = tab.lists { (span::form(context, ask, "workflows")) }
+        @if let Content::Variants(_) = tab.content { (span::form(context, ask, "workflows")) }
         @if asked.is_empty() { h2.hidden { "What needs attention" } (problems) } @else { (judged.alerts()) }
         (tabs(&pages, &rows, &lines, asked))
         p.faint { (tab.explanation) }
-        @match tab.lists {
+        @match tab.content {
             _ if asked == NEVER_SIMULATED && !campaigns.has_paths() => (Pages::no_campaign()),
-            Lists::Ids(_) => { h2.hidden { (tab.name) } (problems) }
-            Lists::NotJudged => (judged.not_judged(context, &rows)?),
-            Lists::Variants(has) => (tables(judged, &pages, &lines, has)?),
+            Content::Ids(_) => { h2.hidden { (tab.name) } (problems) }
+            Content::NotJudged => (judged.not_judged(context, &rows)?),
+            Content::Variants(has) => (tables(judged, &pages, &lines, has)?),
         }
         @if campaigns.has_paths() { (pages.compared_with()) }
         @if asked.is_empty() {
@@ -143,10 +144,10 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
             (judged.last_events())
         }
     };
-    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
+    Ok(Reply::page(frame::item_page(context, frame::WORKFLOWS, "Workflows", &body)))
 }
 
-fn lines<'a>(judged: &Verdicts<'a>) -> Result<Vec<Line<'a>>, PageError> {
+fn variant_lines<'a>(judged: &Verdicts<'a>) -> Result<Vec<Line<'a>>, PageError> {
     let variants = judged.snapshot.variants(judged.selection()?, &State::ALL)?;
     let mut totals: BTreeMap<usize, u64> = BTreeMap::new();
     for variant in &variants {
@@ -161,10 +162,10 @@ fn lines<'a>(judged: &Verdicts<'a>) -> Result<Vec<Line<'a>>, PageError> {
 }
 
 fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Markup {
-    let size = |tab: &Tab| match tab.lists {
-        Lists::Ids(state) => addends(rows, |row| number(row, state)),
-        Lists::NotJudged => addends(rows, |row| row.not_judged),
-        Lists::Variants(has) => grouped(lines.iter().filter(|line| has(line)).map(|line| line.variant.count).sum()),
+    let size = |tab: &Tab| match tab.content {
+        Content::Ids(state) => format_counts(rows, |row| id_count(row, state)),
+        Content::NotJudged => format_counts(rows, |row| row.not_judged),
+        Content::Variants(has) => grouped(lines.iter().filter(|line| has(line)).map(|line| line.variant.count).sum()),
     };
     let is_shown = |tab: &&Tab| tab.parameter != NOT_JUDGED || rows.iter().any(|row| row.not_judged > 0);
     html! { nav.tabs aria-label="Lists" {
@@ -180,10 +181,10 @@ fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Mar
 }
 
 /// Writes `6 + 5` for two declarations. A sum would look like a number of ids, although both may mean the same ones.
-fn addends(rows: &[Row], number: impl Fn(&Row) -> u64) -> String {
+fn format_counts(rows: &[Row], number: impl Fn(&Row) -> u64) -> String {
     let mut numbers: Vec<String> = rows.iter().map(number).filter(|it| *it > 0).map(grouped).collect();
-    if numbers.len() > ADDENDS_MAX {
-        numbers.truncate(ADDENDS_MAX);
+    if numbers.len() > TAB_COUNTS_MAX {
+        numbers.truncate(TAB_COUNTS_MAX);
         numbers.push("…".to_owned());
     }
     if numbers.is_empty() { "0".to_owned() } else { numbers.join(" + ") }
@@ -193,10 +194,10 @@ fn tables(
     judged: &Verdicts<'_>,
     pages: &Pages<'_>,
     all: &[Line<'_>],
-    has: fn(&Line<'_>) -> bool,
+    is_listed: fn(&Line<'_>) -> bool,
 ) -> Result<Markup, PageError> {
-    let listed: Vec<&Line<'_>> = all.iter().filter(|line| has(line)).collect();
-    let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
+    let listed: Vec<&Line<'_>> = all.iter().filter(|line| is_listed(line)).collect();
+    let (shown, other_pages) = pages.paginate(&["workflows"], &listed);
     Ok(html! {
         @if shown.is_empty() { p.empty { "There is no such case." } }
         @for lines in shown.chunk_by(|one, next| one.variant.declaration == next.variant.declaration) { section {

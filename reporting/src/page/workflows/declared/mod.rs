@@ -1,6 +1,6 @@
-//! The pages of declared workflows. They have the addresses of the guessed ones, and read the cache of a monitor.
+//! The pages of declared workflows. They replace the pages of guessed workflows at the same URLs, and read a monitor's cache.
 //!
-//! No count is shown before the whole log is judged. Until then a page shows the progress, and follows it.
+//! No count is shown before the whole log is judged. Until then, a page shows the progress and keeps it up to date.
 
 mod blind;
 pub(crate) mod elements;
@@ -22,9 +22,9 @@ use crate::{
 };
 
 /// How long a page waits for the newest events to be judged.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(400);
+pub(crate) const REFRESH_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Answers the addresses that declarations change; none for any other.
+/// Serves the paths whose pages depend on declarations. Returns `None` for any other path.
 pub(crate) fn route(
     context: &mut PageContext<'_>,
     sources: Sources<'_>,
@@ -33,13 +33,13 @@ pub(crate) fn route(
     let is_judged =
         matches!(path, [] | ["overview" | "waiting" | "workflows" | "workflow" | "map"] | ["variant" | "workflow", _]);
     let Some(monitor) = context.log.monitor().filter(|_| is_judged) else { return Ok(None) };
-    monitor.refresh(PATIENCE);
+    monitor.refresh(REFRESH_TIMEOUT);
     monitor.look(|snapshot, status| {
         let Sources { ask, campaigns, bus, .. } = sources;
-        let judged = Verdicts { snapshot, status, campaigns, ask, bus, violation: context.log.violation().cloned() };
-        let progress = progress(context, snapshot, status);
+        let verdicts = Verdicts { snapshot, status, campaigns, ask, bus, violation: context.log.violation().cloned() };
+        let progress = progress_card(context, snapshot, status);
         let sources = if status.has_caught_up {
-            Sources { judged: Some(&judged), ..sources }
+            Sources { judged: Some(&verdicts), ..sources }
         } else {
             Sources { progress: Some(&progress), ..sources }
         };
@@ -47,26 +47,26 @@ pub(crate) fn route(
         let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck" | blind::NOT_JUDGED));
         Ok(Some(match *path {
             [] | ["overview" | "waiting"] => Reply::page(overview::of(context, sources)?),
-            ["workflow"] => one::of_id(context, sources)?,
+            ["workflow"] => one::show_id(context, sources)?,
             _ if !status.has_caught_up => {
                 let body = html! { h1 { "Workflows" } (progress) };
-                let page = Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body));
+                let page = Reply::page(frame::item_page(context, frame::WORKFLOWS, "Workflows", &body));
                 Reply { status: if ask.get("as").is_some() { 503 } else { 200 }, ..page }
             }
-            ["workflow", event] => one::of_event(context, sources, event)?,
-            ["workflows"] if has_workflows || lists_problems => list::show(context, &judged)?,
+            ["workflow", event] => one::show_event(context, sources, event)?,
+            ["workflows"] if has_workflows || lists_problems => list::show(context, &verdicts)?,
             _ if !has_workflows => return Ok(None),
-            ["variant", id] => return Ok(variant::show(context, &judged, id)?.map(Reply::page)),
+            ["variant", id] => return Ok(variant::show(context, &verdicts, id)?.map(Reply::page)),
             _ => flow::show(context, ask, bus, Some(snapshot))?,
         }))
     })
 }
 
-fn progress(context: &PageContext<'_>, snapshot: &Snapshot<'_>, status: &Status) -> Markup {
-    let (done, all) = (snapshot.position().0, context.standing.end.0);
+fn progress_card(context: &PageContext<'_>, snapshot: &Snapshot<'_>, status: &Status) -> Markup {
+    let (done, total) = (snapshot.position().0, context.standing.end.0);
     html! { div.card.warn #judging role="status" {
         h3 { "Judging the log by " (snapshot.rules.name) }
-        p { (grouped(done)) " of " (grouped(all)) " events " (parts::bar(done, all.max(done))) }
+        p { (grouped(done)) " of " (grouped(total)) " events " (parts::bar(done, total.max(done))) }
         @if let Some(error) = &status.error { p { "It cannot go on: " (error) } }
         noscript { p { "Load this page again to see more." } }
     } }

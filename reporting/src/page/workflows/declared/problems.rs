@@ -1,4 +1,4 @@
-//! The violated and the stuck ids of the whole log: as a list, and the violated ones grouped by what they broke.
+//! Lists the violated and the stuck ids of the whole log. Violated ids are also grouped by what they broke.
 
 use dacapo_check::{Error, Group, Problem, Row, State, history::Inquiry};
 use dacapo_core::digest::digest_of;
@@ -10,17 +10,17 @@ use crate::{
     words::{count, grouped},
 };
 
-/// The groups of a card on the list of violated ids.
+/// On the list of violated ids, a card shows at most this many groups.
 const GROUPS_MAX: usize = 50;
 
-pub(super) fn number(row: &Row, state: State) -> u64 {
+pub(super) fn id_count(row: &Row, state: State) -> u64 {
     if state == State::Violated { row.violated } else { row.stuck }
 }
 
 impl Verdicts<'_> {
-    /// A card for each declaration that has violated ids, with at most so many groups.
+    /// Renders a card for each declaration that has violated ids, with at most `max` groups each.
     pub(crate) fn violated(&self, context: &PageContext<'_>, rows: &[Row], max: usize) -> Result<Markup, PageError> {
-        Ok(html! { @for broken in self.broken(rows, State::Violated)? { (self.card(context, &broken, max)?) } })
+        Ok(html! { @for broken in self.problem_ids(rows, State::Violated)? { (self.card(context, &broken, max)?) } })
     }
 
     pub(super) fn violated_list(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
@@ -28,14 +28,14 @@ impl Verdicts<'_> {
         Ok(html! { div #problems { (self.violated(context, rows, GROUPS_MAX)?) } (self.table(context, &page)) })
     }
 
-    /// The causes, and one page of ids: of the cause or the group that is asked for, or else of all.
+    /// Renders the causes of stuck ids, and one page of ids: those of the requested cause or group, or else all.
     pub(super) fn stuck_list(&self, context: &mut PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
         let (snapshot, (overview, _)) = (self.snapshot, attention::overview(context, self.bus)?);
         let mut found = Inquiry::new(context.log.store(), &context.standing, &overview).attention(Some(snapshot))?;
         found.causes.retain(|cause| !cause.ids.is_empty());
         let mut chosen = self.chosen_group(rows, State::Stuck)?;
-        if let Some(cause) = found.causes.iter().find(|it| self.ask.get("cause") == Some(&attention::name_of(it))) {
-            let ids = cause.declarations.iter().flat_map(|place| cause.ids.iter().map(|id| (*place, id.clone())));
+        if let Some(cause) = found.causes.iter().find(|it| self.ask.get("cause") == Some(&attention::cause_id(it))) {
+            let ids = cause.declarations.iter().flat_map(|index| cause.ids.iter().map(|id| (*index, id.clone())));
             chosen = Some(Choice { title: cause.words(), ids: ids.collect() });
         }
         let mut page = self.page(context, rows, State::Stuck, chosen)?;
@@ -49,16 +49,16 @@ impl Verdicts<'_> {
 
     fn chosen_group(&self, rows: &[Row], state: State) -> Result<Option<Choice>, PageError> {
         let Some(asked) = self.ask.get("group") else { return Ok(None) };
-        Ok(self.broken(rows, state)?.iter().find_map(|broken| {
-            let group = broken.groups.iter().find(|group| broken.id_of(group) == asked)?;
+        Ok(self.problem_ids(rows, state)?.iter().find_map(|broken| {
+            let group = broken.groups.iter().find(|group| broken.group_id(group) == asked)?;
             let ids = group.ids.iter().map(|id| (broken.declaration, id.clone())).collect();
             Some(Choice { title: group.message.clone(), ids })
         }))
     }
 
     fn page(&self, context: &PageContext<'_>, rows: &[Row], state: State, of: Option<Choice>) -> Result<Page, Error> {
-        let all = of.as_ref().map_or(rows.iter().map(|row| number(row, state) as usize).sum(), |it| it.ids.len());
-        let ((range, others), mut problems) = (self.pages(context).range_of(&["workflows"], all), Vec::new());
+        let all = of.as_ref().map_or(rows.iter().map(|row| id_count(row, state) as usize).sum(), |it| it.ids.len());
+        let ((range, others), mut problems) = (self.pages(context).page_range(&["workflows"], all), Vec::new());
         if let Some(Choice { title, ids }) = of {
             for (declaration, id) in &ids[range] {
                 problems.extend(self.snapshot.problem(*declaration, id)?);
@@ -68,37 +68,37 @@ impl Verdicts<'_> {
         let mut skipped = range.start as u64;
         for (declaration, row) in rows.iter().enumerate() {
             problems.extend(self.snapshot.problems(declaration, state, skipped, range.len() - problems.len())?);
-            skipped = skipped.saturating_sub(number(row, state));
+            skipped = skipped.saturating_sub(id_count(row, state));
         }
         Ok(Page { title: None, problems, others })
     }
 
-    fn broken(&self, rows: &[Row], state: State) -> Result<Vec<ProblemIds>, PageError> {
+    fn problem_ids(&self, rows: &[Row], state: State) -> Result<Vec<ProblemIds>, PageError> {
         let mut all = Vec::new();
-        for (declaration, row) in rows.iter().enumerate().filter(|(_, row)| number(row, state) > 0) {
+        for (declaration, row) in rows.iter().enumerate().filter(|(_, row)| id_count(row, state) > 0) {
             let groups = self.snapshot.groups(declaration, state)?;
-            all.push(ProblemIds { declaration, name: row.name.clone(), ids: number(row, state), groups });
+            all.push(ProblemIds { declaration, name: row.name.clone(), ids: id_count(row, state), groups });
         }
         Ok(all)
     }
 
     fn card(&self, context: &PageContext<'_>, broken: &ProblemIds, groups_max: usize) -> Result<Markup, PageError> {
         let oldest = self.snapshot.problems(broken.declaration, State::Violated, 0, 1)?;
-        let all = link(context, State::Violated);
+        let list_url = link(context, State::Violated);
         let shown = &broken.groups[..broken.groups.len().min(groups_max)];
         let others = broken.ids.saturating_sub(shown.iter().map(|group| group.ids.len() as u64).sum());
         Ok(html! { div.card.bad {
             h3 {
-                a href=(all) { (broken.name) ": " (grouped(broken.ids)) " violated" }
+                a href=(list_url) { (broken.name) ": " (grouped(broken.ids)) " violated" }
                 @if let Some(first) = oldest.first() { " " span.faint.small { "since " (self.since(first.since)) } }
             }
             @for group in shown { div {
-                @let link = format!("{all}&group={}#group", broken.id_of(group));
+                @let link = format!("{list_url}&group={}#group", broken.group_id(group));
                 p { a.chip.bad href=(link) { (count(group.ids.len() as u64, "id", "ids")) } " " strong { bdi { (group.message) } } " " code.faint { (group.line) } }
                 (attention::ids(context, &group.ids, &link))
-                (self.replay(&broken.name, &group.ids[0])?)
+                (self.replay_offer(&broken.name, &group.ids[0])?)
             } }
-            @if others > 0 { p { a href=(all) { (count(others, "further id", "further ids")) } } }
+            @if others > 0 { p { a href=(list_url) { (count(others, "further id", "further ids")) } } }
         } })
     }
 
@@ -128,13 +128,14 @@ struct ProblemIds {
 }
 
 struct Page {
-    /// That of a choice, and the address of all ids.
+    /// For a chosen group or cause: its title, and the URL of the list of all ids.
     title: Option<(String, String)>,
     problems: Vec<Problem>,
+    /// The links to the previous and next pages.
     others: Markup,
 }
 
-/// The ids of one group or cause, each with the place of its declaration.
+/// The ids of one group or cause, each with the index of its declaration.
 struct Choice {
     title: String,
     ids: Vec<(usize, String)>,
@@ -145,8 +146,8 @@ fn link(context: &PageContext<'_>, state: State) -> String {
 }
 
 impl ProblemIds {
-    /// The name of a group in addresses.
-    fn id_of(&self, group: &Group) -> String {
+    /// Returns the group's id, which is the value of `?group=`.
+    fn group_id(&self, group: &Group) -> String {
         format!("{:016x}", digest_of(0, &(&self.name, &group.line, &group.wording)))
     }
 }

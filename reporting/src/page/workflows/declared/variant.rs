@@ -12,13 +12,13 @@ use crate::{
     words::grouped,
 };
 
-/// The page; none if no case has this variant now.
+/// Renders the page, or returns `None` if no case currently has this variant.
 pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -> Result<Option<Markup>, PageError> {
     let (snapshot, selection, pages) = (judged.snapshot, judged.selection()?, judged.pages(context));
     let all = snapshot.variants(selection, &State::ALL)?;
     let Some(variant) = all.iter().find(|variant| judged.variant_id(variant) == id) else { return Ok(None) };
     let total: u64 = all.iter().filter(|other| other.declaration == variant.declaration).map(|it| it.count).sum();
-    let (range, other_pages) = pages.range_of(&["variant", id], variant.count as usize);
+    let (range, other_pages) = pages.page_range(&["variant", id], variant.count as usize);
     let path = snapshot.path(variant)?;
     let title = title(&path, variant.state);
     let body = html! {
@@ -44,5 +44,5 @@ pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -
         } }
         (other_pages)
     };
-    Ok(Some(frame::of_list(context, frame::WORKFLOWS, &title, &body)))
+    Ok(Some(frame::item_page(context, frame::WORKFLOWS, &title, &body)))
 }

@@ -1,4 +1,4 @@
-//! Which id a search, a key or an event leads to.
+//! Resolves a search, a key or an event to an id, and builds the URL of that id's page.
 
 use std::sync::Arc;
 
@@ -12,16 +12,16 @@ use crate::{
     words::encoded,
 };
 
-/// Causes of an event that are asked for their ids, and events at each end of a key.
-const ASKED_MAX: usize = 50;
+/// To find an id, at most this many causes of an event, or newest events of a key, are inspected.
+const INSPECTED_MAX: usize = 50;
 
-/// The address of an id's page.
+/// Returns the URL of an id's page.
 pub(crate) fn id_link(context: &PageContext<'_>, id: &str) -> String {
     format!("{}?key={}", context.link(&["workflow"]), encoded(id))
 }
 
-/// The address of the id or key that a search names, if that is all it does. A filter stays a filter.
-pub(crate) fn searched(context: &mut PageContext<'_>, ask: &Ask) -> Result<Option<String>, PageError> {
+/// Returns the URL of an id's page if the search is nothing but that id or key. Any other filter gives `None`.
+pub(crate) fn search_redirect(context: &mut PageContext<'_>, ask: &Ask) -> Result<Option<String>, PageError> {
     let (Some(typed), 1) = (ask.get("q"), ask.parameters.len()) else { return Ok(None) };
     let terms = context.filter(typed).map(|filter| filter.terms).unwrap_or_default();
     if terms.iter().any(|term| term.negated || !matches!(term.what, What::Text(_))) {
@@ -34,7 +34,7 @@ pub(crate) fn searched(context: &mut PageContext<'_>, ask: &Ask) -> Result<Optio
     Ok(id.map(|id| id_link(context, id)))
 }
 
-/// The text, or else the same without spaces around it, if that is an id or a key.
+/// Returns `typed`, or else `typed` without surrounding spaces, if that is a known id or key.
 pub(super) fn known_id<'t>(
     context: &mut PageContext<'_>,
     snapshot: Option<&Snapshot<'_>>,
@@ -55,7 +55,7 @@ pub(super) fn known_id<'t>(
     Ok(None)
 }
 
-/// The id of a key that is no id itself: the one that its first event and all its newest steps have.
+/// For a key that is not itself an id, returns the id that its first event and all its newest steps share.
 pub(super) fn id_of_key(
     context: &mut PageContext<'_>,
     snapshot: &Snapshot<'_>,
@@ -65,12 +65,12 @@ pub(super) fn id_of_key(
     let (first, _) = context.log.key(&key, Version::ZERO, 1)?;
     let Some(id) = first.first().and_then(|event| workflow_ids(snapshot, event).pop()) else { return Ok(None) };
     let newest =
-        context.log.ask(&Query { key: Some(key), newest_first: true, limit: ASKED_MAX, ..Query::default() })?;
+        context.log.ask(&Query { key: Some(key), newest_first: true, limit: INSPECTED_MAX, ..Query::default() })?;
     let is_only_id = newest.events.iter().flat_map(|event| workflow_ids(snapshot, event)).all(|other| other == id);
     Ok((is_only_id && snapshot.dossier(&id)?.is_some()).then_some(id))
 }
 
-/// The id that a declared workflow gives an event or its nearest cause, or else the event's key if that is such an id.
+/// Returns the id that a declared workflow gives to the event or its nearest cause, or else the event's key if that is an id.
 pub(super) fn id_of_event(
     context: &mut PageContext<'_>,
     snapshot: &Snapshot<'_>,
@@ -80,7 +80,7 @@ pub(super) fn id_of_event(
         return Ok(None);
     }
     let (mut ids, mut event) = (Vec::new(), Arc::clone(asked));
-    for _ in 0..ASKED_MAX {
+    for _ in 0..INSPECTED_MAX {
         ids = workflow_ids(snapshot, &event);
         let Some(cause) = event.causation.as_ref().filter(|_| ids.is_empty()) else { break };
         let Some(cause) = context.log.event(cause)? else { break };

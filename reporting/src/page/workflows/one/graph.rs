@@ -1,5 +1,5 @@
-//! The graph of an id: a row for each event in the order of the log, with rails from causes to effects. What is still
-//! awaited stands below them.
+//! The graph of an id: one row for each event, in log order, with lines ("rails") from causes to effects.
+//! Whatever is still awaited is listed below the events.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,17 +15,17 @@ use super::IdFacts;
 use crate::{
     page::{
         PageContext, PageError, parts,
-        rails::{Annotator, Handlers, awaited_row, fold_words, with_refusals},
+        rails::{Annotator, Handlers, awaited_row, folded_label, with_refusals},
         violations::breaking_position,
     },
     words::{count, grouped},
 };
 
-/// Shared correlations that the note below the graph names.
+/// The note below the graph names at most this many correlations that are shared with other ids.
 const SHARED_NAMED_MAX: usize = 3;
 
 pub(super) fn show(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Markup, PageError> {
-    let (history, rows) = (facts.history, rows(context, facts)?);
+    let (history, rows) = (facts.history, build_rows(context, facts)?);
     let correlations: BTreeSet<&CorrelationId> = history.events.iter().map(|event| &event.correlation).collect();
     Ok(html! { section #history {
         h2 {
@@ -43,7 +43,7 @@ pub(super) fn show(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result
     } })
 }
 
-fn rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<Row>, PageError> {
+fn build_rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<Row>, PageError> {
     let IdFacts { id, history, problems, .. } = *facts;
     let events = with_refusals(context, id, &history.events)?;
     let (causes, waits) = (causes::among(&events), &history.waits);
@@ -63,11 +63,11 @@ fn rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<Row>, 
         match line {
             Line::Event { index, cause } => {
                 let row = event_rows.row(index, cause, &annotator.notes(&events[index], cause.is_none()));
-                awaited.extend(annotator.awaited(&events[index], rows.len(), row.colour));
+                awaited.extend(annotator.awaited_rows(&events[index], rows.len(), row.colour));
                 rows.push(row);
             }
             Line::Fold { first, events: number, is_repeat } => {
-                rows.push(fold(context, &events[first..], number, is_repeat));
+                rows.push(collapsed_row(context, &events[first..], number, is_repeat));
             }
         }
     }
@@ -82,9 +82,9 @@ fn rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<Row>, 
     Ok(rows)
 }
 
-/// Stands for so many of these events. It leads to the page of the key on which they begin.
-fn fold(context: &PageContext<'_>, events: &[Arc<Event>], number: usize, is_repeat: bool) -> Row {
+/// Builds the row that replaces `number` collapsed events. It links to the page of the key on which they begin.
+fn collapsed_row(context: &PageContext<'_>, events: &[Arc<Event>], number: usize, is_repeat: bool) -> Row {
     let step = events.iter().find(|event| !is_bookkeeping(&event.event_type)).unwrap_or(&events[0]);
     let link = format!("{}?after={}", context.link(&["key", step.key.as_str()]), step.version.0.saturating_sub(1));
-    Row::new(None, Tone::Fold, html! { p { a href=(link) { (fold_words(number, is_repeat)) } } })
+    Row::new(None, Tone::Fold, html! { p { a href=(link) { (folded_label(number, is_repeat)) } } })
 }

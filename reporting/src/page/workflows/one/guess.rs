@@ -1,4 +1,4 @@
-//! The guessed workflow of an id that no declared one has, beside the others of the log.
+//! Guesses the workflow of an id that belongs to no declared workflow, and compares it with the others in the log.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::{
     workflows::{Workflow, WorkflowCounts},
 };
 
-/// A key with more events is like no other, so a comparison is not worth its reads.
+/// A key with more events than this resembles no other, so a comparison is not worth the reads.
 const KEY_EVENTS_MAX: usize = 100;
 
 pub(super) struct Guess {
@@ -27,36 +27,36 @@ pub(super) struct Guess {
 }
 
 impl Guess {
-    /// None unless the key has one workflow, and that is about this key.
+    /// Returns `None` unless the key has exactly one workflow, and that workflow is about this key.
     pub(super) fn of_key(context: &mut PageContext<'_>, ask: &Ask, key: &Key) -> Result<Option<Self>, PageError> {
         let (events, head) = context.log.key(key, Version::ZERO, KEY_EVENTS_MAX)?;
         let step = events.iter().find(|event| !is_bookkeeping(&event.event_type));
         let Some(step) = step.filter(|_| head.0 <= KEY_EVENTS_MAX as u64) else { return Ok(None) };
         let Some(guess) = Self::of_event(context, ask, step)? else { return Ok(None) };
-        Ok((guess.workflow.key == *key && guess.has_all_of(context, key)?).then_some(guess))
+        Ok((guess.workflow.key == *key && guess.owns_key(context, key)?).then_some(guess))
     }
 
-    /// None for bookkeeping, and for a batch, which the guess takes for one workflow.
+    /// Returns `None` for a bookkeeping event, and for a batch, which the guess would mistake for a single workflow.
     pub(super) fn of_event(
         context: &mut PageContext<'_>,
         ask: &Ask,
         event: &Arc<Event>,
     ) -> Result<Option<Self>, PageError> {
-        let span = span::asked(context, ask)?;
+        let span = span::parse(context, ask)?;
         let mut counts = WorkflowCounts::of(context.log, &context.standing, span, Some(event))?;
         let workflow = counts.focus.take().filter(|workflow| !is_batch(workflow));
         Ok(workflow.map(|workflow| Self { workflow, counts }))
     }
 
-    /// Whether the workflow has the first steps of a key and the newest, and so shares it with no other.
-    pub(super) fn has_all_of(&self, context: &mut PageContext<'_>, key: &Key) -> Result<bool, PageError> {
+    /// Whether the workflow contains the first and the newest steps of `key`, and so shares the key with no other workflow.
+    pub(super) fn owns_key(&self, context: &mut PageContext<'_>, key: &Key) -> Result<bool, PageError> {
         for newest_first in [false, true] {
             let query = Query { key: Some(key.clone()), newest_first, limit: KEY_EVENTS_MAX, ..Query::default() };
-            let is_its = |event: &Arc<Event>| {
+            let belongs = |event: &Arc<Event>| {
                 let found = self.workflow.events.binary_search_by_key(&event.position, |own| own.position);
                 found.is_ok() || is_bookkeeping(&event.event_type)
             };
-            if !context.log.ask(&query)?.events.iter().all(is_its) {
+            if !context.log.ask(&query)?.events.iter().all(belongs) {
                 return Ok(false);
             }
         }
@@ -65,12 +65,12 @@ impl Guess {
 
     pub(super) fn section(&self, pages: &Pages<'_>) -> Markup {
         let Self { workflow, counts } = self;
-        let alike = counts.rows().find(|(_, row)| row.is_like(workflow));
+        let same_variant = counts.rows().find(|(_, row)| row.matches(workflow));
         html! {
             h2 { "Among the other workflows" }
             p {
                 "No declared workflow has these events, so their grouping is a guess. "
-                @if let Some((beginning, row)) = alike {
+                @if let Some((beginning, row)) = same_variant {
                     a href=(pages.variant_link(row)) { (count(row.workflows.len() as u64, "workflow", "workflows")) } " went this way (" (share(beginning, row)) ")."
                 }
             }
@@ -81,7 +81,7 @@ impl Guess {
     }
 }
 
-/// Whether the type of its beginning was published on another key too.
+/// Whether the type of the workflow's first event was also published on another key.
 fn is_batch(workflow: &Workflow) -> bool {
     let first = workflow.first();
     let mut published = workflow.events.iter().filter(|event| event.causation.is_none());

@@ -14,19 +14,19 @@ use crate::page::{
     },
 };
 
-/// It limits the reads of one page.
+/// At most this many problems of other ids are looked up, which limits the reads for one page.
 const PROBLEMS_MAX: usize = 12;
 
 pub(super) struct Judgement<'a> {
     pub(super) judged: &'a Verdicts<'a>,
     pub(super) dossier: Dossier,
-    /// Its own.
+    /// The id's own problems.
     pub(super) problems: Vec<Problem>,
 }
 
-/// How an id stands with one declaration.
+/// The state of an id under one declaration.
 pub(super) struct RuleStatus<'a> {
-    pub(super) place: usize,
+    pub(super) index: usize,
     pub(super) declaration: &'a Declaration,
     pub(super) record: &'a Record,
     pub(super) state: State,
@@ -46,19 +46,19 @@ impl<'a> Judgement<'a> {
         Ok(Self { judged, dossier, problems })
     }
 
-    /// For a guessed workflow on a key that it shares with others.
+    /// Creates an empty judgement, for a guessed workflow whose key is shared with other workflows.
     pub(super) fn without_id(judged: &'a Verdicts<'a>) -> Self {
         Self { judged, dossier: Dossier::default(), problems: Vec::new() }
     }
 
     pub(super) fn statuses(&self) -> impl Iterator<Item = RuleStatus<'_>> {
         let snapshot = self.judged.snapshot;
-        self.dossier.records.iter().map(move |(&place, record)| {
-            let ((state, since), declaration) = (snapshot.standing(place, record), &snapshot.rules.list()[place]);
-            // A run may know more than its log shows.
+        self.dossier.records.iter().map(move |(&index, record)| {
+            let ((state, since), declaration) = (snapshot.standing(index, record), &snapshot.rules.list()[index]);
+            // A recorded run may have found a violation that its log alone does not show.
             let problem = self.problems.iter().find(|problem| problem.invariant == declaration.name);
             let state = problem.map_or(state, |problem| if problem.is_stuck { State::Stuck } else { State::Violated });
-            RuleStatus { place, declaration, record, state, since }
+            RuleStatus { index, declaration, record, state, since }
         })
     }
 
@@ -66,7 +66,7 @@ impl<'a> Judgement<'a> {
         self.statuses().any(|status| status.declaration.steps().is_some())
     }
 
-    /// An invariant may know the same events by another id, such as that of a payment or a shelf.
+    /// Returns the id's problems, then those of other ids that involve its events, such as a payment's or a shelf's id.
     pub(super) fn with_problems_of_others(&self, history: &History) -> Result<Vec<Problem>, PageError> {
         let newest_first = history.events.iter().rev().map(|event| event.position);
         let mut others = self.judged.snapshot.problems_among(newest_first, PROBLEMS_MAX)?;
@@ -79,8 +79,8 @@ impl<'a> Judgement<'a> {
         let snapshot = self.judged.snapshot;
         html! { @if !self.dossier.records.is_empty() {
             h2 { "Judged by" }
-            div.cards #rules { @for RuleStatus { place, declaration, record, state, .. } in self.statuses() {
-                @let case = snapshot.newest_case(place, record);
+            div.cards #rules { @for RuleStatus { index, declaration, record, state, .. } in self.statuses() {
+                @let case = snapshot.newest_case(index, record);
                 div.card {
                     h3 {
                         (declaration.name) " " (chip(state))
@@ -89,12 +89,12 @@ impl<'a> Judgement<'a> {
                     }
                     @if let Some((path, state)) = case {
                         (steps(path))
-                        p { a href=(context.link(&["variant", &snapshot.variant_id(place, state, digest_of(0, path))])) { "All that went this way" } }
+                        p { a href=(context.link(&["variant", &snapshot.variant_id(index, state, digest_of(0, path))])) { "All that went this way" } }
                     }
                 }
-                // The verdict has the replay of a failure.
-                @if let Some((path, of_case)) = case.filter(|(path, _)| !(state.is_problem() && self.judged.has_failed(place, path))) {
-                    (self.judged.simulation_card(place, path, of_case))
+                // If a simulation has failed in the same way, the verdict at the top already offers its replay.
+                @if let Some((path, case_state)) = case.filter(|(path, _)| !(state.is_problem() && self.judged.has_failed(index, path))) {
+                    (self.judged.simulation_card(index, path, case_state))
                 }
             } }
         } }
@@ -102,7 +102,7 @@ impl<'a> Judgement<'a> {
 }
 
 impl RuleStatus<'_> {
-    /// The steps that its workflow waits for: those that may come next, or else the endings. None if it waits for nothing.
+    /// Names the steps that the workflow waits for: those that may come next, or else the endings. `None` if it is not waiting.
     pub(super) fn awaited_steps(&self) -> Option<String> {
         let steps = self.declaration.steps()?;
         if !matches!(self.state, State::Stuck | State::Open | State::Waiting) {
@@ -113,7 +113,7 @@ impl RuleStatus<'_> {
         (!names.is_empty()).then(|| names.join(" or "))
     }
 
-    /// When it is stuck, or has become so.
+    /// Returns the time at which the id becomes stuck, or became stuck.
     pub(super) fn deadline(&self) -> Option<WallTime> {
         let within = self.declaration.within.filter(|_| matches!(self.state, State::Stuck | State::Open))?;
         Some(WallTime(self.since.0.saturating_add(within.as_micros().try_into().ok()?)))

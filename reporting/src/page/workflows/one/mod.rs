@@ -21,7 +21,7 @@ use dacapo_check::{
 use dacapo_core::Key;
 use maud::{Markup, html};
 
-pub(crate) use self::address::{id_link, searched};
+pub(crate) use self::address::{id_link, search_redirect};
 use self::{guess::Guess, judgement::Judgement};
 use super::{declared::Verdicts, elements::Pages};
 use crate::{
@@ -32,14 +32,14 @@ use crate::{
     workflows::Campaigns,
 };
 
-/// What a page is made from, besides the log.
+/// What a page is rendered from, besides the log.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
     pub(crate) ask: &'a Ask,
     pub(crate) campaigns: &'a Campaigns,
     pub(crate) bus: Option<&'a dyn RunningBus>,
     pub(crate) judged: Option<&'a Verdicts<'a>>,
-    /// Stands for the verdicts while the log is being judged.
+    /// The progress card, which is shown instead of the verdicts while the log is being judged.
     pub(crate) progress: Option<&'a Markup>,
 }
 
@@ -47,32 +47,32 @@ pub(crate) struct Sources<'a> {
 struct IdFacts<'a> {
     id: &'a str,
     history: &'a History,
-    /// Its own, and then those of other ids that its events have a part in.
+    /// The id's own problems, followed by those of other ids in which its events are involved.
     problems: &'a [Problem],
     judgement: Option<&'a Judgement<'a>>,
 }
 
 impl<'a> Sources<'a> {
-    /// Those of a log without declarations.
+    /// Creates the sources for a log without declarations.
     pub(crate) fn new(ask: &'a Ask, campaigns: &'a Campaigns, bus: Option<&'a dyn RunningBus>) -> Self {
         Self { ask, campaigns, bus, judged: None, progress: None }
     }
 }
 
-/// Answers `/workflow?key=`. A text that is no id and no key leads to a search for it.
-pub(crate) fn of_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Reply, PageError> {
-    let typed = sources.ask.get("key").unwrap_or_default();
+/// Serves `/workflow?key=`. Text that is neither an id nor a key redirects to a search for that text.
+pub(crate) fn show_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Reply, PageError> {
+    let input = sources.ask.get("key").unwrap_or_default();
     let snapshot = sources.judged.map(|judged| judged.snapshot);
-    let Some(id) = address::known_id(context, snapshot, typed)? else {
+    let Some(id) = address::known_id(context, snapshot, input)? else {
         return Ok(match sources.progress {
-            Some(progress) => Reply::page(frame::of_list(context, frame::WORKFLOWS, typed, progress)),
-            None => Reply::to(context.table(typed.trim())),
+            Some(progress) => Reply::page(frame::item_page(context, frame::WORKFLOWS, input, progress)),
+            None => Reply::redirect(context.table(input.trim())),
         });
     };
     if let Some(snapshot) = snapshot
         && let Some(declared) = address::id_of_key(context, snapshot, id)?
     {
-        return Ok(Reply::to(id_link(context, &declared)));
+        return Ok(Reply::redirect(id_link(context, &declared)));
     }
     let judgement = sources.judged.map(|judged| Judgement::of(judged, id)).transpose()?;
     let key = Key::new(id.to_owned()).ok();
@@ -84,25 +84,25 @@ pub(crate) fn of_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Resu
     page(context, sources, Subject::new(id, key), judgement.as_ref(), guess.as_ref())
 }
 
-/// Answers `/workflow/{event}`. It leads to the id of the event, unless only a guess tells which events belong together.
-pub(crate) fn of_event(context: &mut PageContext<'_>, sources: Sources<'_>, id: &str) -> Result<Reply, PageError> {
+/// Serves `/workflow/{event}`. Redirects to the event's id, unless only a guess can tell which events belong together.
+pub(crate) fn show_event(context: &mut PageContext<'_>, sources: Sources<'_>, id: &str) -> Result<Reply, PageError> {
     let event = event::find(context, id)?;
     if let Some(judged) = sources.judged
         && let Some(declared) = address::id_of_event(context, judged.snapshot, &event)?
     {
-        return Ok(Reply::to(id_link(context, &declared)));
+        return Ok(Reply::redirect(id_link(context, &declared)));
     }
     let Some(guess) = Guess::of_event(context, sources.ask, &event)? else {
-        return Ok(Reply::to(id_link(context, event.key.as_str())));
+        return Ok(Reply::redirect(id_link(context, event.key.as_str())));
     };
     let key = &guess.workflow.key;
-    let owned = guess.has_all_of(context, key)?.then(|| key.clone());
+    let own_key = guess.owns_key(context, key)?.then(|| key.clone());
     let judgement = match sources.judged {
-        Some(judged) if owned.is_some() => Some(Judgement::of(judged, key.as_str())?),
+        Some(judged) if own_key.is_some() => Some(Judgement::of(judged, key.as_str())?),
         Some(judged) => Some(Judgement::without_id(judged)),
         None => None,
     };
-    page(context, sources, Subject::new(key.as_str(), owned), judgement.as_ref(), Some(&guess))
+    page(context, sources, Subject::new(key.as_str(), own_key), judgement.as_ref(), Some(&guess))
 }
 
 fn page<'a>(
@@ -120,7 +120,7 @@ fn page<'a>(
         subject.lacks_events |= guess.workflow.is_partial || guess.workflow.has_more;
     }
     let mut history = History::read(context.log.store(), &context.standing, &subject)?;
-    // If the bus cannot tell, the page has what the store knows.
+    // If the bus does not respond, the page shows only what the store knows.
     if let Some(Ok(overview)) =
         sources.bus.filter(|_| history.waits.iter().any(Wait::is_of_service)).map(RunningBus::overview)
     {
@@ -136,7 +136,7 @@ fn page<'a>(
     let graph = graph::show(context, &facts)?;
     let pages = Pages { context, ask: sources.ask, campaigns: sources.campaigns };
     let mut findings = verdict::findings(context, &facts, sources.bus)?;
-    // Before its verdict is known, no id is called at rest.
+    // While the log is still being judged, the page must not say that the id is at rest.
     findings.retain(|finding| sources.progress.is_none() || finding.rank != verdict::Rank::Neutral);
     let body = html! { div.one {
         (pages.crumbs("One id"))
@@ -154,10 +154,10 @@ fn page<'a>(
         @if let Some(judgement) = facts.judgement { (judgement.section(context)) }
         @if let Some(guess) = guess { (guess.section(&pages)) }
     } };
-    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, facts.id, &body)))
+    Ok(Reply::page(frame::item_page(context, frame::WORKFLOWS, facts.id, &body)))
 }
 
-/// A search for a text. Its quotation marks keep it from leading back to the id.
+/// Builds a filter that searches for `text`. It is quoted, so that the search does not redirect back to the id's page.
 fn text_filter(text: &str) -> String {
     Filter { terms: vec![Term { negated: false, what: What::Text(text.to_owned()) }] }.to_string()
 }

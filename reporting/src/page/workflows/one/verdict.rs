@@ -1,6 +1,6 @@
-//! The words at the top of an id's page. They say what is wrong and why, so that nobody has to read the graph for it.
+//! The cards at the top of an id's page. They say what is wrong and why, so that nobody has to work it out from the graph.
 //!
-//! * Each source adds its findings, and their [`Rank`] orders them. A cause stands before its symptom.
+//! * Each source adds its findings, which are sorted by [`Rank`]. A cause comes before its symptom.
 //! * Red means that something is wrong, amber that something is awaited, and green that a declaration holds.
 //! * A page that has found something wrong shows no green.
 
@@ -23,10 +23,10 @@ use crate::{
     site::RunningBus,
 };
 
-/// So many events fit on a screen, so nobody needs a link to one of them.
+/// Up to this many events fit on a screen, so no link to one of them is needed.
 const SHORT_EVENTS_MAX: usize = 12;
 
-/// The most urgent first.
+/// The urgency of a finding, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     Violated,
@@ -37,12 +37,12 @@ pub(super) enum Rank {
     NotJudged,
     Timer,
     Open,
-    /// Nothing is wrong, and nothing is promised.
+    /// Nothing is wrong, but no declaration confirms that either.
     Neutral,
     Holds,
 }
 
-/// One card.
+/// The content of one card.
 pub(super) struct Finding {
     pub(super) rank: Rank,
     /// A word or two.
@@ -70,14 +70,14 @@ pub(super) fn findings(
     let mut all: Vec<Finding> =
         facts.history.waits.iter().map(|wait| waiting::finding(context, facts.id, bus, wait)).collect();
     for problem in facts.problems {
-        all.push(of_problem(context, facts, problem)?);
+        all.push(problem_finding(context, facts, problem)?);
     }
     if let Some(judgement) = facts.judgement {
-        all.extend(judgement.statuses().filter_map(|status| of_not_judged(&status)));
-        all.extend(judgement.statuses().filter_map(|status| of_status(judgement, &status)));
+        all.extend(judgement.statuses().filter_map(|status| unjudged_finding(&status)));
+        all.extend(judgement.statuses().filter_map(|status| status_finding(judgement, &status)));
     }
     if all.is_empty() {
-        all.extend(last_step(context, facts));
+        all.extend(at_rest_finding(context, facts));
     }
     all.sort_by_key(|finding| finding.rank);
     if all.first().is_some_and(|worst| worst.rank <= Rank::NotJudged) {
@@ -93,7 +93,7 @@ pub(super) fn cards(findings: &[Finding]) -> Markup {
     } } } }
 }
 
-fn of_problem(context: &PageContext<'_>, facts: &IdFacts<'_>, problem: &Problem) -> Result<Finding, PageError> {
+fn problem_finding(context: &PageContext<'_>, facts: &IdFacts<'_>, problem: &Problem) -> Result<Finding, PageError> {
     let breaking = breaking_position(problem).and_then(|position| facts.history.index_of(position));
     let is_own = problem.id == facts.id;
     let mut statuses = facts.judgement.iter().flat_map(|judgement| judgement.statuses());
@@ -107,7 +107,7 @@ fn of_problem(context: &PageContext<'_>, facts: &IdFacts<'_>, problem: &Problem)
             @if let Some(steps) = status.as_ref().and_then(RuleStatus::awaited_steps) { " It still awaits " strong { (steps) } "." }
         }
         @if let Some(index) = breaking { p {
-            (origin(context, facts.history, index)) (overtaken(context, facts.history, index))
+            (describe_origin(context, facts.history, index)) (describe_race(context, facts.history, index))
             @if facts.history.events.len() > SHORT_EVENTS_MAX {
                 " " a href={ "#" (anchor(facts.history.events[index].position)) } { "Show it below" }
             }
@@ -116,14 +116,14 @@ fn of_problem(context: &PageContext<'_>, facts: &IdFacts<'_>, problem: &Problem)
             "The rule has read " (elements::id(context, &lookup.id)) ": "
             @match &lookup.state { Some(state) => code { bdi { (state) } }, None => "it had no event", }
         } }
-        @if let Some(judgement) = facts.judgement { (judgement.judged.replay(&problem.invariant, &problem.id)?) }
+        @if let Some(judgement) = facts.judgement { (judgement.judged.replay_offer(&problem.invariant, &problem.id)?) }
     };
     let (rank, label) = if problem.is_stuck { (Rank::Stuck, "Stuck") } else { (Rank::Violated, "Violated") };
     Ok(Finding { rank, label, headline: html! { bdi { (problem.message) } }, details })
 }
 
-/// An id may be violated, and not judged from a later event on.
-fn of_not_judged(status: &RuleStatus<'_>) -> Option<Finding> {
+/// Reports from which position the id is not judged. An id may be violated first, and not judged from a later event on.
+fn unjudged_finding(status: &RuleStatus<'_>) -> Option<Finding> {
     let (position, reason) = status.record.not_judged()?;
     let headline = html! { (status.declaration.name) " says nothing about it from position " (position) " on" };
     Some(Finding {
@@ -134,8 +134,8 @@ fn of_not_judged(status: &RuleStatus<'_>) -> Option<Finding> {
     })
 }
 
-/// None for an id that is violated, stuck or not judged, which has another finding.
-fn of_status(judgement: &Judgement<'_>, status: &RuleStatus<'_>) -> Option<Finding> {
+/// Returns `None` for an id that is violated, stuck or not judged, because that has a finding of its own.
+fn status_finding(judgement: &Judgement<'_>, status: &RuleStatus<'_>) -> Option<Finding> {
     let (name, entry) = (&status.declaration.name, &status.record.entry);
     let (rank, label, headline, details) = match status.state {
         State::Violated | State::Stuck | State::NotJudged => return None,
@@ -152,11 +152,11 @@ fn of_status(judgement: &Judgement<'_>, status: &RuleStatus<'_>) -> Option<Findi
             (Rank::Open, "Open", headline, details)
         }
         State::Accepted => {
-            let reasons = judgement.judged.snapshot.rules.reasons(status.place).join("; ");
+            let reasons = judgement.judged.snapshot.rules.reasons(status.index).join("; ");
             (Rank::Neutral, "Accepted", html! { "It has broken " (name) }, html! { p { bdi { (reasons) } } })
         }
         State::Satisfied => {
-            // The list below has the invariants that hold.
+            // Only workflows get a card. The invariants that hold are listed further down the page.
             let ending = entry.step.as_ref()?;
             let details =
                 html! { p { "The rule " strong { (name) } " holds" @if entry.is_late { ", but it was late" } "." } };
@@ -166,15 +166,15 @@ fn of_status(judgement: &Judgement<'_>, status: &RuleStatus<'_>) -> Option<Findi
     Some(Finding { rank, label, headline, details })
 }
 
-/// What is said if nothing is wrong, and no declared workflow knows how the id ends.
-fn last_step(context: &PageContext<'_>, facts: &IdFacts<'_>) -> Option<Finding> {
+/// Returns the finding to show if nothing is wrong and no declared workflow says how the id ends.
+fn at_rest_finding(context: &PageContext<'_>, facts: &IdFacts<'_>) -> Option<Finding> {
     let history = facts.history;
     let newest = history.steps().next_back().or(history.events.last())?;
-    // Of the events of the last commit, the one on its own key says most.
+    // Among the events of the last commit, the one on the id's own key is the most informative.
     let mut last_commit = history.steps().rev().take_while(|step| step.time == newest.time);
     let last = last_commit.find(|step| step.key.as_str() == facts.id).unwrap_or(newest);
     let details = html! {
-        p { (origin(context, history, history.index_of(last.position)?)) " " (data(context, last)) }
+        p { (describe_origin(context, history, history.index_of(last.position)?)) " " (data(context, last)) }
         p.faint.dated {
             "Since " (parts::time(last.time)) ", no service, call or timer has work for it"
             @if history.is_partial { ", as far as it was read" } ". No declared workflow says whether this is an ending."
@@ -185,7 +185,7 @@ fn last_step(context: &PageContext<'_>, facts: &IdFacts<'_>) -> Option<Finding> 
 }
 
 /// Says who wrote an event, and why.
-fn origin(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
+fn describe_origin(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
     let event = &history.events[index];
     let cause = history.causes[index].map(|cause| &history.events[cause]);
     let request = cause.and_then(|cause| Answered::of(cause)?.request);
@@ -209,7 +209,7 @@ fn origin(context: &PageContext<'_>, history: &History, index: usize) -> Markup 
 }
 
 /// Names the step of another correlation that came between an event and its cause. That is how a race looks in a log.
-fn overtaken(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
+fn describe_race(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
     let event = &history.events[index];
     let Some(cause) = history.causes[index].map(|cause| &history.events[cause]) else { return html! {} };
     let is_between = |step: &Event| cause.position < step.position && step.position < event.position;
@@ -217,7 +217,7 @@ fn overtaken(context: &PageContext<'_>, history: &History, index: usize) -> Mark
     html! { @if let Some(other) = other { " " (link(context, other)) " came between the two." } }
 }
 
-/// What an event says, if it has data.
+/// Renders a summary of the event's data, if it has any.
 pub(super) fn data(context: &PageContext<'_>, event: &Event) -> Markup {
     html! { @if event.data.as_str() != "null" { bdi.data { (summary(context.declared, event)) } } }
 }

@@ -1,4 +1,4 @@
-//! What an id waits for, or where it has stopped. The headline has the words of the overview.
+//! Says what an id waits for, or where it has stopped. The headline uses the same wording as the overview.
 
 use dacapo_check::history::{Reason, Wait};
 use dacapo_picture::causes::Call;
@@ -21,7 +21,7 @@ pub(super) fn finding(context: &PageContext<'_>, id: &str, bus: Option<&dyn Runn
     };
     let details = html! {
         @if let Reason::Parked { error, .. } = &wait.reason { p.error { bdi { (error) } } }
-        p { (sentence(context, wait)) }
+        p { (describe_wait(context, wait)) }
         @if let Reason::Parked { service, .. } = &wait.reason { (parts::retry(context, service, &wait.event.key, bus)) }
         @if wait.is_of_service() && bus.is_none() && context.live {
             p.faint { "The log does not say whether an instance is connected, or how a call's last attempt ended. For that, start the viewer with " code { "--bus" } " and the address of the bus." }
@@ -30,7 +30,7 @@ pub(super) fn finding(context: &PageContext<'_>, id: &str, bus: Option<&dyn Runn
     Finding { rank, label, headline: html! { (wait.words(id)) }, details }
 }
 
-fn sentence(context: &PageContext<'_>, wait: &Wait) -> Markup {
+fn describe_wait(context: &PageContext<'_>, wait: &Wait) -> Markup {
     let (event, key) = (&*wait.event, parts::key(context, &wait.event.key));
     let due = wait.due.map(|due| html! { span.dated { (parts::time(due)) } });
     html! { @match (&wait.reason, &wait.failure) {
