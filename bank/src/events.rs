@@ -20,7 +20,7 @@ use crate::{
     money::Pence,
 };
 
-/// A payload with its type.
+/// The payload of an event, with the name of its type.
 pub trait Fact: Serialize + DeserializeOwned {
     /// The type, as in the log.
     const TYPE: &'static str;
@@ -30,7 +30,7 @@ pub trait Fact: Serialize + DeserializeOwned {
         EventType::of(Self::TYPE)
     }
 
-    /// Reads the payload of an event of this type; why not, if it is not of this shape.
+    /// Parses the payload of an event of this type.
     fn read(event: &Event) -> Result<Self, serde_json::Error> {
         debug_assert_eq!(event.event_type.as_str(), Self::TYPE, "the caller looked at the type");
         event.data.to()
@@ -43,7 +43,7 @@ macro_rules! facts {
             const TYPE: &'static str = stringify!($name);
         })*
 
-        /// The form of all of the bank's services. Each type has had one form so far; an older one would be read here.
+        /// The `form` of all the bank's services: it checks an event's payload strictly. An older format would be upgraded here.
         pub fn form(event: &Event) -> Result<Data, String> {
             match event.event_type.as_str() {
                 $($name::TYPE => strictly::<$name>(event),)*
@@ -67,7 +67,7 @@ facts!(
 /// Somebody became a user.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct UserCreated {
-    /// For people.
+    /// The user's display name.
     pub name: String,
     /// The idempotency key of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -79,9 +79,9 @@ pub struct UserCreated {
 pub struct AccountCreationRequest {
     /// Who asks.
     pub user: UserId,
-    /// What the account shall be called.
+    /// The id that the new account will have.
     pub account: AccountId,
-    /// For people.
+    /// The account's display name.
     pub name: String,
     /// The idempotency key of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -95,7 +95,7 @@ pub struct AccountCreated {
     pub user: UserId,
     /// Its id, as in its key.
     pub account: AccountId,
-    /// For people.
+    /// The account's display name.
     pub name: String,
 }
 
@@ -108,7 +108,7 @@ pub struct PendingTransaction {
     pub to: AccountId,
     /// How much.
     pub pence: Pence,
-    /// For people.
+    /// A free text that describes the transfer.
     #[serde(default)]
     pub reference: String,
     /// The idempotency key of the request.
@@ -150,7 +150,7 @@ pub enum Reason {
 pub struct RejectedTransaction {
     /// For programs.
     pub reason: Reason,
-    /// For people, with the numbers that were looked at.
+    /// An explanation for people, with the numbers that decided it.
     pub message: String,
 }
 

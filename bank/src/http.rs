@@ -11,7 +11,7 @@ use crate::{
     money::{MoneyError, Pence},
 };
 
-/// The most bytes that a name or a reference for people may have: a line or two.
+/// The most bytes in a display name or in a transfer's reference: a line or two.
 pub const TEXT_BYTES_MAX: usize = 200;
 
 /// A request that is answered with an error, and leaves no event.
@@ -25,22 +25,22 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// What it is about does not exist.
+    /// 404: the subject of the request does not exist.
     pub fn not_found(sentence: impl Into<String>) -> Self {
         Self { status: 404, sentence: sentence.into() }
     }
 
-    /// It cannot be done as things stand.
+    /// 409: the request is not possible in the current state.
     pub fn conflict(sentence: impl Into<String>) -> Self {
         Self { status: 409, sentence: sentence.into() }
     }
 
-    /// It is not what the route takes.
+    /// 422: the request is not what the route expects.
     pub fn unprocessable(sentence: impl Into<String>) -> Self {
         Self { status: 422, sentence: sentence.into() }
     }
 
-    /// Not yet: the same request, repeated, will find things settled.
+    /// 503: the outcome is not known yet, but will be when the same request is repeated.
     pub fn ask_again(sentence: impl Into<String>) -> Self {
         Self { status: 503, sentence: sentence.into() }
     }
@@ -58,12 +58,12 @@ impl From<MoneyError> for Refusal {
     }
 }
 
-/// Why a route ends early: the machine must fetch something, or the customer is refused. Both are handed on with `?`.
+/// Why a route ends early: its instance must fetch something first, or the customer is refused. Both propagate with `?`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stop {
-    /// For the machine.
+    /// Goes to the instance, which fetches what is missing.
     Interrupt(Interrupt),
-    /// For the customer.
+    /// Goes to the customer, as an error response.
     Refusal(Refusal),
 }
 
@@ -79,7 +79,7 @@ impl From<Refusal> for Stop {
     }
 }
 
-/// What a route hands to its machine.
+/// Turns a refusal into an error response, and passes an interrupt on.
 pub fn answer(result: Result<Response, Stop>) -> Result<Response, Interrupt> {
     match result {
         Ok(response) => Ok(response),
@@ -96,12 +96,12 @@ pub fn body<T: DeserializeOwned>(request: &Request) -> Result<T, Refusal> {
     })
 }
 
-/// An amount that somebody wants to move: at least one penny.
+/// Checks that an amount is at least one penny.
 pub fn amount(pence: Pence) -> Result<Pence, Refusal> {
     if pence.is_zero() { Err(Refusal::unprocessable("0 pence move nothing; use at least 1")) } else { Ok(pence) }
 }
 
-/// A text for people.
+/// Checks the length of a free text. `what` names it in the error.
 pub fn text(what: &str, text: String) -> Result<String, Refusal> {
     if text.len() > TEXT_BYTES_MAX {
         let bytes = text.len();

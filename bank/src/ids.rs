@@ -7,16 +7,16 @@ use std::fmt;
 use dacapo_core::Key;
 use serde::{Deserialize, Serialize};
 
-/// The most bytes that a name may have: enough for a UUID with a prefix, short enough for a line.
+/// The most bytes that an id may have: enough for a UUID with a prefix, short enough for a line.
 pub const ID_BYTES_MAX: usize = 64;
 
-/// Why a text cannot be a name.
+/// Why a text is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
-    /// Nothing, or too much.
+    /// It is empty, or too long.
     #[error("{what} has {bytes} bytes; give 1 to {ID_BYTES_MAX}")]
     Length {
-        /// Whose name.
+        /// The kind of id, such as "a user's id".
         what: &'static str,
         /// How long it is.
         bytes: usize,
@@ -24,9 +24,9 @@ pub enum IdError {
     /// It would need escaping.
     #[error("{what} contains {character:?}; use letters, digits, \"-\", \"_\" and \".\" only")]
     Character {
-        /// Whose name.
+        /// The kind of id, such as "a user's id".
         what: &'static str,
-        /// The first that is not taken.
+        /// The first character that is not allowed.
         character: char,
     },
 }
@@ -35,8 +35,8 @@ fn check(what: &'static str, text: &str) -> Result<(), IdError> {
     if text.is_empty() || text.len() > ID_BYTES_MAX {
         return Err(IdError::Length { what, bytes: text.len() });
     }
-    let taken = |character: &char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.');
-    match text.chars().find(|character| !taken(character)) {
+    let is_allowed = |character: &char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.');
+    match text.chars().find(|character| !is_allowed(character)) {
         Some(character) => Err(IdError::Character { what, character }),
         None => Ok(()),
     }
@@ -91,36 +91,36 @@ macro_rules! ids {
 }
 
 ids! {
-    /// A user's name.
+    /// A user's id.
     UserId = "a user's id";
-    /// An account's name.
+    /// An account's id.
     AccountId = "an account's id";
-    /// A transaction's name.
+    /// A transaction's id.
     TransactionId = "a transaction's id";
 }
 
 impl UserId {
-    /// The key of what happens to the user.
+    /// The key of the user's events.
     pub fn key(&self) -> Key {
         Key::of(format!("user-{self}"))
     }
 }
 
 impl AccountId {
-    /// The key of what happens to the account.
+    /// The key of the account's events.
     pub fn key(&self) -> Key {
         Key::of(format!("acc-{self}"))
     }
 
-    /// The key of the wish for the account. It is a key of its own, so that asking twice is a conflict of the users
-    /// service alone and never of the account's money.
+    /// The key of the request to create the account. It is a separate key, so that a second request conflicts only within
+    /// the users service, and never with the account's payments.
     pub fn creation_key(&self) -> Key {
         Key::of(format!("creation-{self}"))
     }
 }
 
 impl TransactionId {
-    /// The key of what happens to the transaction.
+    /// The key of the transaction's events.
     pub fn key(&self) -> Key {
         Key::of(format!("trans-{self}"))
     }

@@ -24,7 +24,7 @@ use crate::{Bank, accounts, properties, transactions, users};
 /// The name of the service that counts points.
 pub const NECTAR: &str = "nectar";
 
-/// How the name of a scenario begins whose scripts are in a folder: `bank-lua:FOLDER`.
+/// The prefix of the name of a scenario whose scripts are in a folder: `bank-lua:FOLDER`.
 pub const PREFIX: &str = "bank-lua:";
 
 const CHECK: &str = include_str!("../lua/lib/check.lua");
@@ -41,12 +41,13 @@ const INSTANCES: [(&str, usize); 4] = [(accounts::NAME, 3), (users::NAME, 2), (t
 #[derive(Debug, Clone)]
 pub struct LuaBank {
     name: &'static str,
+    /// For each service: its name, its number of instances, and its script.
     scripts: Vec<(&'static str, usize, Script)>,
     settings: LuaSettings,
 }
 
 impl LuaBank {
-    fn of(name: &'static str, scripts: Vec<(&'static str, usize, Script)>) -> Self {
+    fn new(name: &'static str, scripts: Vec<(&'static str, usize, Script)>) -> Self {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         Self { name, scripts, settings }
     }
@@ -58,16 +59,16 @@ impl LuaBank {
 
 /// The bank in Lua, with points.
 pub fn bank() -> LuaBank {
-    LuaBank::of("bank-lua", ours(&INSTANCES))
+    LuaBank::new("bank-lua", builtin_scripts(&INSTANCES))
 }
 
-/// The three services that there are in Rust, too.
+/// The bank in Lua with only the three services that also exist in Rust.
 pub fn bank_without_nectar() -> LuaBank {
-    LuaBank::of("bank-lua-without-nectar", ours(&INSTANCES[..3]))
+    LuaBank::new("bank-lua-without-nectar", builtin_scripts(&INSTANCES[..3]))
 }
 
 /// The bank with the scripts of a folder in place of ours: `accounts.lua`, `users.lua`, `transactions.lua` and, if it
-/// is there, `nectar.lua`. The customers and the promises are the same, so that whoever changes a script sees what it
+/// is there, `nectar.lua`. The customers and the properties are the same, so that whoever changes a script sees what it
 /// breaks.
 pub fn bank_in(folder: &Path) -> Result<LuaBank, ScriptError> {
     let mut scripts = Vec::new();
@@ -84,15 +85,15 @@ pub fn bank_in(folder: &Path) -> Result<LuaBank, ScriptError> {
         }
         scripts.push((service, instances, script));
     }
-    Ok(LuaBank::of(intern(&format!("{PREFIX}{}", folder.display())), scripts))
+    Ok(LuaBank::new(intern(&format!("{PREFIX}{}", folder.display())), scripts))
 }
 
-fn ours(services: &[(&'static str, usize)]) -> Vec<(&'static str, usize, Script)> {
+fn builtin_scripts(services: &[(&'static str, usize)]) -> Vec<(&'static str, usize, Script)> {
     let script = |service| script(service).expect("the bank has this script");
     services.iter().map(|(service, instances)| (*service, *instances, script(service))).collect()
 }
 
-/// Names of scenarios live as long as the process, which sees few of them.
+/// Leaks each distinct name once, since a scenario's name must be `'static`. A process sees few of them.
 fn intern(name: &str) -> &'static str {
     static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -167,17 +168,17 @@ impl Scenario for LuaBank {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        // Another run has sent what it has sent.
+        // Forget from which lines of the scripts the previous run sent its events.
         self.settings.sent_from.clear();
         let mut all = handlers::properties();
         for property in Bank.properties() {
             let is_conserved = property.name() == properties::MoneyIsConserved::default().name();
-            let promise: Box<dyn Property> = if self.has_nectar() && is_conserved {
+            let inner: Box<dyn Property> = if self.has_nectar() && is_conserved {
                 Box::new(properties::MoneyIsConserved::with_cashback())
             } else {
                 property
             };
-            all.push(Box::new(WithLines { promise, sent_from: self.settings.sent_from.clone() }));
+            all.push(Box::new(WithLines { inner, sent_from: self.settings.sent_from.clone() }));
         }
         all
     }

@@ -23,9 +23,9 @@ pub enum MoneyError {
     /// The sum is more than [`Pence::MAX`].
     #[error("{held} pence and {added} pence are more than the limit of {max}; use a smaller amount", max = Pence::MAX.get())]
     SumTooLarge {
-        /// What was there.
+        /// The first amount, such as a balance.
         held: Pence,
-        /// What should come on top.
+        /// The amount that was to be added.
         added: Pence,
     },
 }
@@ -48,7 +48,7 @@ impl Pence {
         self.0
     }
 
-    /// Whether it is nothing.
+    /// Whether the amount is zero.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
@@ -58,7 +58,7 @@ impl Pence {
         Self::new(self.0 + added.0).map_err(|_| MoneyError::SumTooLarge { held: self, added })
     }
 
-    /// The rest, if there is enough.
+    /// The difference. `None` if it would be negative.
     #[must_use]
     pub fn minus(self, taken: Self) -> Option<Self> {
         self.0.checked_sub(taken.0).map(Self)
@@ -84,7 +84,7 @@ pub fn pounds(pence: i128) -> String {
     format!("{}£{grouped}.{:02}", if pence < 0 { "-" } else { "" }, pence.unsigned_abs() % 100)
 }
 
-/// Takes whole JSON numbers only: a text or a fraction is a mistake of the sender that must not be guessed right.
+/// Accepts only whole JSON numbers. A string or a fraction is the sender's mistake, and its meaning must not be guessed.
 impl<'de> Deserialize<'de> for Pence {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
@@ -104,7 +104,7 @@ impl<'de> Deserialize<'de> for Pence {
             }
             fn visit_f64<E: de::Error>(self, pence: f64) -> Result<Pence, E> {
                 Err(E::custom(format_args!(
-                    // `100.0`, not `100`, which would be right.
+                    // `{:?}` prints `100.0`. Printing `100` would look like a valid amount.
                     "{pence:?} is not a whole number of pence up to {max}; use one such as 100",
                     max = Pence::MAX
                 )))

@@ -18,11 +18,11 @@ pub fn bank() -> Bank {
     Bank
 }
 
-/// What an inspection says in its query, so that a property can tell it from a customer's own look: it demands to see
-/// everything that is in the log when it is sent.
+/// The query string of a final read. By it a property distinguishes such a read from a customer's own GET, and demands
+/// that it shows everything that is in the log when it is sent.
 pub const INSPECTION: &str = "?inspection=1";
 
-/// A service of the bank. Three instances decide on money, so that decisions meet; two do elsewhere.
+/// A service of the bank. The accounts service has three instances, so that decisions on money race. The others have two.
 fn spec<S: Service>(service: S, instances: usize) -> ServiceSpec {
     let name = service.name();
     let make = move |config: InstanceConfig| -> Box<dyn Machine> { Box::new(Instance::new(service.clone(), config)) };
@@ -46,12 +46,12 @@ impl Scenario for Bank {
         workload::draw(draw, customers, operations, duration_us)
     }
 
-    /// Every user's accounts, every account's balance and every transaction's status, each once, in the order in which
-    /// the plan names them first; shared out among the customers of the plan.
+    /// Reads every user's accounts, every account's balance and every transaction's status once, in the order in which
+    /// the plan first names them. The reads are shared out among the plan's customers.
     fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
         let customers = operations.iter().map(|operation| operation.customer + 1).max().unwrap_or(1);
         let mut seen = BTreeSet::new();
-        let named = operations.iter().filter_map(subject).filter(|subject| seen.insert(subject.clone()));
+        let named = operations.iter().filter_map(read_target).filter(|subject| seen.insert(subject.clone()));
         (first_id..)
             .zip(named)
             .map(|(id, (service, path))| Operation {
@@ -67,16 +67,16 @@ impl Scenario for Bank {
             .collect()
     }
 
-    /// Only the accounts service decides on events; the others, and it too for what it has decided, fold them.
+    /// Every type that a service only folds may be skipped. Only the accounts service decides on events, and only on some.
     fn may_be_skipped(&self) -> Vec<(ServiceName, EventType)> {
-        let decided: BTreeSet<EventType> = accounts::Accounts::decides_on().into_iter().collect();
+        let decided: BTreeSet<EventType> = accounts::Accounts::handled_types().into_iter().collect();
         let accounts = accounts::Accounts.types().into_iter().filter(|folded| !decided.contains(folded));
-        let mut may: Vec<_> = accounts.map(|folded| (accounts::Accounts.name(), folded)).collect();
-        may.extend(users::Users.types().into_iter().map(|folded| (users::Users.name(), folded)));
-        may.extend(
+        let mut skippable: Vec<_> = accounts.map(|folded| (accounts::Accounts.name(), folded)).collect();
+        skippable.extend(users::Users.types().into_iter().map(|folded| (users::Users.name(), folded)));
+        skippable.extend(
             transactions::Transactions.types().into_iter().map(|folded| (transactions::Transactions.name(), folded)),
         );
-        may
+        skippable
     }
 
     fn leads_everywhere(&self) -> bool {
@@ -93,11 +93,11 @@ impl Scenario for Bank {
     }
 
     fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
-        words::event(event, together)
+        words::describe_event(event, together)
     }
 
     fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
-        words::state(key, events)
+        words::describe_state(key, events)
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
@@ -105,8 +105,8 @@ impl Scenario for Bank {
     }
 }
 
-/// Where to look for what an operation makes, if it makes something that can be looked at.
-fn subject(operation: &Operation) -> Option<(&'static str, String)> {
+/// The service and path at which to read what an operation creates, if it creates something that can be read.
+fn read_target(operation: &Operation) -> Option<(&'static str, String)> {
     if operation.method != Method::Post {
         return None;
     }

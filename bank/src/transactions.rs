@@ -120,8 +120,8 @@ impl Service for Transactions {
     }
 }
 
-/// What is ordered, if it could ever happen.
-fn decide_order(request: &Request) -> Result<(TransactionId, PendingTransaction), Refusal> {
+/// Parses and validates an order. It refuses a transfer that could never succeed.
+fn parse_order(request: &Request) -> Result<(TransactionId, PendingTransaction), Refusal> {
     let Order { id, from, to, pence, reference } = http::body(request)?;
     let pence = http::amount(pence)?;
     if from == to {
@@ -132,34 +132,34 @@ fn decide_order(request: &Request) -> Result<(TransactionId, PendingTransaction)
 }
 
 fn order(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
-    let (id, ordered) = decide_order(request)?;
+    let (id, ordered) = parse_order(request)?;
     if context.state(&id.key())?.transaction().is_some() {
-        // Whoever lost the answer and took another id would pay twice.
+        // A customer who lost the response and retried with another id would pay twice.
         let message = format!(
             "transaction {id} was ordered already; ask for it by its id, and give only a further payment another one"
         );
         return Err(Refusal::conflict(message).into());
     }
     context.emit_first(PendingTransaction::event_type(), id.key(), &ordered);
-    Ok(Response::json(202, &shown(&id, &Transaction { ordered, status: Status::Pending })))
+    Ok(Response::json(202, &to_json(&id, &Transaction { ordered, status: Status::Pending })))
 }
 
 fn show(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::transaction_in_path(request)?;
     match context.state(&id.key())?.transaction() {
-        Some(transaction) => Ok(Response::json(200, &shown(&id, transaction))),
+        Some(transaction) => Ok(Response::json(200, &to_json(&id, transaction))),
         None => Err(Refusal::not_found(format!("there is no transaction {id}")).into()),
     }
 }
 
-fn shown(id: &TransactionId, transaction: &Transaction) -> Value {
+fn to_json(id: &TransactionId, transaction: &Transaction) -> Value {
     let Transaction { ordered, status } = transaction;
     let (status, reason, message) = match status {
         Status::Pending => ("pending", None, None),
         Status::Accepted => ("accepted", None, None),
         Status::Rejected(rejected) => ("rejected", Some(rejected.reason), Some(&rejected.message)),
     };
-    let mut shown = json!({
+    let mut body = json!({
         "transaction": id,
         "from": ordered.from,
         "to": ordered.to,
@@ -168,10 +168,10 @@ fn shown(id: &TransactionId, transaction: &Transaction) -> Value {
         "status": status,
     });
     if let (Some(reason), Some(message)) = (reason, message) {
-        shown["reason"] = json!(reason);
-        shown["message"] = json!(message);
+        body["reason"] = json!(reason);
+        body["message"] = json!(message);
     }
-    shown
+    body
 }
 
 #[cfg(test)]
@@ -181,7 +181,7 @@ mod tests {
 
     fn status_after(events: &[(&str, Value)]) -> Option<Value> {
         let state = fold(State::apply, "trans-t", events);
-        state.transaction().map(|transaction| shown(&TransactionId::new("t").unwrap(), transaction)["status"].clone())
+        state.transaction().map(|transaction| to_json(&TransactionId::new("t").unwrap(), transaction)["status"].clone())
     }
 
     #[test]
@@ -212,11 +212,11 @@ mod tests {
             ("{".to_owned(), 400, "not JSON"),
             ("{}".to_owned(), 422, "missing field"),
         ] {
-            let refusal = decide_order(&request(&body)).expect_err("it must be refused");
+            let refusal = parse_order(&request(&body)).expect_err("it must be refused");
             assert_eq!(refusal.status, status, "{body}");
             assert!(refusal.sentence.contains(words), "{body}: {refusal}");
         }
-        let (id, ordered) = decide_order(&request(&body("b", "5"))).unwrap();
+        let (id, ordered) = parse_order(&request(&body("b", "5"))).unwrap();
         assert_eq!((id.as_str(), ordered.pence.get(), ordered.request.as_deref()), ("t", 5, Some("op-1")));
     }
 
@@ -227,7 +227,7 @@ mod tests {
             ("RejectedTransaction", json!({"reason": "unknown_sender", "message": "there is no account a"})),
         ];
         let state = fold(State::apply, "trans-t", &events);
-        let shown = shown(&TransactionId::new("t").unwrap(), state.transaction().unwrap());
+        let shown = to_json(&TransactionId::new("t").unwrap(), state.transaction().unwrap());
         assert_eq!(shown["reason"], json!("unknown_sender"));
         assert_eq!(shown["message"], json!("there is no account a"));
     }

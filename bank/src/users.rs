@@ -29,17 +29,17 @@ pub struct Users;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Nothing happened here.
+    /// The key has no event.
     #[default]
     Nothing,
-    /// Of a key `user-…`.
+    /// The state of a key `user-…`.
     User {
-        /// For people.
+        /// The user's display name.
         name: String,
     },
-    /// Of a key `creation-…`: this user asked for the account.
+    /// The state of a key `creation-…`: the account was requested.
     Requested {
-        /// Who.
+        /// The user who requested it.
         user: UserId,
     },
 }
@@ -130,8 +130,8 @@ impl Service for Users {
     }
 }
 
-/// Whether a user of this id may come to be.
-fn decide_user(id: &UserId, state: &State) -> Result<(), Refusal> {
+/// Refuses an id that another user has.
+fn check_new_user(id: &UserId, state: &State) -> Result<(), Refusal> {
     match state {
         State::Nothing => Ok(()),
         _ => Err(Refusal::conflict(format!(
@@ -140,10 +140,10 @@ fn decide_user(id: &UserId, state: &State) -> Result<(), Refusal> {
     }
 }
 
-/// Whether this account may be asked for.
-fn decide_account(user: &UserId, user_state: &State, account: &AccountId, asked: &State) -> Result<(), Refusal> {
-    name_of(user, user_state)?;
-    match asked {
+/// Refuses the request if the user does not exist, or the account was already requested.
+fn check_new_account(user: &UserId, user_state: &State, account: &AccountId, creation: &State) -> Result<(), Refusal> {
+    require_user(user, user_state)?;
+    match creation {
         State::Nothing => Ok(()),
         _ => Err(Refusal::conflict(format!(
             "account {account} was asked for already; go on with it, or choose another id for a further one"
@@ -151,7 +151,8 @@ fn decide_account(user: &UserId, user_state: &State, account: &AccountId, asked:
     }
 }
 
-fn name_of<'a>(id: &UserId, state: &'a State) -> Result<&'a str, Refusal> {
+/// The user's name, or a 404 if there is no such user.
+fn require_user<'a>(id: &UserId, state: &'a State) -> Result<&'a str, Refusal> {
     match state {
         State::User { name } => Ok(name),
         _ => Err(Refusal::not_found(format!("there is no user {id}; create it first"))),
@@ -161,7 +162,7 @@ fn name_of<'a>(id: &UserId, state: &'a State) -> Result<&'a str, Refusal> {
 fn create_user(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let NewUser { id, name } = http::body(request)?;
     let name = http::text("the name", name)?;
-    decide_user(&id, context.state(&id.key())?)?;
+    check_new_user(&id, context.state(&id.key())?)?;
     let created = UserCreated { name: name.clone(), request: request.idempotency_key.clone() };
     context.emit_first(UserCreated::event_type(), id.key(), &created);
     Ok(Response::json(201, &json!({"user": id, "name": name})))
@@ -169,7 +170,7 @@ fn create_user(request: &Request, context: &mut Context<'_, State>) -> Result<Re
 
 fn show_user(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::user_in_path(request)?;
-    let name = name_of(&id, context.state(&id.key())?)?;
+    let name = require_user(&id, context.state(&id.key())?)?;
     Ok(Response::json(200, &json!({"user": id, "name": name})))
 }
 
@@ -178,25 +179,25 @@ fn ask_for_account(request: &Request, context: &mut Context<'_, State>) -> Resul
     let NewAccount { account, name } = http::body(request)?;
     let name = http::text("the name", name.unwrap_or_else(|| account.to_string()))?;
     let user_state = context.state(&user.key())?.clone();
-    decide_account(&user, &user_state, &account, context.state(&account.creation_key())?)?;
-    let wish = AccountCreationRequest {
+    check_new_account(&user, &user_state, &account, context.state(&account.creation_key())?)?;
+    let creation = AccountCreationRequest {
         user: user.clone(),
         account: account.clone(),
         name,
         request: request.idempotency_key.clone(),
     };
-    context.emit_first(AccountCreationRequest::event_type(), account.creation_key(), &wish);
+    context.emit_first(AccountCreationRequest::event_type(), account.creation_key(), &creation);
     Ok(Response::json(202, &json!({"user": user, "account": account, "status": "requested"})))
 }
 
 fn list_accounts(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::user_in_path(request)?;
-    name_of(&id, context.state(&id.key())?)?;
-    let accounts = context.view(&id.key()).iter().map(|(_, contribution)| json_of(contribution)).collect();
+    require_user(&id, context.state(&id.key())?)?;
+    let accounts = context.view(&id.key()).iter().map(|(_, contribution)| parse_json(contribution)).collect();
     Ok(Response::json(200, &json!({"user": id, "accounts": Value::Array(accounts)})))
 }
 
-fn json_of(contribution: &str) -> Value {
+fn parse_json(contribution: &str) -> Value {
     serde_json::from_str(contribution).unwrap_or(Value::Null)
 }
 
@@ -213,10 +214,10 @@ mod tests {
     #[test]
     fn a_user_is_created_once() {
         let (id, state) = alice();
-        assert_eq!(decide_user(&id, &State::Nothing), Ok(()));
-        assert_eq!(decide_user(&id, &state).unwrap_err().status, 409);
-        assert_eq!(name_of(&id, &state), Ok("Alice"));
-        assert_eq!(name_of(&id, &State::Nothing).unwrap_err().status, 404);
+        assert_eq!(check_new_user(&id, &State::Nothing), Ok(()));
+        assert_eq!(check_new_user(&id, &state).unwrap_err().status, 409);
+        assert_eq!(require_user(&id, &state), Ok("Alice"));
+        assert_eq!(require_user(&id, &State::Nothing).unwrap_err().status, 404);
     }
 
     #[test]
@@ -225,9 +226,9 @@ mod tests {
         let account = AccountId::new("alice-1").unwrap();
         let wish = json!({"user": "bob", "account": "alice-1", "name": "Purse"});
         let asked = fold(State::apply, "creation-alice-1", &[("AccountCreationRequest", wish)]);
-        assert_eq!(decide_account(&id, &user, &account, &State::Nothing), Ok(()));
-        assert_eq!(decide_account(&id, &State::Nothing, &account, &State::Nothing).unwrap_err().status, 404);
-        assert_eq!(decide_account(&id, &user, &account, &asked).unwrap_err().status, 409);
+        assert_eq!(check_new_account(&id, &user, &account, &State::Nothing), Ok(()));
+        assert_eq!(check_new_account(&id, &State::Nothing, &account, &State::Nothing).unwrap_err().status, 404);
+        assert_eq!(check_new_account(&id, &user, &account, &asked).unwrap_err().status, 409);
     }
 
     #[test]
@@ -235,7 +236,7 @@ mod tests {
         let created = json!({"user": "alice", "account": "alice-1", "name": "Purse"});
         let contribution = Users.contribute(&event(1, "acc-alice-1", "AccountCreated", &created)).unwrap();
         assert_eq!(contribution.gather, Key::of("user-alice"));
-        assert_eq!(json_of(&contribution.value), json!({"id": "alice-1", "name": "Purse"}));
+        assert_eq!(parse_json(&contribution.value), json!({"id": "alice-1", "name": "Purse"}));
         assert_eq!(Users.contribute(&event(1, "acc-alice-1", "AccountCreated", &json!(7))), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The bank's events and accounts in words, for the story of a failure.
+//! Describes the bank's events and accounts in plain English, for the story of a failure.
 
 use dacapo_core::{Event, Key};
 use serde_json::Value;
@@ -17,8 +17,8 @@ fn text<'a>(payload: &'a Value, field: &str) -> &'a str {
     payload[field].as_str().unwrap_or("somebody")
 }
 
-/// `alice-1 paid carol-1 17.00`
-pub(crate) fn event(event: &Event, together: &[&Event]) -> Option<String> {
+/// Describes an event, such as `alice-1 paid carol-1 £17.00`. A debit or credit is described by its transfer in `together`.
+pub(crate) fn describe_event(event: &Event, together: &[&Event]) -> Option<String> {
     let data = payload(event);
     let account = event.key.as_str().split_once('-').map_or("", |(_, id)| id);
     Some(match event.event_type.as_str() {
@@ -36,7 +36,7 @@ pub(crate) fn event(event: &Event, together: &[&Event]) -> Option<String> {
                 other.event_type.as_str() == "AcceptedTransaction" && trans == data["transaction"].as_str()
             });
             match (transfer, moved) {
-                (Some(transfer), _) => return self::event(transfer, &[]),
+                (Some(transfer), _) => return self::describe_event(transfer, &[]),
                 (None, "ConfirmedDebit") => format!("{} left {account}", amount(&data)),
                 (None, _) => format!("{} came to {account}", amount(&data)),
             }
@@ -45,10 +45,10 @@ pub(crate) fn event(event: &Event, together: &[&Event]) -> Option<String> {
     })
 }
 
-/// `alice-1 had 17.00`
-pub(crate) fn state(key: &Key, events: &[&Event]) -> Option<String> {
+/// Describes an account after these events, such as `alice-1 had £17.00`.
+pub(crate) fn describe_state(key: &Key, events: &[&Event]) -> Option<String> {
     let account = key.as_str().strip_prefix("acc-")?;
-    let moved = events.iter().map(|event| {
+    let amounts = events.iter().map(|event| {
         let pence = i128::from(payload(event)["pence"].as_i64().unwrap_or_default());
         match event.event_type.as_str() {
             "ConfirmedDebit" => -pence,
@@ -56,5 +56,5 @@ pub(crate) fn state(key: &Key, events: &[&Event]) -> Option<String> {
             _ => 0,
         }
     });
-    Some(format!("{account} had {}", pounds(moved.sum())))
+    Some(format!("{account} had {}", pounds(amounts.sum())))
 }

@@ -16,11 +16,10 @@ use serde_json::{Value, json};
 use crate::{accounts, transactions, users};
 
 const NAMES: [&str; 8] = ["alice", "bob", "carol", "dave", "erin", "frank", "grace", "heidi"];
-/// Users whose first account is hot.
+/// The first account of each of this many users is hot.
 const HOT_ACCOUNTS_MAX: usize = 2;
-/// Accounts of one user.
 const ACCOUNTS_PER_USER_MAX: usize = 4;
-/// Transfers ordered at one moment on a hot account.
+/// The most transfers in a burst, which are ordered from a hot account at one moment.
 const BURST_MAX: u64 = 6;
 /// How far apart the transfers of a burst are at most: less than a round trip.
 const BURST_SPREAD_US: u64 = 3_000;
@@ -28,11 +27,11 @@ const BURST_SPREAD_US: u64 = 3_000;
 /// Draws about `operations` operations over `duration_us` for `customers` customers, in order of their times.
 pub(crate) fn draw(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
     let mut plan = Plan { draw, operations: Vec::new(), accounts: Vec::new(), orders: Vec::new() };
-    // Opening takes a third of the operations at most; a small plan has fewer users rather than users without money.
+    // Signing up takes at most a third of the operations. A small plan has fewer users, rather than users without money.
     let users = (operations / 9).clamp(1, (customers as usize).max(1));
     let accounts_max = ((operations / 3 / users).saturating_sub(1) / 2).clamp(1, ACCOUNTS_PER_USER_MAX);
     for user in 0..users {
-        plan.open(user, accounts_max, duration_us / 6);
+        plan.sign_up(user, accounts_max, duration_us / 6);
     }
     let rest = operations.saturating_sub(plan.operations.len());
     let (first_us, last_us) = (duration_us / 5, duration_us / 20 * 19);
@@ -40,7 +39,7 @@ pub(crate) fn draw(draw: &mut dyn Draw, customers: u32, operations: usize, durat
     times.sort_unstable();
     let mut done = 0;
     while let Some(&at_us) = times.get(done) {
-        done += plan.act(at_us, rest - done);
+        done += plan.add_action(at_us, rest - done);
     }
     plan.operations.sort_by_key(|operation| (operation.at_us, operation.id));
     plan.operations
@@ -53,7 +52,7 @@ struct Account {
     hot: bool,
     /// Only its owner moves its money, so that the expected balance is exact.
     savings: bool,
-    /// What it holds if everything so far went well.
+    /// Its balance, if everything so far has succeeded.
     expected: u64,
 }
 
@@ -61,7 +60,7 @@ struct Plan<'a> {
     draw: &'a mut dyn Draw,
     operations: Vec<Operation>,
     accounts: Vec<Account>,
-    /// The transactions that were ordered.
+    /// The ids of the transactions that were ordered.
     orders: Vec<String>,
 }
 
@@ -89,14 +88,15 @@ impl Plan<'_> {
         id
     }
 
-    fn after(&mut self, operation: u64) {
+    /// Makes the last operation wait for an earlier one.
+    fn depend_on(&mut self, operation: u64) {
         if let Some(last) = self.operations.last_mut() {
             last.after.push(operation);
         }
     }
 
-    /// A user with accounts and money, within this time.
-    fn open(&mut self, user: usize, accounts_max: usize, within_us: u64) {
+    /// Adds a user with accounts and a deposit in each, all within `within_us`.
+    fn sign_up(&mut self, user: usize, accounts_max: usize, within_us: u64) {
         let name = user_name(user);
         let count = if user < HOT_ACCOUNTS_MAX && accounts_max > 1 {
             2 + self.below(accounts_max as u64 - 1)
@@ -112,38 +112,38 @@ impl Plan<'_> {
             at_us += self.below(step_us);
             let path = format!("/users/{name}/accounts");
             let body = json!({"account": id, "name": account_name(number)});
-            let asked = self.add(user, at_us, users::NAME, (Method::Post, path), &body);
-            self.after(created);
+            let requested = self.add(user, at_us, users::NAME, (Method::Post, path), &body);
+            self.depend_on(created);
             at_us += self.below(step_us);
             let pence = 1_000 + self.below(9_000);
             let path = format!("/accounts/{id}/deposit");
             self.add(user, at_us, accounts::NAME, (Method::Post, path), &json!({"pence": pence}));
-            self.after(asked);
+            self.depend_on(requested);
             let hot = number == 1 && user < HOT_ACCOUNTS_MAX;
             self.accounts.push(Account { id, owner: user, hot, savings: number == 2, expected: pence });
         }
     }
 
-    /// Something happens at this time; how many operations it took, `room` at most.
-    fn act(&mut self, at_us: u64, room: usize) -> usize {
+    /// Adds a random action at this time. Returns how many operations it took, which is at most `room`.
+    fn add_action(&mut self, at_us: u64, room: usize) -> usize {
         match self.below(100) {
             0..28 => self.transfer_cold(at_us),
             28..36 => return self.burst(at_us, room),
             36..46 => self.deposit(at_us),
             46..56 => self.withdraw(at_us),
             56..64 => self.spend_savings(at_us),
-            64..86 => self.look(at_us),
-            _ => self.attempt_the_impossible(at_us),
+            64..86 => self.add_read(at_us),
+            _ => self.add_invalid_request(at_us),
         }
         1
     }
 
-    fn users(&self) -> u64 {
+    fn user_count(&self) -> u64 {
         self.accounts.iter().map(|account| account.owner as u64 + 1).max().unwrap_or(1)
     }
 
-    /// Draws one of the accounts that are wanted; if there is none, of all.
-    fn account(&mut self, wanted: impl Fn(&Account) -> bool) -> usize {
+    /// Draws the index of an account for which `wanted` holds, or of any account if there is none.
+    fn pick_account(&mut self, wanted: impl Fn(&Account) -> bool) -> usize {
         let found: Vec<usize> = (0..self.accounts.len()).filter(|&index| wanted(&self.accounts[index])).collect();
         let index = self.below(if found.is_empty() { self.accounts.len() } else { found.len() } as u64) as usize;
         found.get(index).copied().unwrap_or(index)
@@ -166,29 +166,29 @@ impl Plan<'_> {
         self.orders.push(id);
     }
 
-    /// A part of what a cold account holds goes anywhere.
+    /// Transfers a part of a cold account's balance to another account.
     fn transfer_cold(&mut self, at_us: u64) {
-        let from = self.account(|account| !account.hot && !account.savings);
-        let to = self.recipient_besides(from);
+        let from = self.pick_account(|account| !account.hot && !account.savings);
+        let to = self.pick_recipient(from);
         let pence = 1 + self.below(self.accounts[from].expected / 2);
         self.order(self.accounts[from].owner, at_us, from, to, pence);
     }
 
-    fn recipient_besides(&mut self, from: usize) -> usize {
+    fn pick_recipient(&mut self, from: usize) -> usize {
         let sender = self.accounts[from].id.clone();
-        self.account(|account| account.id != sender && !account.savings)
+        self.pick_account(|account| account.id != sender && !account.savings)
     }
 
     /// Several customers draw on a hot account at one moment. It covers each of the transfers, but not all.
     fn burst(&mut self, at_us: u64, room: usize) -> usize {
-        let from = self.account(|account| account.hot);
+        let from = self.pick_account(|account| account.hot);
         let count = (2 + self.below(BURST_MAX - 1)).min(room as u64).max(1);
-        let held = self.accounts[from].expected;
-        let first = self.below(self.users());
+        let balance = self.accounts[from].expected;
+        let first = self.below(self.user_count());
         for number in 0..count {
-            let customer = (first + number) % self.users();
-            let to = self.recipient_besides(from);
-            let pence = (held / 2 + 1 + self.below(held / 4)).min(held.max(1));
+            let customer = (first + number) % self.user_count();
+            let to = self.pick_recipient(from);
+            let pence = (balance / 2 + 1 + self.below(balance / 4)).min(balance.max(1));
             let at_us = at_us + self.below(BURST_SPREAD_US);
             self.order(customer as usize, at_us, from, to, pence);
         }
@@ -196,7 +196,7 @@ impl Plan<'_> {
     }
 
     fn deposit(&mut self, at_us: u64) {
-        let index = self.account(|account| !account.savings);
+        let index = self.pick_account(|account| !account.savings);
         let pence = 1 + self.below(5_000);
         let (owner, path) = (self.accounts[index].owner, format!("/accounts/{}/deposit", self.accounts[index].id));
         self.add(owner, at_us, accounts::NAME, (Method::Post, path), &json!({"pence": pence}));
@@ -204,7 +204,7 @@ impl Plan<'_> {
     }
 
     fn withdraw(&mut self, at_us: u64) {
-        let index = self.account(|account| !account.savings);
+        let index = self.pick_account(|account| !account.savings);
         let pence = 1 + self.below(self.accounts[index].expected / 2);
         self.withdraw_from(index, at_us, pence);
     }
@@ -215,26 +215,26 @@ impl Plan<'_> {
         self.accounts[index].expected = self.accounts[index].expected.saturating_sub(pence);
     }
 
-    /// Savings go to the last penny; empty ones are filled again.
+    /// Spends a savings account to the last penny, or refills it if it is empty.
     fn spend_savings(&mut self, at_us: u64) {
-        let index = self.account(|account| account.savings);
-        let Account { owner, expected: held, .. } = self.accounts[index];
-        if held == 0 {
+        let index = self.pick_account(|account| account.savings);
+        let Account { owner, expected: balance, .. } = self.accounts[index];
+        if balance == 0 {
             let pence = 1 + self.below(5_000);
             let path = format!("/accounts/{}/deposit", self.accounts[index].id);
             self.add(owner, at_us, accounts::NAME, (Method::Post, path), &json!({"pence": pence}));
             self.accounts[index].expected = pence;
         } else if self.below(3) == 0 {
-            self.withdraw_from(index, at_us, held);
+            self.withdraw_from(index, at_us, balance);
         } else {
-            let to = self.recipient_besides(index);
-            self.order(owner, at_us, index, to, held);
+            let to = self.pick_recipient(index);
+            self.order(owner, at_us, index, to, balance);
         }
     }
 
-    fn look(&mut self, at_us: u64) {
-        let customer = self.below(self.users()) as usize;
-        let index = self.account(|_| true);
+    fn add_read(&mut self, at_us: u64) {
+        let customer = self.below(self.user_count()) as usize;
+        let index = self.pick_account(|_| true);
         let account = self.accounts[index].id.clone();
         let orders = self.orders.len() as u64;
         let (service, path) = match self.below(4) {
@@ -249,10 +249,10 @@ impl Plan<'_> {
         self.add(customer, at_us, service, (Method::Get, path), &Value::Null);
     }
 
-    /// What must be refused, or rejected: none of it may move a penny.
-    fn attempt_the_impossible(&mut self, at_us: u64) {
-        let customer = self.below(self.users()) as usize;
-        let (index, other) = (self.account(|_| true), self.account(|account| !account.savings));
+    /// Adds a request that must be refused or rejected, and must move no money.
+    fn add_invalid_request(&mut self, at_us: u64) {
+        let customer = self.below(self.user_count()) as usize;
+        let (index, other) = (self.pick_account(|_| true), self.pick_account(|account| !account.savings));
         let (from, held) = (self.accounts[index].id.clone(), self.accounts[index].expected);
         let to = self.accounts[other].id.clone();
         let post = |path: &str| (Method::Post, path.to_owned());
@@ -314,7 +314,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A source of chance that is the same on every run.
+    /// A deterministic source of random numbers.
     pub(crate) struct Counter {
         seed: u64,
         drawn: u64,

@@ -14,21 +14,21 @@ use crate::{
     money::Pence,
 };
 
-/// The entries that a state keeps: a screen of them. The whole statement is in the log.
+/// A state keeps this many entries, about one screenful. The whole statement is in the log.
 pub const STATEMENT_ENTRIES_MAX: usize = 20;
 
 /// What the accounts service knows of one key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Nothing happened here.
+    /// The key has no event.
     #[default]
     Nothing,
-    /// Of a key `creation-…`: a user asked for the account.
+    /// The state of a key `creation-…`: a user has requested the account.
     Requested,
-    /// Of a key `acc-…`: the account is open.
+    /// The state of a key `acc-…`: the account is open.
     Account(Account),
-    /// Of a key `trans-…`: the transfer was accepted or rejected.
+    /// The state of a key `trans-…`: the transfer was accepted or rejected.
     Decided,
 }
 
@@ -37,7 +37,7 @@ pub enum State {
 pub struct Account {
     /// Whose it is.
     pub owner: UserId,
-    /// For people.
+    /// The account's display name.
     pub name: String,
     /// What it holds.
     pub balance: Pence,
@@ -94,12 +94,12 @@ impl State {
             }
             ConfirmedDebit::TYPE => {
                 if let (Self::Account(account), Ok(debit)) = (self, ConfirmedDebit::read(event)) {
-                    account.enter(Direction::Debit, debit.why, debit.transaction, debit.pence);
+                    account.add_entry(Direction::Debit, debit.why, debit.transaction, debit.pence);
                 }
             }
             ConfirmedCredit::TYPE => {
                 if let (Self::Account(account), Ok(credit)) = (self, ConfirmedCredit::read(event)) {
-                    account.enter(Direction::Credit, credit.why, credit.transaction, credit.pence);
+                    account.add_entry(Direction::Credit, credit.why, credit.transaction, credit.pence);
                 }
             }
             _ => {}
@@ -113,16 +113,16 @@ impl Account {
         Self { owner, name, balance: Pence::ZERO, entries: VecDeque::new(), entries_before: 0 }
     }
 
-    /// Whether the money of this transfer has left the account, according to the entries that are kept.
+    /// How many debits of this transfer are among the entries that are kept.
     pub fn debits_of(&self, transaction: &TransactionId) -> usize {
-        let is_it =
+        let is_its_debit =
             |entry: &&Entry| entry.direction == Direction::Debit && entry.transaction.as_ref() == Some(transaction);
-        self.entries.iter().filter(is_it).count()
+        self.entries.iter().filter(is_its_debit).count()
     }
 
-    /// Money that came or went. Whoever decided it made sure that the balance stays within its range; should a wrong
-    /// log say otherwise, the balance stops at the edge of the range, and the bank's properties tell.
-    fn enter(&mut self, direction: Direction, why: Why, transaction: Option<TransactionId>, pence: Pence) {
+    /// Records a credit or debit. Its decision has made sure that the balance stays in range. If a faulty log breaks that,
+    /// the balance saturates, and the bank's properties report it.
+    fn add_entry(&mut self, direction: Direction, why: Why, transaction: Option<TransactionId>, pence: Pence) {
         self.balance = match direction {
             Direction::Credit => self.balance.plus(pence).unwrap_or(Pence::MAX),
             Direction::Debit => self.balance.minus(pence).unwrap_or(Pence::ZERO),

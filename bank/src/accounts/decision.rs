@@ -26,7 +26,7 @@ pub enum Rejection {
     /// The balance does not cover the amount.
     #[error("account {account} holds {balance} pence, {needed} are needed; pay in the rest or send less")]
     InsufficientFunds {
-        /// Whose.
+        /// The sender's account.
         account: AccountId,
         /// What it holds.
         balance: Pence,
@@ -36,11 +36,11 @@ pub enum Rejection {
     /// The recipient's balance would leave its range.
     #[error("account {account} holds {balance} pence and cannot take {added} more; send less")]
     BalanceTooLarge {
-        /// Whose.
+        /// The recipient's account.
         account: AccountId,
         /// What it holds.
         balance: Pence,
-        /// What should come on top.
+        /// The amount that was to be added.
         added: Pence,
     },
     /// Sender and recipient are the same.
@@ -52,7 +52,7 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    /// The word for programs.
+    /// The machine-readable reason.
     pub fn reason(&self) -> Reason {
         match self {
             Self::UnknownSender(_) => Reason::UnknownSender,
@@ -71,8 +71,8 @@ impl From<Rejection> for RejectedTransaction {
     }
 }
 
-/// Whether a transfer may happen. The route refuses zero and self-transfers already; a `PendingTransaction` may come
-/// from elsewhere, so that they are judged here again.
+/// Whether a transfer may happen. The route already refuses zero amounts and self-transfers. They are checked again
+/// here, since a `PendingTransaction` may come from elsewhere.
 pub fn decide_transfer(
     from: Option<&Account>,
     to: Option<&Account>,

@@ -43,8 +43,8 @@ struct Amount {
 }
 
 impl Accounts {
-    /// The types that its handler does something with.
-    pub(crate) fn decides_on() -> [EventType; 2] {
+    /// The types that its handler acts on. It only folds the others.
+    pub(crate) fn handled_types() -> [EventType; 2] {
         [AccountCreationRequest::event_type(), PendingTransaction::event_type()]
     }
 }
@@ -78,8 +78,8 @@ impl Service for Accounts {
 
     fn handle(&self, event: &Event, context: &mut Context<'_, State>) -> Result<(), Interrupt> {
         match event.event_type.as_str() {
-            AccountCreationRequest::TYPE => open_account(&read(event)?, context),
-            PendingTransaction::TYPE => settle_pending(&event.key, &read(event)?, context),
+            AccountCreationRequest::TYPE => open_account(&parse_payload(event)?, context),
+            PendingTransaction::TYPE => settle_pending(&event.key, &parse_payload(event)?, context),
             ConfirmedDebit::TYPE if context.planted().is(Bug::DebitTwice) => debit_again(event, context),
             _ => Ok(()),
         }
@@ -105,9 +105,9 @@ impl Service for Accounts {
     }
 }
 
-/// A payload that must be right before anything is done. If it is not, the delivery fails again and again until its
+/// Parses a payload that must be valid before anything is done. If it is not, the delivery keeps failing until its
 /// lane is parked, where people see it.
-fn read<T: Fact>(event: &Event) -> Result<T, Interrupt> {
+fn parse_payload<T: Fact>(event: &Event) -> Result<T, Interrupt> {
     T::read(event).map_err(|error| Interrupt::Failed(format!("{} {} cannot be read: {error}", T::TYPE, event.id)))
 }
 
@@ -141,9 +141,9 @@ fn settle_pending(key: &Key, pending: &PendingTransaction, context: &mut Context
     Ok(())
 }
 
-/// The planted bug `debit-twice`: the debit was applied when it was decided, and is again now that its event comes.
+/// The planted bug `debit-twice`: the debit was applied when it was decided, and is applied again when its event arrives.
 fn debit_again(event: &Event, context: &mut Context<'_, State>) -> Result<(), Interrupt> {
-    let debit: ConfirmedDebit = read(event)?;
+    let debit: ConfirmedDebit = parse_payload(event)?;
     let Some(transaction) = &debit.transaction else { return Ok(()) };
     if context.state(&event.key)?.account().is_some_and(|account| account.debits_of(transaction) == 1) {
         context.emit(ConfirmedDebit::event_type(), event.key.clone(), &debit);
@@ -151,34 +151,34 @@ fn debit_again(event: &Event, context: &mut Context<'_, State>) -> Result<(), In
     Ok(())
 }
 
-/// The account, to look at.
-fn shown(id: &AccountId, context: &mut Context<'_, State>) -> Result<Account, Stop> {
+/// Returns the account, or a 404.
+fn find_account(id: &AccountId, context: &mut Context<'_, State>) -> Result<Account, Stop> {
     let account = context.state(&id.key())?.account().cloned();
     account.ok_or_else(|| Refusal::not_found(format!("there is no account {id}; open it first")).into())
 }
 
-/// The account, to move its money. One that was asked for is as good as open: who was just told that it will be opened
-/// is asked to come again with the same request, and not told that it does not exist.
-fn usable(id: &AccountId, context: &mut Context<'_, State>) -> Result<Account, Stop> {
-    let shown = shown(id, context);
-    if let Err(Stop::Refusal(_)) = &shown
+/// Returns the account for a deposit or withdrawal. If it was requested but is not open yet, the customer gets a 503
+/// and can retry, instead of a 404 for an account that it was just promised.
+fn require_open(id: &AccountId, context: &mut Context<'_, State>) -> Result<Account, Stop> {
+    let found = find_account(id, context);
+    if let Err(Stop::Refusal(_)) = &found
         && *context.state(&id.creation_key())? == State::Requested
     {
         return Err(Refusal::ask_again(format!("account {id} is being opened; ask again")).into());
     }
-    shown
+    found
 }
 
 fn balance(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::account_in_path(request)?;
-    let account = shown(&id, context)?;
+    let account = find_account(&id, context)?;
     let body = json!({"account": id, "owner": account.owner, "name": account.name, "balance": account.balance});
     Ok(Response::json(200, &body))
 }
 
 fn statement(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::account_in_path(request)?;
-    let account = shown(&id, context)?;
+    let account = find_account(&id, context)?;
     let body = json!({
         "account": id,
         "balance": account.balance,
@@ -191,7 +191,7 @@ fn statement(request: &Request, context: &mut Context<'_, State>) -> Result<Resp
 fn deposit(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::account_in_path(request)?;
     let pence = http::amount(http::body::<Amount>(request)?.pence)?;
-    let balance = decide_deposit(&id, &usable(&id, context)?, pence)?;
+    let balance = decide_deposit(&id, &require_open(&id, context)?, pence)?;
     let credit =
         ConfirmedCredit { transaction: None, why: Why::Deposit, pence, request: request.idempotency_key.clone() };
     context.emit(ConfirmedCredit::event_type(), id.key(), &credit);
@@ -201,7 +201,7 @@ fn deposit(request: &Request, context: &mut Context<'_, State>) -> Result<Respon
 fn withdraw(request: &Request, context: &mut Context<'_, State>) -> Result<Response, Stop> {
     let id = http::account_in_path(request)?;
     let pence = http::amount(http::body::<Amount>(request)?.pence)?;
-    let balance = decide_withdrawal(&id, &usable(&id, context)?, pence)?;
+    let balance = decide_withdrawal(&id, &require_open(&id, context)?, pence)?;
     let debit =
         ConfirmedDebit { transaction: None, why: Why::Withdrawal, pence, request: request.idempotency_key.clone() };
     context.emit(ConfirmedDebit::event_type(), id.key(), &debit);

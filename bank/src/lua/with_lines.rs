@@ -4,36 +4,36 @@ use dacapo_core::trace::Record;
 use dacapo_properties::{Property, kinds::Kinds, property::Verdict};
 use dacapo_service::lua::SentFrom;
 
-use crate::properties::reading::{durable, named};
+use crate::properties::reading::{durable_commit, label};
 
-/// A promise, and who knows the lines.
+/// Wraps a property. `sent_from` knows which line of a script sent each event.
 pub(super) struct WithLines {
-    pub(super) promise: Box<dyn Property>,
+    pub(super) inner: Box<dyn Property>,
     pub(super) sent_from: SentFrom,
 }
 
 impl Property for WithLines {
     fn name(&self) -> &'static str {
-        self.promise.name()
+        self.inner.name()
     }
 
     fn sentence(&self) -> &'static str {
-        self.promise.sentence()
+        self.inner.sentence()
     }
 
     fn source(&self) -> &'static str {
-        self.promise.source()
+        self.inner.source()
     }
 
     fn looks_at(&self) -> Kinds {
-        self.promise.looks_at()
+        self.inner.looks_at()
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
-        self.promise.observe(record).map_err(|mut violation| {
-            let events = durable(record).map_or(&[][..], |commit| &commit.events);
-            // The event that is spoken of; where none is, nobody sent what is wrong.
-            if let Some(event) = events.iter().find(|event| violation.message.contains(&named(event))) {
+        self.inner.observe(record).map_err(|mut violation| {
+            let events = durable_commit(record).map_or(&[][..], |commit| &commit.events);
+            // Find the event that the message names. If it names none, no line of a script is at fault.
+            if let Some(event) = events.iter().find(|event| violation.message.contains(&label(event))) {
                 violation.message = self.sent_from.told(event, violation.message);
             }
             violation
@@ -41,14 +41,14 @@ impl Property for WithLines {
     }
 
     fn finish(&mut self) -> Verdict {
-        self.promise.finish()
+        self.inner.finish()
     }
 
     fn checks(&self) -> u64 {
-        self.promise.checks()
+        self.inner.checks()
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
-        self.promise.sometimes()
+        self.inner.sometimes()
     }
 }

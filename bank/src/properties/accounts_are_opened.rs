@@ -8,14 +8,14 @@ use dacapo_core::{
 };
 use dacapo_properties::{Kinds, Property, Verdict};
 
-use super::reading::{ParkedLanes, broken, durable, id_of, named, payload, text};
+use super::reading::{ParkedLanes, broken, durable_commit, id_of, label, payload, text};
 
-/// An account is opened only if a user asked for it, for that user, and once; and once all is healed, every account
-/// that was asked for is open. A wish whose lane is parked waits for people, by design.
+/// An account is opened only once, and only for a user who requested it. Once the faults have stopped, every requested
+/// account is open. The exception is a request whose lane is parked, which waits for an operator by design.
 #[derive(Debug, Default)]
 pub struct AccountsAreOpened {
-    /// By account: who asked, and at which step.
-    asked: BTreeMap<String, (String, u64)>,
+    /// For each account: the user who requested it, and the step of the request.
+    requested: BTreeMap<String, (String, u64)>,
     open: BTreeSet<String>,
     parked: ParkedLanes,
     healed: bool,
@@ -23,10 +23,10 @@ pub struct AccountsAreOpened {
 }
 
 impl AccountsAreOpened {
-    fn judge(&mut self, event: &Event, step: u64) -> Verdict {
+    fn judge_event(&mut self, event: &Event, step: u64) -> Verdict {
         if event.event_type.as_str() == "AccountCreationRequest" {
             if let Some(id) = id_of(&event.key, "creation-") {
-                self.asked.insert(id.to_owned(), (text(payload(event).user), step));
+                self.requested.insert(id.to_owned(), (text(payload(event).user), step));
             }
             return Ok(());
         }
@@ -35,15 +35,15 @@ impl AccountsAreOpened {
         };
         self.checks += 1;
         let opened_for = text(payload(event).user);
-        let steps: Vec<u64> = self.asked.get(id).map(|(_, step)| *step).into_iter().collect();
+        let steps: Vec<u64> = self.requested.get(id).map(|(_, step)| *step).into_iter().collect();
         if !self.open.insert(id.to_owned()) {
-            return broken(self, step, format!("{} opens an account that is open", named(event)), steps);
+            return broken(self, step, format!("{} opens an account that is open", label(event)), steps);
         }
-        match self.asked.get(id) {
+        match self.requested.get(id) {
             Some((user, _)) if *user == opened_for => Ok(()),
-            asked => {
-                let asked = asked.map_or("nobody", |(user, _)| user);
-                let message = format!("{} opens an account for {opened_for:?}; {asked} asked for it", named(event));
+            requester => {
+                let requester = requester.map_or("nobody", |(user, _)| user);
+                let message = format!("{} opens an account for {opened_for:?}; {requester} asked for it", label(event));
                 broken(self, step, message, steps)
             }
         }
@@ -69,21 +69,21 @@ impl Property for AccountsAreOpened {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         self.healed |= matches!(record.what, What::Healed { .. });
-        let Some(commit) = durable(record) else { return Ok(()) };
+        let Some(commit) = durable_commit(record) else { return Ok(()) };
         self.parked.observe(commit);
-        commit.events.iter().try_for_each(|event| self.judge(event, record.step))
+        commit.events.iter().try_for_each(|event| self.judge_event(event, record.step))
     }
 
     fn finish(&mut self) -> Verdict {
         if !self.healed {
             return Ok(());
         }
-        let is_late = |id: &String| !self.open.contains(id) && !self.parked.contains(&format!("creation-{id}"));
-        let waits: Vec<(&String, u64)> =
-            self.asked.iter().filter(|(id, _)| is_late(id)).map(|(id, (_, step))| (id, *step)).collect();
-        let Some((first, _)) = waits.first() else { return Ok(()) };
-        let message = format!("accounts that were asked for and never opened: {}, among them {first}", waits.len());
-        broken(self, 0, message, waits.iter().map(|(_, step)| *step).take(8).collect())
+        let is_stuck = |id: &String| !self.open.contains(id) && !self.parked.contains(&format!("creation-{id}"));
+        let stuck: Vec<(&String, u64)> =
+            self.requested.iter().filter(|(id, _)| is_stuck(id)).map(|(id, (_, step))| (id, *step)).collect();
+        let Some((first, _)) = stuck.first() else { return Ok(()) };
+        let message = format!("accounts that were asked for and never opened: {}, among them {first}", stuck.len());
+        broken(self, 0, message, stuck.iter().map(|(_, step)| *step).take(8).collect())
     }
 
     fn checks(&self) -> u64 {
@@ -96,10 +96,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::properties::story::Story;
+    use crate::properties::story::TraceBuilder;
 
-    fn asked() -> Story {
-        Story::new().commit([("AccountCreationRequest", "creation-a", json!({"user": "alice", "account": "a"}))])
+    fn asked() -> TraceBuilder {
+        TraceBuilder::new().commit([("AccountCreationRequest", "creation-a", json!({"user": "alice", "account": "a"}))])
     }
 
     fn opened(user: &str) -> (&'static str, &'static str, Value) {
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn breaks(story: Story, words: &str) {
+    fn breaks(story: TraceBuilder, words: &str) {
         let violation = story.judge(&mut AccountsAreOpened::default()).expect_err("the promise is broken");
         assert!(violation.message.contains(words), "{}", violation.message);
     }
@@ -125,7 +125,7 @@ mod tests {
         asked().commit([opened("alice")]).healed().judge(&mut property).unwrap();
         assert_eq!(property.checks(), 1);
         breaks(asked().commit([opened("bob")]), "alice asked for it");
-        breaks(Story::new().commit([opened("alice")]), "nobody asked for it");
+        breaks(TraceBuilder::new().commit([opened("alice")]), "nobody asked for it");
         breaks(asked().commit([opened("alice")]).commit([opened("alice")]), "opens an account that is open");
     }
 }

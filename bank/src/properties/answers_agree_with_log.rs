@@ -9,12 +9,12 @@ use dacapo_core::{
 use dacapo_properties::{Kinds, Property, Verdict};
 use serde_json::Value;
 
-use super::reading::{broken, durable, named, operation_of, payload};
+use super::reading::{broken, durable_commit, label, operation_of, payload};
 
-/// An operation that was answered with a 2xx has its effect in the log, once, whatever was repeated; one whose only
-/// attempt was refused with a 4xx has none, ever; and one that took effect is not refused when it is asked again.
+/// An operation that got a 2xx has its effect in the log exactly once, however often it was sent. One whose only attempt
+/// got a 4xx never has an effect. One that took effect is not refused when it is sent again.
 ///
-/// A refusal is judged only if nothing else of the operation may be under way: an earlier attempt, whose outcome is
+/// A refusal is judged only if no other attempt of the operation may be in flight: an earlier attempt, whose outcome is
 /// unknown, may take effect after a later one was refused.
 #[derive(Debug, Default)]
 pub struct AnswersAgreeWithLog {
@@ -27,17 +27,17 @@ pub struct AnswersAgreeWithLog {
 #[derive(Debug, Default)]
 struct Operation {
     request: Option<Request>,
-    /// Attempts that were sent; a customer that was restarted may count anew, so they are counted here.
+    /// How many attempts were sent. They are counted here, since a restarted customer may count from zero again.
     attempts: u32,
-    /// The event that answers it.
+    /// The event that it has caused.
     effect: Option<Effect>,
     /// Whether the effect was in the log when the latest attempt was sent.
-    known_when_sent: bool,
+    was_in_log: bool,
     /// The step at which its only attempt was refused.
     refused_at: Option<u64>,
 }
 
-/// What the customer wants.
+/// The request of an operation, from its first attempt.
 #[derive(Debug, Clone)]
 struct Request {
     path: String,
@@ -52,12 +52,12 @@ struct Effect {
     step: u64,
 }
 
-/// Whether a status is a refusal that stands. Of these three, HTTP says that one may ask again.
+/// Whether a status is a final refusal. After 408, 425 and 429, HTTP allows a retry.
 fn is_refusal(status: u16) -> bool {
     (400..500).contains(&status) && !matches!(status, 408 | 425 | 429)
 }
 
-/// What must stand in the log for a POST that went well.
+/// The event that must be in the log after a successful POST.
 struct ExpectedEvent {
     event_type: &'static str,
     key: String,
@@ -66,26 +66,26 @@ struct ExpectedEvent {
 }
 
 impl ExpectedEvent {
-    /// None: the property knows no such route.
-    fn by(request: &Request) -> Option<Self> {
+    /// Returns `None` for a route that this property does not know.
+    fn new(request: &Request) -> Option<Self> {
         let body: Value = serde_json::from_str(&request.body).unwrap_or(Value::Null);
         let text = |field: &str| body[field].as_str().unwrap_or_default();
-        let same =
+        let from_body =
             |fields: &[&'static str]| -> Vec<_> { fields.iter().map(|field| (*field, body[*field].clone())).collect() };
-        let moved = |why: &str| vec![("pence", body["pence"].clone()), ("why", Value::from(why))];
+        let payment = |why: &str| vec![("pence", body["pence"].clone()), ("why", Value::from(why))];
         let path = request.path.split('?').next().unwrap_or_default();
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let (event_type, key, fields) = match segments[..] {
-            ["users"] => ("UserCreated", format!("user-{}", text("id")), same(&["name"])),
+            ["users"] => ("UserCreated", format!("user-{}", text("id")), from_body(&["name"])),
             ["users", user, "accounts"] => {
-                let mut fields = same(&["account"]);
+                let mut fields = from_body(&["account"]);
                 fields.push(("user", Value::from(user)));
                 ("AccountCreationRequest", format!("creation-{}", text("account")), fields)
             }
-            ["accounts", id, "deposit"] => ("ConfirmedCredit", format!("acc-{id}"), moved("deposit")),
-            ["accounts", id, "withdraw"] => ("ConfirmedDebit", format!("acc-{id}"), moved("withdrawal")),
+            ["accounts", id, "deposit"] => ("ConfirmedCredit", format!("acc-{id}"), payment("deposit")),
+            ["accounts", id, "withdraw"] => ("ConfirmedDebit", format!("acc-{id}"), payment("withdrawal")),
             ["transactions"] => {
-                let fields = same(&["from", "to", "pence", "reference"]);
+                let fields = from_body(&["from", "to", "pence", "reference"]);
                 ("PendingTransaction", format!("trans-{}", text("id")), fields)
             }
             _ => return None,
@@ -99,22 +99,22 @@ impl AnswersAgreeWithLog {
         let Some(id) = operation_of(&payload(event)) else { return Ok(()) };
         let operation = self.operations.entry(id).or_default();
         if let Some(first) = operation.effect.replace(Effect { event: Arc::clone(event), step }) {
-            let (before, now) = (named(&first.event), named(event));
+            let (before, now) = (label(&first.event), label(event));
             let message = format!("operation {id} took effect twice: first {before}, then {now}");
             return broken(self, step, message, vec![first.step]);
         }
         if let Some(refused_at) = operation.refused_at {
-            let message = format!("operation {id} was refused, and took effect afterwards: {}", named(event));
+            let message = format!("operation {id} was refused, and took effect afterwards: {}", label(event));
             return broken(self, step, message, vec![refused_at]);
         }
         Ok(())
     }
 
-    fn judge_answer(&mut self, id: u64, status: u16, body: &str, step: u64) -> Verdict {
+    fn judge_response(&mut self, id: u64, status: u16, body: &str, step: u64) -> Verdict {
         let operation = self.operations.entry(id).or_default();
         let Some(request) = operation.request.clone().filter(|request| request.is_post) else { return Ok(()) };
         let effect = operation.effect.clone();
-        let (attempts, known_when_sent) = (operation.attempts, operation.known_when_sent);
+        let (attempts, was_in_log) = (operation.attempts, operation.was_in_log);
         if is_refusal(status) {
             self.checks += 1;
             self.refused += 1;
@@ -122,9 +122,9 @@ impl AnswersAgreeWithLog {
                 operation.refused_at = Some(step);
             }
             return match effect {
-                Some(effect) if known_when_sent || attempts == 1 => {
+                Some(effect) if was_in_log || attempts == 1 => {
                     let message =
-                        format!("operation {id} was refused with {status} {body}, but {}", named(&effect.event));
+                        format!("operation {id} was refused with {status} {body}, but {}", label(&effect.event));
                     broken(self, step, message, vec![request.step, effect.step])
                 }
                 _ => Ok(()),
@@ -133,7 +133,7 @@ impl AnswersAgreeWithLog {
         if !(200..300).contains(&status) {
             return Ok(());
         }
-        let Some(ExpectedEvent { event_type, key, fields }) = ExpectedEvent::by(&request) else { return Ok(()) };
+        let Some(ExpectedEvent { event_type, key, fields }) = ExpectedEvent::new(&request) else { return Ok(()) };
         self.checks += 1;
         self.repeated += u64::from(attempts > 1);
         let Some(effect) = effect else {
@@ -143,13 +143,13 @@ impl AnswersAgreeWithLog {
         };
         let event = &effect.event;
         let data: Value = event.data.to().unwrap_or(Value::Null);
-        let differs = fields.iter().find(|(field, value)| !value.is_null() && data[*field] != *value);
-        if event.event_type.as_str() != event_type || event.key.as_str() != key || differs.is_some() {
+        let mismatch = fields.iter().find(|(field, value)| !value.is_null() && data[*field] != *value);
+        if event.event_type.as_str() != event_type || event.key.as_str() != key || mismatch.is_some() {
             let message = format!(
                 "operation {id} ({} {}) was answered with {status}, but its effect is {}: {}",
                 request.path,
                 request.body,
-                named(event),
+                label(event),
                 event.data.as_str()
             );
             return broken(self, step, message, vec![request.step, effect.step]);
@@ -181,7 +181,7 @@ impl Property for AnswersAgreeWithLog {
             What::OperationSent { operation, method, path, body, .. } => {
                 let operation = self.operations.entry(*operation).or_default();
                 operation.attempts += 1;
-                operation.known_when_sent = operation.effect.is_some();
+                operation.was_in_log = operation.effect.is_some();
                 operation.refused_at = None;
                 operation.request.get_or_insert_with(|| Request {
                     path: path.clone(),
@@ -192,9 +192,9 @@ impl Property for AnswersAgreeWithLog {
                 Ok(())
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                self.judge_answer(*operation, *status, body, record.step)
+                self.judge_response(*operation, *status, body, record.step)
             }
-            What::CommitDurable { .. } => durable(record).map_or(Ok(()), |commit| {
+            What::CommitDurable { .. } => durable_commit(record).map_or(Ok(()), |commit| {
                 commit.events.iter().try_for_each(|event| self.judge_effect(event, record.step))
             }),
             _ => Ok(()),
@@ -205,7 +205,7 @@ impl Property for AnswersAgreeWithLog {
         self.checks
     }
 
-    /// Risk if they never happen: idempotent requests that are never repeated prove nothing.
+    /// A campaign should reach these. If idempotent requests are never repeated, they prove nothing.
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("a request was granted after it had been repeated", self.repeated),
@@ -219,12 +219,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::properties::story::Story;
+    use crate::properties::story::TraceBuilder;
 
     const PATH: &str = "/accounts/a/deposit";
 
-    fn sent() -> Story {
-        Story::new().sent(7, "POST", PATH, &json!({"pence": 5}))
+    fn sent() -> TraceBuilder {
+        TraceBuilder::new().sent(7, "POST", PATH, &json!({"pence": 5}))
     }
 
     fn credit(pence: u64) -> (&'static str, &'static str, Value) {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn breaks(story: Story, words: &str) {
+    fn breaks(story: TraceBuilder, words: &str) {
         let violation = story.judge(&mut AnswersAgreeWithLog::default()).expect_err("the promise is broken");
         assert!(violation.message.contains(words), "{}", violation.message);
     }
@@ -302,8 +302,8 @@ mod tests {
             let (event_type, key, mut data) = event;
             data["request"] = json!("op-7");
             let mut property = AnswersAgreeWithLog::default();
-            let story = || Story::new().sent(7, "POST", path, &body);
-            let granted = |story: Story| story.answered(7, 200, &json!({}));
+            let story = || TraceBuilder::new().sent(7, "POST", path, &body);
+            let granted = |story: TraceBuilder| story.answered(7, 200, &json!({}));
             granted(story().commit([(event_type, key, data)])).judge(&mut property).unwrap();
             assert_eq!(property.checks(), 1, "{path}");
             breaks(granted(story()), "the log has no");

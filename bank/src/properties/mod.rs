@@ -29,7 +29,7 @@ pub use no_overdraft::NoOverdraft;
 pub use read_models_agree::ReadModelsAgree;
 pub use transfers_are_decided::TransfersAreDecided;
 
-/// All of them, fresh.
+/// Creates all of the bank's properties.
 pub fn all() -> Vec<Box<dyn Property>> {
     vec![
         Box::<NoOverdraft>::default(),

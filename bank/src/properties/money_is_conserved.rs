@@ -2,26 +2,26 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::reading::{Payload, broken, durable, id_of, named, payload, pence, text, text_of};
+use super::reading::{Payload, broken, durable_commit, id_of, label, payload, pence, text, text_of};
 use dacapo_core::{Event, store::Commit, trace::Record};
 use dacapo_properties::{Kinds, Property, Verdict};
 
-/// In every commit an accepted transfer has exactly one debit of its sender and one credit of its recipient, of its
-/// amount and correlation, and there is no other transfer of money; a transfer is decided once; all balances together
-/// are what was paid in less what was paid out.
+/// In every commit, an accepted transfer has exactly one debit of its sender and one credit of its recipient, with its
+/// amount and correlation. No other money is transferred. A transfer is decided only once. The sum of all balances is
+/// what was paid in, less what was paid out.
 #[derive(Debug, Default)]
 pub struct MoneyIsConserved {
-    /// By transaction, since it was ordered or decided.
+    /// The transfers that were ordered or decided, by the id of their transaction.
     transfers: BTreeMap<String, Transfer>,
     balances: BTreeMap<String, i128>,
     paid_in: i128,
     paid_out: i128,
-    /// Transfers in the order of their decisions, where only the latest are remembered.
+    /// The ids of decided transfers, oldest first. It is used only if `decided_max` is set.
     decided: VecDeque<String>,
-    /// How many of them; none: all, as in a run.
+    /// How many decided transfers are remembered. `None` means all, as in a simulated run.
     decided_max: Option<usize>,
-    /// Whether the scenario has declared that the bank itself pays for points.
-    pays_back: bool,
+    /// Whether the scenario has declared that the bank itself pays cashback for points.
+    has_cashback: bool,
     checks: u64,
     accepted: u64,
     rejected_for_funds: u64,
@@ -31,11 +31,11 @@ pub struct MoneyIsConserved {
 struct Transfer {
     ordered: Option<Order>,
     ordered_at: u64,
-    /// What it was decided to be, and at which step.
+    /// The type of the event that decided it, and the step.
     decided: Option<(String, u64)>,
 }
 
-/// What a transfer is about.
+/// The sender, recipient and amount of a transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Order {
     from: String,
@@ -54,13 +54,14 @@ struct Move<'a> {
 }
 
 impl Order {
-    fn of(data: &Payload<'_>) -> Option<Self> {
+    fn parse(data: &Payload<'_>) -> Option<Self> {
         Some(Self { from: text(data.from), to: text(data.to), pence: pence(data)? })
     }
 }
 
 impl<'a> Move<'a> {
-    fn of(event: &'a Event) -> Option<Result<Self, String>> {
+    /// Returns `None` if the event is neither a debit nor a credit, and an error if it is a malformed one.
+    fn parse(event: &'a Event) -> Option<Result<Self, String>> {
         let is_debit = match event.event_type.as_str() {
             "ConfirmedDebit" => true,
             "ConfirmedCredit" => false,
@@ -70,7 +71,7 @@ impl<'a> Move<'a> {
         let (Some(pence), Some(account)) = (pence(&data).filter(|pence| *pence > 0), id_of(&event.key, "acc-")) else {
             return Some(Err(format!(
                 "{} is not a move of at least 1 penny on an account: {:?}",
-                named(event),
+                label(event),
                 event.data
             )));
         };
@@ -80,21 +81,21 @@ impl<'a> Move<'a> {
 }
 
 impl MoneyIsConserved {
-    /// Of a bank that pays money back for points, once it has accepted a transfer.
+    /// The property for a bank that pays cashback for points, once it has accepted a transfer.
     pub fn with_cashback() -> Self {
-        Self { pays_back: true, ..Self::default() }
+        Self { has_cashback: true, ..Self::default() }
     }
 
-    /// Remembers only so many transfers that were decided: for logs that have no end.
+    /// Remembers only this many decided transfers, for logs that have no end.
     #[must_use]
     pub fn remembering(self, decided_max: usize) -> Self {
         Self { decided_max: Some(decided_max), ..self }
     }
 
-    fn judge(&mut self, commit: &Commit, step: u64) -> Verdict {
+    fn judge_commit(&mut self, commit: &Commit, step: u64) -> Verdict {
         let mut moves = Vec::new();
         for event in &commit.events {
-            match Move::of(event) {
+            match Move::parse(event) {
                 Some(Ok(money)) => moves.push(money),
                 Some(Err(message)) => return broken(self, step, message, Vec::new()),
                 None => {}
@@ -110,16 +111,16 @@ impl MoneyIsConserved {
                 _ => {}
             }
         }
-        let held: i128 = self.balances.values().sum();
-        if held == self.paid_in - self.paid_out {
+        let total: i128 = self.balances.values().sum();
+        if total == self.paid_in - self.paid_out {
             return Ok(());
         }
         let (paid_in, paid_out) = (self.paid_in, self.paid_out);
-        let message = format!("all accounts hold {held} pence, but {paid_in} were paid in and {paid_out} paid out");
+        let message = format!("all accounts hold {total} pence, but {paid_in} were paid in and {paid_out} paid out");
         broken(self, step, message, Vec::new())
     }
 
-    /// Adds the move up, and sees that it has a source.
+    /// Adds a debit or credit to the balances, and checks that something justifies it.
     fn judge_move(&mut self, money: &Move<'_>, commit: &Commit, step: u64) -> Verdict {
         self.checks += 1;
         let signed = if money.is_debit { -money.pence } else { money.pence };
@@ -127,32 +128,32 @@ impl MoneyIsConserved {
         match (money.why.as_str(), &money.transaction) {
             ("deposit", None) if !money.is_debit => self.paid_in += money.pence,
             ("withdrawal", None) if money.is_debit => self.paid_out += money.pence,
-            ("cashback", Some(transaction)) if !money.is_debit && self.pays_back => {
+            ("cashback", Some(transaction)) if !money.is_debit && self.has_cashback => {
                 let is_accepted = |transfer: &Transfer| {
                     transfer.decided.as_ref().is_some_and(|(decided, _)| decided == "AcceptedTransaction")
                 };
                 if !self.transfers.get(transaction).is_some_and(is_accepted) {
-                    let message = format!("{} pays back for a transfer that was not accepted", named(money.event));
+                    let message = format!("{} pays back for a transfer that was not accepted", label(money.event));
                     return broken(self, step, message, self.steps_of(transaction));
                 }
                 self.paid_in += money.pence;
             }
             ("transfer", Some(transaction)) => {
                 let key = format!("trans-{transaction}");
-                let is_it = |event: &Event| {
+                let accepts_it = |event: &Event| {
                     event.event_type.as_str() == "AcceptedTransaction" && event.key.as_str() == key.as_str()
                 };
-                if !commit.events.iter().any(|event| is_it(event)) {
+                if !commit.events.iter().any(|event| accepts_it(event)) {
                     let message = format!(
                         "{} moves {} pence for transfer {transaction}, which this commit does not accept",
-                        named(money.event),
+                        label(money.event),
                         money.pence
                     );
                     return broken(self, step, message, self.steps_of(transaction));
                 }
             }
             (why, transaction) => {
-                let message = format!("{} has no source: why {why:?}, transaction {transaction:?}", named(money.event));
+                let message = format!("{} has no source: why {why:?}, transaction {transaction:?}", label(money.event));
                 return broken(self, step, message, Vec::new());
             }
         }
@@ -161,9 +162,9 @@ impl MoneyIsConserved {
 
     fn judge_order(&mut self, event: &Event, step: u64) -> Verdict {
         let Some(id) = id_of(&event.key, "trans-") else { return Ok(()) };
-        let order = Order::of(&payload(event));
+        let order = Order::parse(&payload(event));
         if order.as_ref().is_none_or(|order| order.pence < 1 || order.from == order.to) {
-            let message = format!("{} orders what can never be: {:?}", named(event), event.data);
+            let message = format!("{} orders what can never be: {:?}", label(event), event.data);
             return broken(self, step, message, Vec::new());
         }
         let steps = self.steps_of(id);
@@ -171,7 +172,7 @@ impl MoneyIsConserved {
         let before = transfer.ordered.replace(order.expect("it was just looked at"));
         transfer.ordered_at = step;
         if before.is_some() {
-            return broken(self, step, format!("{} orders transfer {id} a second time", named(event)), steps);
+            return broken(self, step, format!("{} orders transfer {id} a second time", label(event)), steps);
         }
         Ok(())
     }
@@ -183,13 +184,13 @@ impl MoneyIsConserved {
         let transfer = self.transfers.entry(id.to_owned()).or_default();
         let decision = event.event_type.to_string();
         if let Some((before, _)) = transfer.decided.replace((decision.clone(), step)) {
-            let message = format!("{} decides transfer {id}, which was decided before: {before}", named(event));
+            let message = format!("{} decides transfer {id}, which was decided before: {before}", label(event));
             return broken(self, step, message, steps);
         }
         let ordered = transfer.ordered.clone();
-        self.forget(id);
+        self.record_decided(id);
         let Some(ordered) = ordered else {
-            let message = format!("{} decides transfer {id}, which nobody ordered", named(event));
+            let message = format!("{} decides transfer {id}, which nobody ordered", label(event));
             return broken(self, step, message, steps);
         };
         let data = payload(event);
@@ -198,22 +199,22 @@ impl MoneyIsConserved {
             return Ok(());
         }
         self.accepted += 1;
-        if Order::of(&data).as_ref() != Some(&ordered) {
-            let message = format!("{} accepts {:?}, but {ordered:?} was ordered", named(event), event.data);
+        if Order::parse(&data).as_ref() != Some(&ordered) {
+            let message = format!("{} accepts {:?}, but {ordered:?} was ordered", label(event), event.data);
             return broken(self, step, message, steps);
         }
-        let of_it: Vec<&Move<'_>> =
+        let own: Vec<&Move<'_>> =
             moves.iter().filter(|money| money.transaction.as_deref() == Some(id) && money.why == "transfer").collect();
         for (is_debit, what, account) in [(true, "debit", &ordered.from), (false, "credit", &ordered.to)] {
-            let right = |money: &&&Move<'_>| {
+            let is_correct = |money: &&&Move<'_>| {
                 money.account == account && money.pence == ordered.pence && money.event.correlation == event.correlation
             };
-            let all: Vec<_> = of_it.iter().filter(|money| money.is_debit == is_debit).collect();
-            if all.len() != 1 || all.iter().filter(|money| right(money)).count() != 1 {
+            let all: Vec<_> = own.iter().filter(|money| money.is_debit == is_debit).collect();
+            if all.len() != 1 || all.iter().filter(|money| is_correct(money)).count() != 1 {
                 let seen: Vec<String> = all
                     .iter()
                     .map(|money| {
-                        format!("{} of {} pence under {}", named(money.event), money.pence, money.event.correlation)
+                        format!("{} of {} pence under {}", label(money.event), money.pence, money.event.correlation)
                     })
                     .collect();
                 let message = format!(
@@ -228,8 +229,8 @@ impl MoneyIsConserved {
         Ok(())
     }
 
-    /// A transfer was decided; the oldest such one is forgotten, where only so many are remembered.
-    fn forget(&mut self, decided: &str) {
+    /// Records that a transfer was decided, and forgets the oldest such transfer if there are more than `decided_max`.
+    fn record_decided(&mut self, decided: &str) {
         let Some(decided_max) = self.decided_max else { return };
         self.decided.push_back(decided.to_owned());
         if self.decided.len() > decided_max
@@ -239,7 +240,7 @@ impl MoneyIsConserved {
         }
     }
 
-    /// The steps that a transfer's story has so far.
+    /// The steps at which a transfer was ordered and decided, as far as it was.
     fn steps_of(&self, transaction: &str) -> Vec<u64> {
         let Some(transfer) = self.transfers.get(transaction) else { return Vec::new() };
         let ordered = transfer.ordered.as_ref().map(|_| transfer.ordered_at);
@@ -266,14 +267,14 @@ impl Property for MoneyIsConserved {
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
-        durable(record).map_or(Ok(()), |commit| self.judge(commit, record.step))
+        durable_commit(record).map_or(Ok(()), |commit| self.judge_commit(commit, record.step))
     }
 
     fn checks(&self) -> u64 {
         self.checks
     }
 
-    /// Risk if they never happen: a workload in which all transfers end the same way shows nothing about decisions.
+    /// A campaign should reach these. A workload in which all transfers end the same way shows nothing about decisions.
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("a transfer was accepted", self.accepted),
@@ -287,7 +288,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::properties::story::Story;
+    use crate::properties::story::TraceBuilder;
 
     type EventParts = (&'static str, &'static str, Value);
 
@@ -307,13 +308,13 @@ mod tests {
         ("ConfirmedCredit", key, json!({"why": "transfer", "transaction": "t", "pence": pence}))
     }
 
-    fn ordered() -> Story {
+    fn ordered() -> TraceBuilder {
         let deposit = ("ConfirmedCredit", "acc-a", json!({"why": "deposit", "pence": 100}));
-        Story::new().commit([deposit]).commit([pending()])
+        TraceBuilder::new().commit([deposit]).commit([pending()])
     }
 
     #[track_caller]
-    fn breaks(story: Story, words: &str) {
+    fn breaks(story: TraceBuilder, words: &str) {
         let violation = story.judge(&mut MoneyIsConserved::default()).expect_err("the promise is broken");
         assert!(violation.message.contains(words), "{}", violation.message);
     }
@@ -374,7 +375,7 @@ mod tests {
         let rejected = ("RejectedTransaction", "trans-t", json!({"reason": "insufficient_funds", "message": ""}));
         let both = ordered().commit([rejected.clone()]).commit([accepted(), debit(60), credit("acc-b", 60)]);
         breaks(both, "which was decided before: RejectedTransaction");
-        breaks(Story::new().commit([rejected]), "which nobody ordered");
+        breaks(TraceBuilder::new().commit([rejected]), "which nobody ordered");
         breaks(ordered().commit([pending()]), "a second time");
     }
 
@@ -389,8 +390,8 @@ mod tests {
     #[test]
     fn an_order_of_a_negative_amount_is_seen() {
         let negative = ("PendingTransaction", "trans-n", json!({"from": "a", "to": "b", "pence": -1}));
-        breaks(Story::new().commit([negative]), "can never be");
+        breaks(TraceBuilder::new().commit([negative]), "can never be");
         let own = ("PendingTransaction", "trans-n", json!({"from": "a", "to": "a", "pence": 1}));
-        breaks(Story::new().commit([own]), "can never be");
+        breaks(TraceBuilder::new().commit([own]), "can never be");
     }
 }

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use dacapo_core::{Event, trace::Record};
 use dacapo_properties::{Kinds, Property, Verdict};
 
-use super::reading::{broken, durable, id_of, named, payload, pence};
+use super::reading::{broken, durable_commit, id_of, label, payload, pence};
 use crate::money::pounds;
 
-/// At every prefix of the log, event by event, each account's credits cover its debits; and money moves on accounts
-/// that are open, and on no others.
+/// After every event of the log, each account's credits cover its debits. Money moves only on accounts that are open.
 #[derive(Debug, Default)]
 pub struct NoOverdraft {
-    /// By account: what it holds, and the steps that changed it last.
+    /// For each account: its balance, and the steps that last changed it.
     accounts: BTreeMap<String, Balance>,
     checks: u64,
     spent_exactly: u64,
@@ -24,7 +23,7 @@ struct Balance {
     changed_at: Vec<u64>,
 }
 
-/// The steps that a violation names: enough to see which debits met.
+/// How many steps a violation names: enough to see which debits raced.
 const STEPS_KEPT: usize = 4;
 
 impl NoOverdraft {
@@ -41,10 +40,10 @@ impl NoOverdraft {
         };
         self.checks += 1;
         let Some(pence) = pence(&payload(event)) else {
-            return broken(self, step, format!("{} moves no whole number of pence", named(event)), Vec::new());
+            return broken(self, step, format!("{} moves no whole number of pence", label(event)), Vec::new());
         };
         let Some(balance) = self.accounts.get_mut(account) else {
-            return broken(self, step, format!("{} moves money, but there is no such account", named(event)), vec![]);
+            return broken(self, step, format!("{} moves money, but there is no such account", label(event)), vec![]);
         };
         let before = balance.pence;
         balance.pence += sign * pence;
@@ -57,7 +56,7 @@ impl NoOverdraft {
         if after < 0 {
             let [before, amount, after] = [before, pence, after].map(pounds);
             let message =
-                format!("account {account} held {before}; a debit of {amount} leaves {after}: {}", named(event));
+                format!("account {account} held {before}; a debit of {amount} leaves {after}: {}", label(event));
             return broken(self, step, message, steps);
         }
         self.spent_exactly += u64::from(after == 0 && before > 0);
@@ -83,7 +82,7 @@ impl Property for NoOverdraft {
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
-        durable(record)
+        durable_commit(record)
             .map_or(Ok(()), |commit| commit.events.iter().try_for_each(|event| self.judge(event, record.step)))
     }
 
@@ -91,7 +90,7 @@ impl Property for NoOverdraft {
         self.checks
     }
 
-    /// Risk if it never happens: an off-by-one in the comparison of balance and amount goes unseen.
+    /// A campaign should reach this, or an off-by-one in the comparison of balance and amount would go unnoticed.
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
         vec![("an account was spent to the last penny", self.spent_exactly)]
     }
@@ -102,7 +101,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::properties::story::Story;
+    use crate::properties::story::TraceBuilder;
 
     fn credit(pence: i64) -> (&'static str, &'static str, serde_json::Value) {
         ("ConfirmedCredit", "acc-a", json!({"why": "deposit", "pence": pence}))
@@ -112,8 +111,8 @@ mod tests {
         ("ConfirmedDebit", "acc-a", json!({"why": "withdrawal", "pence": pence}))
     }
 
-    fn opened() -> Story {
-        Story::new().commit([("AccountCreated", "acc-a", json!({"user": "alice", "account": "a", "name": ""}))])
+    fn opened() -> TraceBuilder {
+        TraceBuilder::new().commit([("AccountCreated", "acc-a", json!({"user": "alice", "account": "a", "name": ""}))])
     }
 
     #[test]
@@ -143,7 +142,7 @@ mod tests {
 
     #[test]
     fn money_on_an_account_that_is_not_open_is_seen() {
-        let violation = Story::new().commit([credit(1)]).judge(&mut NoOverdraft::default()).unwrap_err();
+        let violation = TraceBuilder::new().commit([credit(1)]).judge(&mut NoOverdraft::default()).unwrap_err();
         assert!(violation.message.contains("there is no such account"), "{}", violation.message);
     }
 

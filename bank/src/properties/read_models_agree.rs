@@ -9,24 +9,24 @@ use dacapo_core::{
 use dacapo_properties::{Kinds, Property, Verdict};
 use serde_json::Value;
 
-use super::reading::{broken, durable, id_of, payload, pence, text};
+use super::reading::{broken, durable_commit, id_of, payload, pence, text};
 use crate::scenario::INSPECTION;
 
-/// Inspections are sent when all is healed and done, and demand to see all that is in the log by then: a balance, the
-/// status of a transfer, the accounts of a user. What they show must be what the log, folded here once more, held at
-/// some moment between question and answer.
+/// Final reads (*inspections*) are sent when the faults have stopped and all work is done. Each asks for a balance, the
+/// status of a transfer, or the accounts of a user. Its response must match what the log, folded here independently, held
+/// at some moment between request and response.
 #[derive(Debug, Default)]
 pub struct ReadModelsAgree {
-    /// By what can be looked at: what there was to see, since which position.
+    /// For each subject: its values over time, each with the position from which it held.
     histories: BTreeMap<Subject, Vec<(Position, Value)>>,
     position: Position,
     healed: bool,
-    /// Inspections that are open: what they look at, where the log ended when they were sent, and the step.
+    /// The unanswered inspections by operation: their subject, the end of the log when they were sent, and that step.
     open: BTreeMap<u64, (Subject, Position, u64)>,
     checks: u64,
 }
 
-/// What can be looked at.
+/// What an inspection asks for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     /// An account's balance.
@@ -38,8 +38,8 @@ enum Subject {
 }
 
 impl Subject {
-    /// What an inspection's path looks at.
-    fn of(path: &str) -> Option<Self> {
+    /// The subject of an inspection with this path.
+    fn from_path(path: &str) -> Option<Self> {
         let path = path.strip_suffix(INSPECTION)?;
         match path.trim_matches('/').split('/').collect::<Vec<_>>()[..] {
             ["accounts", id] => Some(Self::Balance(id.to_owned())),
@@ -49,8 +49,8 @@ impl Subject {
         }
     }
 
-    /// What the answer says of it; null if it says that there is no such thing.
-    fn shown(&self, status: u16, body: &Value) -> Value {
+    /// The subject's value in a response. It is null for a 404.
+    fn value_in(&self, status: u16, body: &Value) -> Value {
         match self {
             _ if status == 404 => Value::Null,
             Self::Balance(_) => body["balance"].clone(),
@@ -66,7 +66,7 @@ impl Subject {
 }
 
 impl ReadModelsAgree {
-    fn held(&self, subject: &Subject) -> Value {
+    fn current(&self, subject: &Subject) -> Value {
         self.histories.get(subject).and_then(|history| history.last()).map_or(Value::Null, |(_, value)| value.clone())
     }
 
@@ -83,7 +83,7 @@ impl ReadModelsAgree {
                 self.set(Subject::Balance(id("acc-")), Value::from(0));
                 let user = Subject::Accounts(text(payload(event).user));
                 let mut accounts: BTreeSet<String> = self
-                    .held(&user)
+                    .current(&user)
                     .as_array()
                     .into_iter()
                     .flatten()
@@ -93,8 +93,8 @@ impl ReadModelsAgree {
                 accounts.insert(id("acc-"));
                 self.set(user, Value::from_iter(accounts));
             }
-            "ConfirmedCredit" => self.add(id("acc-"), pence(&payload(event)).unwrap_or_default()),
-            "ConfirmedDebit" => self.add(id("acc-"), -pence(&payload(event)).unwrap_or_default()),
+            "ConfirmedCredit" => self.add_to_balance(id("acc-"), pence(&payload(event)).unwrap_or_default()),
+            "ConfirmedDebit" => self.add_to_balance(id("acc-"), -pence(&payload(event)).unwrap_or_default()),
             "PendingTransaction" => self.set(Subject::Status(id("trans-")), Value::from("pending")),
             "AcceptedTransaction" => self.set(Subject::Status(id("trans-")), Value::from("accepted")),
             "RejectedTransaction" => self.set(Subject::Status(id("trans-")), Value::from("rejected")),
@@ -102,21 +102,21 @@ impl ReadModelsAgree {
         }
     }
 
-    fn add(&mut self, account: String, pence: i128) {
+    fn add_to_balance(&mut self, account: String, pence: i128) {
         let account = Subject::Balance(account);
-        let balance = i128::from(self.held(&account).as_i64().unwrap_or_default()) + pence;
-        // Beyond 64 bits another property has spoken long ago.
+        let balance = i128::from(self.current(&account).as_i64().unwrap_or_default()) + pence;
+        // A balance beyond 64 bits has long since broken another property.
         self.set(account, Value::from(i64::try_from(balance).unwrap_or(i64::MIN)));
     }
 
-    fn judge(&mut self, operation: u64, status: u16, body: &str, step: u64) -> Verdict {
+    fn judge_response(&mut self, operation: u64, status: u16, body: &str, step: u64) -> Verdict {
         let Some((subject, sent_at, sent_step)) = self.open.get(&operation).cloned() else { return Ok(()) };
         if !(200..300).contains(&status) && status != 404 {
             return Ok(());
         }
         self.open.remove(&operation);
         self.checks += 1;
-        let shown = subject.shown(status, &serde_json::from_str(body).unwrap_or(Value::Null));
+        let shown = subject.value_in(status, &serde_json::from_str(body).unwrap_or(Value::Null));
         let empty = Vec::new();
         let history = self.histories.get(&subject).unwrap_or(&empty);
         let since = history.partition_point(|(position, _)| *position <= sent_at);
@@ -127,10 +127,10 @@ impl ReadModelsAgree {
             return Ok(());
         }
         let shown = if status == 404 { "that it does not exist".to_owned() } else { shown.to_string() };
-        let right: Vec<String> = possible.iter().map(Value::to_string).collect();
+        let expected: Vec<String> = possible.iter().map(Value::to_string).collect();
         let message = format!(
             "{subject:?} is shown as {shown} (operation {operation}), but at position {sent_at} and since the log says {}",
-            right.join(", then ")
+            expected.join(", then ")
         );
         broken(self, step, message, vec![sent_step])
     }
@@ -157,24 +157,24 @@ impl Property for ReadModelsAgree {
         match &record.what {
             What::Healed { .. } => self.healed = true,
             What::CommitDurable { .. } => {
-                if let Some(commit) = durable(record) {
+                if let Some(commit) = durable_commit(record) {
                     commit.events.iter().for_each(|event| self.fold(event));
                 }
             }
             What::OperationSent { operation, method, path, .. } if self.healed && method == "GET" => {
-                if let Some(subject) = Subject::of(path) {
+                if let Some(subject) = Subject::from_path(path) {
                     self.open.insert(*operation, (subject, self.position, record.step));
                 }
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                return self.judge(*operation, *status, body, record.step);
+                return self.judge_response(*operation, *status, body, record.step);
             }
             _ => {}
         }
         Ok(())
     }
 
-    /// An inspection that was never answered shows nothing; that every request is answered is another promise.
+    /// An unanswered inspection is not a violation here. Another property demands that every request is answered.
     fn finish(&mut self) -> Verdict {
         Ok(())
     }
@@ -189,14 +189,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::properties::story::Story;
+    use crate::properties::story::TraceBuilder;
 
-    fn looked(story: Story, path: &str, status: u16, body: &Value) -> Story {
+    fn looked(story: TraceBuilder, path: &str, status: u16, body: &Value) -> TraceBuilder {
         story.sent(99, "GET", &format!("{path}{INSPECTION}"), &Value::Null).answered(99, status, body)
     }
 
-    fn bank() -> Story {
-        Story::new()
+    fn bank() -> TraceBuilder {
+        TraceBuilder::new()
             .commit([("UserCreated", "user-alice", json!({"name": "Alice"}))])
             .commit([("AccountCreated", "acc-a", json!({"user": "alice", "account": "a", "name": "Purse"}))])
             .commit([("ConfirmedCredit", "acc-a", json!({"why": "deposit", "pence": 70}))])

@@ -10,8 +10,8 @@ use dacapo_properties::{Property, Verdict, Violation};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-/// The events of a commit, if the record is one that became durable.
-pub(crate) fn durable(record: &Record) -> Option<&Commit> {
+/// The commit in a record, if the record says that one became durable.
+pub(crate) fn durable_commit(record: &Record) -> Option<&Commit> {
     match &record.what {
         What::CommitDurable { commit } => Some(commit),
         _ => None,
@@ -33,43 +33,43 @@ pub(super) struct Payload<'a> {
     pub(super) why: Option<&'a RawValue>,
 }
 
-/// The payload's fields; none of them if it is no object.
+/// Parses the payload. All fields are `None` if it is not a JSON object.
 pub(super) fn payload(event: &Event) -> Payload<'_> {
     event.data.to().unwrap_or_default()
 }
 
-/// A text of a payload; none if it is no text.
+/// A field as a string. `None` if it is missing or of another type.
 pub(super) fn text_of(field: Option<&RawValue>) -> Option<String> {
     serde_json::from_str(field?.get()).ok()
 }
 
-/// A text of a payload, or the empty one.
+/// A field as a string, or the empty string.
 pub(super) fn text(field: Option<&RawValue>) -> String {
     text_of(field).unwrap_or_default()
 }
 
-/// The whole number of pence of a payload, with its sign; none if it is no whole number.
+/// The payload's `pence`, with its sign. `None` if it is not a whole number.
 pub(super) fn pence(data: &Payload<'_>) -> Option<i128> {
     let pence = data.pence?.get();
     pence.parse::<i64>().map(i128::from).ok().or_else(|| pence.parse::<u64>().map(i128::from).ok())
 }
 
-/// What stands behind the prefix of a key.
+/// The rest of a key after this prefix.
 pub(super) fn id_of<'a>(key: &'a Key, prefix: &str) -> Option<&'a str> {
     key.as_str().strip_prefix(prefix)
 }
 
-/// The operation whose request this event answers, by its idempotency key.
+/// The operation whose request caused this event, from the idempotency key in the payload.
 pub(super) fn operation_of(data: &Payload<'_>) -> Option<u64> {
     text_of(data.request)?.strip_prefix("op-")?.parse().ok()
 }
 
-/// How an event is called in a message.
-pub(crate) fn named(event: &Event) -> String {
+/// Names an event for a message.
+pub(crate) fn label(event: &Event) -> String {
     format!("{} on {}@{} at position {}", event.event_type, event.key, event.version, event.position)
 }
 
-/// A promise was broken at this step.
+/// Reports that a property was violated at `step`. `steps` are the earlier steps that explain it.
 pub(super) fn broken(property: &dyn Property, step: u64, message: String, mut steps: Vec<u64>) -> Verdict {
     steps.sort_unstable();
     steps.dedup();
@@ -77,7 +77,7 @@ pub(super) fn broken(property: &dyn Property, step: u64, message: String, mut st
     Err(Box::new(Violation { property: property.name(), sentence: property.sentence(), step, message, steps }))
 }
 
-/// The lanes of the accounts service that are parked: what is in them waits for people, by design.
+/// The parked lanes of the accounts service. Their events wait for an operator, by design.
 #[derive(Debug, Default)]
 pub(super) struct ParkedLanes(std::collections::BTreeSet<Key>);
 

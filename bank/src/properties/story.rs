@@ -11,16 +11,16 @@ use dacapo_core::{
 use dacapo_properties::{Kinds, Property, Violation};
 use serde_json::Value;
 
-/// Records, one after the other. Each method adds one; the first has step 1.
+/// A builder of a trace. Each method appends one record, and the first has step 1.
 #[derive(Default)]
-pub(super) struct Story {
+pub(super) struct TraceBuilder {
     records: Vec<Record>,
     heads: BTreeMap<String, u64>,
     position: u64,
     attempts: BTreeMap<u64, u32>,
 }
 
-impl Story {
+impl TraceBuilder {
     pub(super) fn new() -> Self {
         Self::default()
     }
@@ -71,7 +71,7 @@ impl Story {
         self.record(What::CommitDurable { commit: Arc::new(commit) })
     }
 
-    /// A customer asked; the next attempt at this operation.
+    /// A customer sent the next attempt at this operation.
     pub(super) fn sent(mut self, operation: u64, method: &str, path: &str, body: &Value) -> Self {
         let attempt = self.attempts.entry(operation).or_default();
         *attempt += 1;
@@ -97,7 +97,7 @@ impl Story {
         self.record(What::Healed { bound_us: 1 })
     }
 
-    /// Shows it all to a property, to its end.
+    /// Feeds all records to a property, and then finishes it.
     pub(super) fn judge(self, property: &mut dyn Property) -> Result<(), Box<Violation>> {
         for record in &self.records {
             if property.looks_at().holds(Kinds::of(&record.what)) {

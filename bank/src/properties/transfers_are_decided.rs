@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use dacapo_core::trace::{Record, What};
 use dacapo_properties::{Kinds, Property, Verdict};
 
-use super::reading::{ParkedLanes, broken, durable, id_of};
+use super::reading::{ParkedLanes, broken, durable_commit, id_of};
 
-/// Once all is healed, every pending transaction becomes accepted or rejected. One whose lane is parked waits for
-/// people, by design.
+/// Once the faults have stopped, every pending transaction is accepted or rejected. The exception is one whose lane is
+/// parked, which waits for an operator by design.
 #[derive(Debug, Default)]
 pub struct TransfersAreDecided {
-    /// Ordered and not decided, with the step of the order.
+    /// The transfers that were ordered and are not decided, each with the step of its order.
     undecided: BTreeMap<String, u64>,
     parked: ParkedLanes,
     healed: bool,
@@ -37,7 +37,7 @@ impl Property for TransfersAreDecided {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         self.healed |= matches!(record.what, What::Healed { .. });
-        let Some(commit) = durable(record) else { return Ok(()) };
+        let Some(commit) = durable_commit(record) else { return Ok(()) };
         self.parked.observe(commit);
         for event in &commit.events {
             let Some(id) = id_of(&event.key, "trans-") else { continue };
@@ -57,15 +57,15 @@ impl Property for TransfersAreDecided {
         if !self.healed {
             return Ok(());
         }
-        let waits: Vec<(&String, u64)> = self
+        let stuck: Vec<(&String, u64)> = self
             .undecided
             .iter()
             .filter(|(id, _)| !self.parked.contains(&format!("trans-{id}")))
             .map(|(id, step)| (id, *step))
             .collect();
-        let Some((first, _)) = waits.first() else { return Ok(()) };
-        let message = format!("transfers that were ordered and never decided: {}, among them {first}", waits.len());
-        broken(self, 0, message, waits.iter().map(|(_, step)| *step).take(8).collect())
+        let Some((first, _)) = stuck.first() else { return Ok(()) };
+        let message = format!("transfers that were ordered and never decided: {}, among them {first}", stuck.len());
+        broken(self, 0, message, stuck.iter().map(|(_, step)| *step).take(8).collect())
     }
 
     fn checks(&self) -> u64 {
@@ -78,10 +78,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::properties::story::Story;
+    use crate::properties::story::TraceBuilder;
 
-    fn ordered() -> Story {
-        Story::new().commit([("PendingTransaction", "trans-t", json!({"from": "a", "to": "b", "pence": 1}))])
+    fn ordered() -> TraceBuilder {
+        TraceBuilder::new().commit([("PendingTransaction", "trans-t", json!({"from": "a", "to": "b", "pence": 1}))])
     }
 
     #[test]

@@ -24,13 +24,13 @@ use crate::{
 
 /// How long a request waits for its deciding event: long enough for a lane that was moved to another owner.
 const DECISION_WAIT_MAX: Duration = Duration::from_secs(3);
-/// How long it waits for a ledger that is being rebuilt.
+/// How long a request waits for a ledger that is being rebuilt.
 const LEDGER_WAIT_MAX: Duration = Duration::from_secs(8);
-/// Digits of a request's id: 128 random bits.
+/// The length of a request's id in hex digits: 128 random bits.
 pub const REQUEST_DIGITS: usize = 32;
-/// An account is called by its owner and this many letters at most.
+/// An account's id is its owner's id plus a slug of at most this many letters.
 const SLUG_MAX: usize = 24;
-/// What a payer may write, in letters.
+/// The most letters in a payment's reference.
 pub const REFERENCE_MAX: usize = 60;
 
 /// The fields of a form.
@@ -68,15 +68,15 @@ impl ActionHandler {
     /// Carries out an action, and returns its outcome.
     pub async fn act(&self, action: Action, user: &UserId, fields: &Fields) -> Outcome {
         let result = match action {
-            Action::Open => self.open(user, fields).await,
+            Action::Open => self.open_account(user, fields).await,
             Action::Deposit | Action::Withdraw => self.move_money(action, user, fields).await,
             Action::Pay => self.pay(user, fields).await,
         };
         result.unwrap_or_else(|refused| refused)
     }
 
-    async fn open(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
-        let request = request_of(fields)?;
+    async fn open_account(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
+        let request_id = read_request_id(fields)?;
         let name = typed::text(field(fields, "name"));
         if name.is_empty() || name.chars().count() > SLUG_MAX {
             let sentence = format!("Enter a name of 1 to {SLUG_MAX} letters, such as Holidays.");
@@ -88,18 +88,18 @@ impl ActionHandler {
                 format!("“{name}” has no letter from a to z and no digit, which the account's id needs. Add one.");
             return Err(Outcome::rejected("name", sentence));
         }
-        // A user's id holds no "-", so that no two users can mean the same account.
+        // A user's id contains no "-", so two users can never get the same account id.
         let account =
             AccountId::new(format!("{user}-{slug}")).map_err(|error| Outcome::rejected("name", error.to_string()))?;
         let call = ServiceRequest {
             address: &self.services.users,
             path: format!("/users/{user}/accounts"),
             body: json!({ "account": account, "name": name }),
-            key: request,
+            key: request_id,
             caller: user,
         };
-        let Some(answer) = service_client::send(&call).await else { return Err(unknown()) };
-        match answer.status {
+        let Some(response) = service_client::send(&call).await else { return Err(no_response()) };
+        match response.status {
             200..300 => {}
             409 => {
                 return Err(Outcome::rejected(
@@ -116,14 +116,14 @@ impl ActionHandler {
                 sentence: format!("{name} is open. Its id for payments is {account}."),
                 position,
             }),
-            None => Err(unknown()),
+            None => Err(no_response()),
         }
     }
 
     async fn move_money(&self, action: Action, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
-        let request = request_of(fields)?;
+        let request_id = read_request_id(fields)?;
         let pence = amount(field(fields, "amount")).map_err(|sentence| Outcome::rejected("amount", sentence))?;
-        let (account, name) = self.own(user, field(fields, "account")).await?;
+        let (account, name) = self.own_account(user, field(fields, "account")).await?;
         let (verb, sentence) = match action {
             Action::Withdraw => ("withdraw", format!("{} withdrawn from {name}.", pounds(pence))),
             _ => ("deposit", format!("{} deposited into {name}.", pounds(pence))),
@@ -132,11 +132,11 @@ impl ActionHandler {
             address: &self.services.accounts,
             path: format!("/accounts/{account}/{verb}"),
             body: json!({ "pence": pence }),
-            key: request,
+            key: request_id,
             caller: user,
         };
-        let Some(answer) = service_client::send(&call).await else { return Err(unknown()) };
-        match (answer.status, action) {
+        let Some(response) = service_client::send(&call).await else { return Err(no_response()) };
+        match (response.status, action) {
             (200..300, _) => {}
             (409, Action::Withdraw) => {
                 let sentence = format!("There is not enough money in {name}. Withdraw less, or make a deposit first.");
@@ -150,12 +150,12 @@ impl ActionHandler {
             }
             (status, _) => return Err(refused(status)),
         }
-        // The answer proves that it happened; waiting for the ledger avoids that the next page shows the old balance.
-        // The position in the answer is that of the last event, whose type the ledger may not follow.
-        let position = answer.position.unwrap_or(Position::ZERO);
+        // The response proves that it happened. Wait for the ledger too, or the next page might show the old balance.
+        // The position in the response is that of the last event, whose type the ledger may not follow.
+        let position = response.position.unwrap_or(Position::ZERO);
         let entered = |ledger: &Ledger| {
             let entries = ledger.account(&account).map(|account| account.entries.iter().rev());
-            let entry = entries.into_iter().flatten().find(|entry| entry.request.as_deref() == Some(request));
+            let entry = entries.into_iter().flatten().find(|entry| entry.request.as_deref() == Some(request_id));
             entry.map(|entry| entry.position).or_else(|| (ledger.position() >= position).then_some(position))
         };
         let position = self.ledger.until(DECISION_WAIT_MAX, entered).await.unwrap_or(position);
@@ -163,7 +163,7 @@ impl ActionHandler {
     }
 
     async fn pay(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
-        let request = request_of(fields)?;
+        let request_id = read_request_id(fields)?;
         let pence = amount(field(fields, "amount")).map_err(|sentence| Outcome::rejected("amount", sentence))?;
         let to = typed::account(field(fields, "to"));
         let to = AccountId::new(to.as_str()).map_err(|_| {
@@ -173,29 +173,29 @@ impl ActionHandler {
             )
         })?;
         let reference = typed::text(field(fields, "reference"));
-        // A letter may take several bytes, and a picture many.
+        // A letter may take several bytes, and an emoji many.
         if reference.chars().count() > REFERENCE_MAX || reference.len() > TEXT_BYTES_MAX {
             let sentence = format!("Write a reference of at most {REFERENCE_MAX} letters; emoji count as several.");
             return Err(Outcome::rejected("reference", sentence));
         }
-        let (from, _) = self.own(user, field(fields, "account")).await?;
-        let to = self.called(to);
+        let (from, _) = self.own_account(user, field(fields, "account")).await?;
+        let to = self.resolve_recipient(to);
         if from == to {
             return Err(Outcome::rejected("self_transfer", "An account cannot pay itself. Choose another recipient."));
         }
-        let payment = payment_of(user, request);
+        let payment = payment_of(user, request_id);
         let call = ServiceRequest {
             address: &self.services.transactions,
             path: "/transactions".to_owned(),
             body: json!({ "id": payment, "from": from, "to": to, "pence": pence, "reference": reference }),
-            key: request,
+            key: request_id,
             caller: user,
         };
-        let Some(answer) = service_client::send(&call).await else { return Err(unknown()) };
-        if !(200..300).contains(&answer.status) {
-            return Err(refused(answer.status));
+        let Some(response) = service_client::send(&call).await else { return Err(no_response()) };
+        if !(200..300).contains(&response.status) {
+            return Err(refused(response.status));
         }
-        let decided = |ledger: &Ledger| decided(ledger, &payment, pence, &to);
+        let decided = |ledger: &Ledger| outcome_of(ledger, &payment, pence, &to);
         let pending = || Outcome::Pending {
             sentence: format!(
                 "The payment of {} to {to} is being processed. The outcome will appear here.",
@@ -206,28 +206,28 @@ impl ActionHandler {
         Ok(self.ledger.until(DECISION_WAIT_MAX, decided).await.unwrap_or_else(pending))
     }
 
-    /// The account that the user means: phones capitalize the first letter, and the page's accounts have no capital
-    /// letters.
-    fn called(&self, to: AccountId) -> AccountId {
-        let small = AccountId::new(to.as_str().to_ascii_lowercase()).expect("as long, and of the same letters");
-        let is_small = self.ledger.read(|_, ledger| ledger.account(&to).is_none() && ledger.account(&small).is_some());
-        if is_small == Some(true) { small } else { to }
+    /// Falls back to the lower-case id if only that account exists. Phones capitalise the first letter, and the ids that
+    /// the page creates have no capitals.
+    fn resolve_recipient(&self, to: AccountId) -> AccountId {
+        let lower = AccountId::new(to.as_str().to_ascii_lowercase()).expect("as long, and of the same letters");
+        let use_lower = self.ledger.read(|_, ledger| ledger.account(&to).is_none() && ledger.account(&lower).is_some());
+        if use_lower == Some(true) { lower } else { to }
     }
 
-    /// The account with its name, if it is the user's. It waits for a ledger that is being rebuilt.
-    async fn own(&self, user: &UserId, account: &str) -> Result<(AccountId, String), Refusal> {
-        let none = || Outcome::rejected("account", "This is not your account. Choose one of yours.");
-        let id = AccountId::new(account).map_err(|_| none())?;
-        let own = |ledger: &Ledger| {
+    /// Returns the account's id and name, if it is the user's. It waits for a ledger that is being rebuilt.
+    async fn own_account(&self, user: &UserId, account: &str) -> Result<(AccountId, String), Refusal> {
+        let not_yours = || Outcome::rejected("account", "This is not your account. Choose one of yours.");
+        let id = AccountId::new(account).map_err(|_| not_yours())?;
+        let owned_name = |ledger: &Ledger| {
             let account = ledger.account(&id).filter(|account| account.owner == *user);
             Some(account.map(|account| account.name.clone()))
         };
-        let name = self.ledger.until(LEDGER_WAIT_MAX, own).await.ok_or_else(unknown)?;
-        Ok((id, name.ok_or_else(none)?))
+        let name = self.ledger.until(LEDGER_WAIT_MAX, owned_name).await.ok_or_else(no_response)?;
+        Ok((id, name.ok_or_else(not_yours)?))
     }
 }
 
-fn decided(ledger: &Ledger, id: &TransactionId, pence: Pence, to: &AccountId) -> Option<Outcome> {
+fn outcome_of(ledger: &Ledger, id: &TransactionId, pence: Pence, to: &AccountId) -> Option<Outcome> {
     let payment = ledger.payment(id)?;
     match payment.status {
         Status::Pending => None,
@@ -247,20 +247,20 @@ fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.get(name).map_or("", String::as_str)
 }
 
-/// The request's id; only what a page of ours makes is taken.
-fn request_of(fields: &Fields) -> Result<&str, Refusal> {
+/// The request's id. It must have the form that the page generates.
+fn read_request_id(fields: &Fields) -> Result<&str, Refusal> {
     let request = field(fields, "request");
-    let is_one =
+    let is_valid =
         request.len() == REQUEST_DIGITS && request.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    is_one.then_some(request).ok_or_else(|| Outcome::rejected("request", "The form is incomplete. Reload the page."))
+    is_valid.then_some(request).ok_or_else(|| Outcome::rejected("request", "The form is incomplete. Reload the page."))
 }
 
-/// A payment is called after its user, whose id has no "-", and its request: nobody can take another's name.
+/// A payment's id consists of its user's id, which has no "-", and its request's id. So nobody can take another user's.
 pub fn payment_of(user: &UserId, request: &str) -> TransactionId {
     TransactionId::new(format!("{user}-{request}")).expect("both are checked, and short")
 }
 
-/// `My holidays!` as `my-holidays`.
+/// Turns `My holidays!` into `my-holidays`.
 fn slug(name: &str) -> String {
     let mut slug = String::new();
     for letter in name.to_lowercase().chars().take(SLUG_MAX) {
@@ -273,14 +273,14 @@ fn slug(name: &str) -> String {
     slug.trim_end_matches('-').to_owned()
 }
 
-fn unknown() -> Outcome {
+fn no_response() -> Outcome {
     Outcome::Pending {
         sentence: "The bank is not responding. Try again: the request cannot take effect twice.".to_owned(),
         payment: None,
     }
 }
 
-/// What only a form that was changed after it was sent, or a page from before a change of ours, can meet.
+/// The outcome for an unexpected status. Only a form that was tampered with, or an outdated page, can get it.
 fn refused(status: u16) -> Outcome {
     Outcome::rejected("refused", format!("The bank refused this request ({status}). Reload the page and try again."))
 }
@@ -300,9 +300,9 @@ mod tests {
     #[test]
     fn a_request_that_no_page_of_ours_made_is_not_taken() {
         let with = |request: &str| Fields::from([("request".to_owned(), request.to_owned())]);
-        assert!(request_of(&with("0123456789abcdef0123456789abcdef")).is_ok());
+        assert!(read_request_id(&with("0123456789abcdef0123456789abcdef")).is_ok());
         for request in ["", "0", "0123456789ABCDEF0123456789abcdef", "../../../../../../../../../../../"] {
-            assert!(request_of(&with(request)).is_err(), "{request}");
+            assert!(read_request_id(&with(request)).is_err(), "{request}");
         }
     }
 }

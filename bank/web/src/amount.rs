@@ -18,11 +18,11 @@ pub fn amount(typed: &str) -> Result<Pence, String> {
     if text.is_empty() {
         return Err("Write an amount, such as 12.50.".to_owned());
     }
-    // Blanks group thousands, but what stands in two cells of a sheet is two numbers.
+    // Spaces may group thousands, but text from two cells of a spreadsheet is two numbers.
     if typed.split(['\t', '\r', '\n']).filter(|cell| !typed::word(cell).is_empty()).count() > 1 {
         return Err(format!("“{text}” is from several cells or lines. Write one amount, such as 12.50."));
     }
-    let (whole, pence) = match digits(&without_currency(&text).replace(['’', '‘'], "'")) {
+    let (whole, pence) = match parse_digits(&without_currency(&text).replace(['’', '‘'], "'")) {
         Digits::Amount { whole, pence } => (whole, pence),
         Digits::Ambiguous { before, after } => {
             let cut = &after[..2];
@@ -38,7 +38,7 @@ pub fn amount(typed: &str) -> Result<Pence, String> {
     }
 }
 
-/// The text without one sign or code of the currency, before or behind the number.
+/// Strips one currency sign or code from before or after the number.
 fn without_currency(text: &str) -> &str {
     for mark in POUNDS {
         if text.get(..mark.len()).is_some_and(|start| start.eq_ignore_ascii_case(mark)) {
@@ -61,15 +61,15 @@ enum Digits {
     Amount { whole: u64, pence: u64 },
     /// A point and three digits: thousands in some countries, a fraction in others.
     Ambiguous { before: String, after: String },
-    /// It is no number, or one with more than two places.
+    /// It is not a number, or has more than two decimal places.
     None,
 }
 
-fn digits(number: &str) -> Digits {
+fn parse_digits(number: &str) -> Digits {
     let all_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     // A point or a comma with at most two digits after it separates pounds and pence.
-    let parted = number.rfind(['.', ',']).filter(|at| number.len() - at <= 3 && all_digits(&number[at + 1..]));
-    let (whole, point, places) = match parted {
+    let point_at = number.rfind(['.', ',']).filter(|at| number.len() - at <= 3 && all_digits(&number[at + 1..]));
+    let (whole, point, places) = match point_at {
         Some(at) => (&number[..at], number[at..].chars().next(), &number[at + 1..]),
         None => (number, None, ""),
     };

@@ -30,14 +30,14 @@ pub enum ChaosCommand {
     Audit(oneshot::Sender<Report>),
 }
 
-/// The end of the web page: reads reports, sends commands.
+/// The web page's end of the channel: it reads reports, and sends commands.
 #[derive(Debug, Clone)]
 pub struct ChaosStatus {
     reports: watch::Receiver<Report>,
-    wishes: mpsc::Sender<ChaosCommand>,
+    commands: mpsc::Sender<ChaosCommand>,
 }
 
-/// The end of the demo: sends reports, receives commands.
+/// The demo's end of the channel: it sends reports, and receives commands.
 #[derive(Debug)]
 pub struct ChaosControl {
     /// The latest report.
@@ -46,11 +46,11 @@ pub struct ChaosControl {
     pub wishes: mpsc::Receiver<ChaosCommand>,
 }
 
-/// Both ends.
+/// Creates the channel, and returns both its ends.
 pub fn channel() -> (ChaosStatus, ChaosControl) {
     let (reporter, reports) = watch::channel(Report::default());
-    let (wishes, asked) = mpsc::channel(4);
-    (ChaosStatus { reports, wishes }, ChaosControl { reports: Arc::new(reporter), wishes: asked })
+    let (commands, receiver) = mpsc::channel(4);
+    (ChaosStatus { reports, commands }, ChaosControl { reports: Arc::new(reporter), wishes: receiver })
 }
 
 impl ChaosStatus {
@@ -63,24 +63,24 @@ impl ChaosStatus {
         self.reports.clone()
     }
 
-    /// Deletes the state of every service; none if the demo is ending.
+    /// Deletes the state of every service. Returns `None` if the demo is ending.
     pub(crate) async fn destroy(&self) -> Option<String> {
         let (answer, answered) = oneshot::channel();
-        self.wishes.send(ChaosCommand::Destroy(answer)).await.ok()?;
+        self.commands.send(ChaosCommand::Destroy(answer)).await.ok()?;
         answered.await.ok()
     }
 
-    /// Pauses or resumes payments; none if the demo is ending.
-    pub(crate) async fn hold(&self) -> Option<String> {
+    /// Pauses or resumes payments. Returns `None` if the demo is ending.
+    pub(crate) async fn toggle_pause(&self) -> Option<String> {
         let (answer, answered) = oneshot::channel();
-        self.wishes.send(ChaosCommand::Hold(answer)).await.ok()?;
+        self.commands.send(ChaosCommand::Hold(answer)).await.ok()?;
         answered.await.ok()
     }
 
-    /// Audits the log; none if the demo is ending.
+    /// Audits the log. Returns `None` if the demo is ending.
     pub(crate) async fn audit(&self) -> Option<Report> {
         let (answer, answered) = oneshot::channel();
-        self.wishes.send(ChaosCommand::Audit(answer)).await.ok()?;
+        self.commands.send(ChaosCommand::Audit(answer)).await.ok()?;
         answered.await.ok()
     }
 }

@@ -16,7 +16,7 @@ pub const NAME: &str = "web";
 #[derive(Debug, Clone)]
 pub struct Follower {
     ledger: Arc<SharedLedger>,
-    /// Its number; only the latest follower can write.
+    /// The follower's number. Only the latest follower can write to the ledger.
     number: u64,
 }
 
@@ -44,7 +44,7 @@ impl Service for Follower {
     }
 
     fn follow(&self, event: &Event) -> Option<u64> {
-        self.ledger.take(self.number, event);
+        self.ledger.apply(self.number, event);
         None
     }
 
@@ -57,7 +57,7 @@ impl Service for Follower {
     }
 }
 
-/// The instance machine of a new follower. Making it empties the ledger.
+/// Creates the instance machine of a new follower, which empties the ledger.
 pub fn machine(ledger: &Arc<SharedLedger>, config: InstanceConfig) -> Box<dyn Machine> {
     Box::new(Instance::new(ledger.begin(), config))
 }

@@ -8,19 +8,19 @@ use std::{
 
 use dacapo_core::Timestamp;
 
-/// Buckets that are kept. Full ones are forgotten first, since they are as good as new.
+/// At most this many buckets are kept. Full ones are dropped first, since they equal new ones.
 const BUCKETS_MAX: usize = 10_000;
 
-/// How many tries at once, and how long one takes to come back.
+/// The size and refill rate of a token bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// At once.
+    /// How many tries are allowed in a burst.
     pub tries: u32,
-    /// For one to come back.
+    /// How long it takes to regain one try.
     pub every: Duration,
 }
 
-/// The buckets of one concern.
+/// The token buckets of one kind of request, one for each address or name.
 #[derive(Debug)]
 pub struct Limiter {
     pace: Pace,
@@ -29,17 +29,17 @@ pub struct Limiter {
 }
 
 impl Limiter {
-    /// With this pace for everybody.
+    /// Creates a limiter whose buckets all have this pace.
     pub fn new(pace: Pace) -> Self {
         Self { pace, full_at: Mutex::default() }
     }
 
-    /// Takes a try; how long to wait for one, if there is none.
+    /// Takes a try from the bucket of `who`. If it is empty, the error says how long to wait.
     pub fn take(&self, who: &str, now: Timestamp) -> Result<(), Duration> {
         let mut buckets = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let whole = self.pace.every * self.pace.tries;
+        let refill_time = self.pace.every * self.pace.tries;
         let full_at = buckets.get(who).copied().unwrap_or(now).max(now) + self.pace.every;
-        if let Some(wait) = full_at.since(now).checked_sub(whole).filter(|wait| !wait.is_zero()) {
+        if let Some(wait) = full_at.since(now).checked_sub(refill_time).filter(|wait| !wait.is_zero()) {
             return Err(wait);
         }
         if buckets.len() >= BUCKETS_MAX && !buckets.contains_key(who) {

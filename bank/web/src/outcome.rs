@@ -18,22 +18,22 @@ pub enum Outcome {
     Accepted {
         /// What happened.
         sentence: String,
-        /// Where in the log: whoever has followed it up to here sees it.
+        /// Its position in the log. A reader that has followed the log up to here sees it.
         position: Position,
     },
     /// It did not happen, and will not.
     Rejected {
-        /// For programs.
+        /// The machine-readable reason.
         reason: String,
         /// Why, and what to do.
         sentence: String,
     },
-    /// Nobody knows yet.
+    /// The outcome is not known yet.
     Pending {
         /// What is known.
         sentence: String,
-        /// The payment that the live channel will tell about. None: it is not even known whether the request has
-        /// arrived, and it should be sent again as it was, which cannot make it happen twice.
+        /// The payment whose outcome the live connection will report. `None` means that it is not even known whether the
+        /// request has arrived. It should then be sent again unchanged, which cannot make it happen twice.
         #[serde(skip_serializing_if = "Option::is_none")]
         payment: Option<TransactionId>,
     },
@@ -45,7 +45,7 @@ impl Outcome {
         Self::Rejected { reason: reason.to_owned(), sentence: sentence.into() }
     }
 
-    /// For people.
+    /// The sentence that is shown to the user.
     pub fn sentence(&self) -> &str {
         match self {
             Self::Accepted { sentence, .. } | Self::Rejected { sentence, .. } | Self::Pending { sentence, .. } => {
@@ -54,7 +54,7 @@ impl Outcome {
         }
     }
 
-    /// In a word.
+    /// The kind of outcome, as one word.
     pub fn word(&self) -> &'static str {
         match self {
             Self::Accepted { .. } => "accepted",
@@ -78,7 +78,7 @@ pub fn sentence(reason: Reason, from: &AccountId, to: &AccountId) -> String {
     }
 }
 
-/// `£1,234.50`. The page's script has the same, and a test in the browser compares them.
+/// Formats an amount like `£1,234.50`. The page's script has the same function, and a browser test compares the two.
 pub fn pounds(pence: Pence) -> String {
     money::pounds(pence.get().into())
 }

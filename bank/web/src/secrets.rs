@@ -7,33 +7,32 @@ use std::fmt::{self, Write as _};
 
 use sha2::{Digest as _, Sha256};
 
-/// Bytes of a secret.
+/// The length of a secret in bytes.
 const BYTES: usize = 32;
 
 /// A visitor's secret, in hexadecimal digits.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
-/// It must not stand in a log.
+/// Hides the secret, so that it never appears in a log.
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret")
     }
 }
 
-/// What is kept of a secret.
+/// The hash of a secret, which is all that is stored of it.
 pub(crate) type SecretHash = [u8; 32];
 
 impl Secret {
-    /// A new one.
-    pub(crate) fn draw() -> Self {
+    pub(crate) fn generate() -> Self {
         Self(hexadecimal(&random::<BYTES>()))
     }
 
-    /// What a visitor sent, if it can be one.
+    /// Parses what a visitor sent, if it has the form of a secret.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let is_one = text.len() == 2 * BYTES && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        is_one.then(|| Self(text.to_owned()))
+        let is_hex = text.len() == 2 * BYTES && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        is_hex.then(|| Self(text.to_owned()))
     }
 
     /// For the cookie.
@@ -41,21 +40,21 @@ impl Secret {
         &self.0
     }
 
-    /// What is kept of it.
-    pub(crate) fn kept(&self) -> SecretHash {
+    /// The hash under which the session is stored.
+    pub(crate) fn session_hash(&self) -> SecretHash {
         self.hash("session")
     }
 
-    /// What forms bear.
+    /// The CSRF token that this session's forms carry.
     pub(crate) fn form_token(&self) -> String {
         hexadecimal(&self.hash("form"))
     }
 
-    /// Whether a form bears what it should. All digits are looked at, so that time tells nothing.
-    pub(crate) fn vouches_for(&self, token: &str) -> bool {
-        let own = self.form_token();
-        let differ = own.bytes().zip(token.bytes()).fold(0, |differ, (a, b)| differ | (a ^ b));
-        own.len() == token.len() && differ == 0
+    /// Checks a form's CSRF token. It compares all digits, so that its timing reveals nothing.
+    pub(crate) fn accepts_token(&self, token: &str) -> bool {
+        let expected = self.form_token();
+        let differ = expected.bytes().zip(token.bytes()).fold(0, |differ, (a, b)| differ | (a ^ b));
+        expected.len() == token.len() && differ == 0
     }
 
     fn hash(&self, purpose: &str) -> SecretHash {
@@ -63,15 +62,15 @@ impl Secret {
     }
 }
 
-/// A request's id, as a page without script bears it.
+/// Generates a request id, for the forms of a page that runs without its script.
 pub(crate) fn request_id() -> String {
     hexadecimal(&random::<16>())
 }
 
-/// Bytes that nobody can foresee.
+/// Cryptographically random bytes.
 ///
 /// # Panics
-/// When the system has none to give: no secret can be made then, and nothing weaker must take its place.
+/// If the system cannot provide any. No secret can be made then, and nothing weaker may take its place.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).expect("the system gives random bytes");
@@ -91,21 +90,21 @@ mod tests {
 
     #[test]
     fn a_form_is_vouched_for_by_its_visitor_alone() {
-        let (own, other) = (Secret::draw(), Secret::draw());
-        assert!(own.vouches_for(&own.form_token()));
+        let (own, other) = (Secret::generate(), Secret::generate());
+        assert!(own.accepts_token(&own.form_token()));
         for token in ["", &other.form_token(), own.as_str(), &own.form_token()[..63]] {
-            assert!(!own.vouches_for(token), "{token}");
+            assert!(!own.accepts_token(token), "{token}");
         }
     }
 
     #[test]
     fn what_is_kept_is_neither_the_secret_nor_what_forms_bear() {
-        let secret = Secret::draw();
-        assert_ne!(hexadecimal(&secret.kept()), secret.as_str());
-        assert_ne!(hexadecimal(&secret.kept()), secret.form_token());
-        assert_ne!(Secret::draw(), secret);
+        let secret = Secret::generate();
+        assert_ne!(hexadecimal(&secret.session_hash()), secret.as_str());
+        assert_ne!(hexadecimal(&secret.session_hash()), secret.form_token());
+        assert_ne!(Secret::generate(), secret);
         assert!(!format!("{secret:?}").contains(secret.as_str()));
-        assert_eq!(Secret::parse(secret.as_str()).map(|parsed| parsed.kept()), Some(secret.kept()));
+        assert_eq!(Secret::parse(secret.as_str()).map(|parsed| parsed.session_hash()), Some(secret.session_hash()));
         assert!(Secret::parse("short").is_none());
     }
 }

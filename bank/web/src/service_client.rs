@@ -53,15 +53,15 @@ pub(crate) struct ServiceResponse {
     pub(crate) position: Option<Position>,
 }
 
-/// Repeats the request until it is answered; none if that takes too long, and the outcome is unknown.
+/// Repeats the request until it is answered. Returns `None` if that takes too long; the outcome is then unknown.
 pub(crate) async fn send(request: &ServiceRequest<'_>) -> Option<ServiceResponse> {
     let call =
         Call::post(request.path.as_str(), &request.body).idempotency_key(request.key).caller(request.caller.as_str());
-    let answered = match ServiceClient::new(&format!("http://{}", request.address)) {
+    let result = match ServiceClient::new(&format!("http://{}", request.address)) {
         Ok(service) => service.send(&call).await,
         Err(error) => Err(error),
     };
-    match answered {
+    match result {
         Ok(response) if response.status < 500 => {
             Some(ServiceResponse { status: response.status, position: response.position })
         }

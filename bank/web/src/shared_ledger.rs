@@ -15,15 +15,15 @@ use crate::{follower::Follower, ledger::Ledger};
 #[derive(Debug)]
 pub struct SharedLedger {
     state: Mutex<LedgerState>,
-    /// Counts the changes of what can be read.
-    moved: watch::Sender<u64>,
+    /// Is incremented whenever what readers see may have changed.
+    changes: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
 struct LedgerState {
-    /// Counts the followers; only the latest one is heard.
+    /// The number of the latest follower. Calls from earlier ones are ignored.
     follower: u64,
-    /// Counts the ledgers.
+    /// How often the ledger was emptied.
     generation: u64,
     caught_up: bool,
     ledger: Ledger,
@@ -32,7 +32,7 @@ struct LedgerState {
 impl SharedLedger {
     /// An empty ledger without a follower; see [`begin`](Self::begin).
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), moved: watch::Sender::new(0) })
+        Arc::new(Self { state: Mutex::default(), changes: watch::Sender::new(0) })
     }
 
     /// Empties the ledger, and returns a new follower for it.
@@ -46,7 +46,7 @@ impl SharedLedger {
             };
             state.follower
         };
-        self.wake();
+        self.notify_readers();
         Follower::new(Arc::clone(self), follower)
     }
 
@@ -58,10 +58,10 @@ impl SharedLedger {
         }
         *state = LedgerState { follower, generation: state.generation + 1, ..LedgerState::default() };
         drop(state);
-        self.wake();
+        self.notify_readers();
     }
 
-    pub(crate) fn take(&self, follower: u64, event: &Event) {
+    pub(crate) fn apply(&self, follower: u64, event: &Event) {
         let mut state = self.state();
         if state.follower != follower {
             return;
@@ -70,7 +70,7 @@ impl SharedLedger {
         let wake = state.caught_up;
         drop(state);
         if wake {
-            self.wake();
+            self.notify_readers();
         }
     }
 
@@ -81,11 +81,11 @@ impl SharedLedger {
         }
         state.caught_up = true;
         drop(state);
-        self.wake();
+        self.notify_readers();
     }
 
-    fn wake(&self) {
-        self.moved.send_modify(|moved| *moved += 1);
+    fn notify_readers(&self) {
+        self.changes.send_modify(|moved| *moved += 1);
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, LedgerState> {
@@ -101,20 +101,20 @@ impl SharedLedger {
 
     /// Notifies of every change.
     pub fn watch(&self) -> watch::Receiver<u64> {
-        self.moved.subscribe()
+        self.changes.subscribe()
     }
 
     /// Waits until the ledger has caught up and `read` returns something; none if that takes too long.
     pub async fn until<T>(&self, within: std::time::Duration, mut read: impl FnMut(&Ledger) -> Option<T>) -> Option<T> {
-        let mut moved = self.watch();
+        let mut changes = self.watch();
         let wait = async {
             loop {
-                moved.mark_unchanged();
+                changes.mark_unchanged();
                 if let Some(found) = self.read(|_, ledger| read(ledger)).flatten() {
                     return found;
                 }
                 // The sender lives in `self`.
-                let _ = moved.changed().await;
+                let _ = changes.changed().await;
             }
         };
         timeout(within, wait).await.ok()

@@ -17,10 +17,10 @@ use crate::{
     shared_ledger::SharedLedger,
 };
 
-/// Events asked for at once; the bus gives no more.
-const EVENTS: usize = 1_000;
-/// Times that the bus is asked for one page.
-const PAGES_MAX: usize = 10;
+/// The most events in one query, which is also the bus's limit.
+const QUERY_EVENTS: usize = 1_000;
+/// The most queries that are sent to the bus for one page of a statement.
+const QUERIES_MAX: usize = 10;
 
 /// Earlier entries, newest first.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -30,19 +30,19 @@ pub(crate) struct Earlier {
     pub(crate) more: bool,
 }
 
-/// Why there are none.
+/// Why earlier entries cannot be returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoStatement {
     /// The user has no such account.
     NotTheirs,
     /// The bus does not answer, or the ledger is being rebuilt.
-    NotNow,
+    Unavailable,
     /// It is too long ago.
-    TooFar,
+    TooOld,
 }
 
 /// The entries of a user's account before a position.
-pub(crate) async fn earlier(
+pub(crate) async fn earlier_entries(
     bus: &str,
     ledger: &SharedLedger,
     user: &UserId,
@@ -50,18 +50,18 @@ pub(crate) async fn earlier(
     before: Position,
 ) -> Result<Earlier, NoStatement> {
     let (mut cursor, mut balance) = ledger
-        .read(|_, ledger| beginning(ledger, user, id))
-        .ok_or(NoStatement::NotNow)?
+        .read(|_, ledger| oldest_known(ledger, user, id))
+        .ok_or(NoStatement::Unavailable)?
         .ok_or(NoStatement::NotTheirs)?;
     let mut entries = Vec::new();
-    for _ in 0..PAGES_MAX {
-        let of_account = Query { key: Some(id.key()), newest_first: true, limit: EVENTS, ..Query::default() };
+    for _ in 0..QUERIES_MAX {
+        let of_account = Query { key: Some(id.key()), newest_first: true, limit: QUERY_EVENTS, ..Query::default() };
         let query = Query { cursor: Some(cursor), ..of_account };
-        let page = service_client::query(bus, &query).await.ok_or(NoStatement::NotNow)?;
+        let page = service_client::query(bus, &query).await.ok_or(NoStatement::Unavailable)?;
         for event in &page.events {
-            let Some(money) = money_of(event) else { continue };
-            let after = balance;
-            balance = money.direction.taken_back(balance, money.pence);
+            let Some(money) = parse_move(event) else { continue };
+            let balance_after = balance;
+            balance = money.direction.undo(balance, money.pence);
             if event.position >= before {
                 continue;
             }
@@ -70,31 +70,31 @@ pub(crate) async fn earlier(
             }
             let entry = ledger.read(|_, ledger| {
                 let order = money.transaction.clone().and_then(|transaction| ledger.payment(&transaction));
-                Entry::of(event, money, after, order)
+                Entry::new(event, money, balance_after, order)
             });
-            entries.push(entry.ok_or(NoStatement::NotNow)?);
+            entries.push(entry.ok_or(NoStatement::Unavailable)?);
         }
         match page.next {
             Some(next) => cursor = next,
             None => return Ok(Earlier { entries, more: false }),
         }
     }
-    Err(NoStatement::TooFar)
+    Err(NoStatement::TooOld)
 }
 
 /// The position of the oldest entry in the ledger, and the balance before it.
-fn beginning(ledger: &Ledger, user: &UserId, id: &AccountId) -> Option<(Position, Pence)> {
+fn oldest_known(ledger: &Ledger, user: &UserId, id: &AccountId) -> Option<(Position, Pence)> {
     let account = ledger.account(id).filter(|account| account.owner == *user)?;
     Some(match account.entries.front() {
         Some(first) => {
             let Entry { direction, pence, balance, position, .. } = first;
-            (*position, direction.taken_back(*balance, *pence))
+            (*position, direction.undo(*balance, *pence))
         }
         None => (ledger.position().next(), account.balance),
     })
 }
 
-fn money_of(event: &Event) -> Option<Move> {
+fn parse_move(event: &Event) -> Option<Move> {
     match event.event_type.as_str() {
         ConfirmedDebit::TYPE => {
             let ConfirmedDebit { transaction, why, pence, request } = ConfirmedDebit::read(event).ok()?;

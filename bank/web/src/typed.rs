@@ -8,47 +8,46 @@ use std::borrow::Cow;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-/// A text for people, on one line: composed letters, nothing around it. What is in it stays as it was typed, except for
-/// what would break the line, or turn round the letters that follow.
+/// Normalises a free text: composed letters (NFC), on one line, trimmed. The rest stays as it was typed, except that control
+/// characters and overrides of the text's direction become spaces.
 pub(crate) fn text(typed: &str) -> String {
-    let plain = |letter: char| if letter.is_control() || is_turn(letter) { ' ' } else { letter };
-    composed(typed).chars().map(plain).collect::<String>().trim_matches(is_around).to_owned()
+    let plain = |letter: char| if letter.is_control() || is_bidi_override(letter) { ' ' } else { letter };
+    to_nfc(typed).chars().map(plain).collect::<String>().trim_matches(is_trimmed).to_owned()
 }
 
-/// A text for the machine (a name, an amount): also without what nobody sees, and with single plain spaces.
+/// Normalises a name or an amount: composed letters, no invisible characters, and single plain spaces.
 pub(crate) fn word(typed: &str) -> String {
-    let seen: String = composed(typed).chars().filter(|letter| !is_unseen(*letter)).collect();
-    seen.split_whitespace().collect::<Vec<_>>().join(" ")
+    let visible: String = to_nfc(typed).chars().filter(|letter| !is_invisible(*letter)).collect();
+    visible.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The name of an account. Programs that improve what people write make long dashes of short ones.
+/// Normalises the id of an account. Autocorrection turns hyphens into dashes, so they are turned back.
 pub(crate) fn account(typed: &str) -> String {
     word(typed).replace(is_dash, "-")
 }
 
-/// A password: composed letters, plain spaces, none of them at its ends, where keyboards of phones and copying put
-/// some.
+/// Normalises a password: composed letters and plain spaces. It is trimmed, since phone keyboards and copying add spaces.
 pub(crate) fn password(typed: &str) -> String {
     let plain = |letter: char| if letter.is_whitespace() { ' ' } else { letter };
-    composed(typed).chars().map(plain).collect::<String>().trim().to_owned()
+    to_nfc(typed).chars().map(plain).collect::<String>().trim().to_owned()
 }
 
-fn composed(typed: &str) -> Cow<'_, str> {
+fn to_nfc(typed: &str) -> Cow<'_, str> {
     ComposingNormalizerBorrowed::new_nfc().normalize(typed)
 }
 
-fn is_around(letter: char) -> bool {
-    letter.is_whitespace() || is_unseen(letter)
+fn is_trimmed(letter: char) -> bool {
+    letter.is_whitespace() || is_invisible(letter)
 }
 
-/// Marks of direction, joints without width, places where a word may be parted, byte-order marks.
-fn is_unseen(letter: char) -> bool {
+/// Direction marks, zero-width spaces and joiners, soft hyphens, and byte-order marks.
+fn is_invisible(letter: char) -> bool {
     matches!(letter, '\u{ad}' | '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
         || matches!(letter, '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
-/// The marks after which letters stand in another order than their own.
-fn is_turn(letter: char) -> bool {
+/// The characters that force the following letters into another direction.
+fn is_bidi_override(letter: char) -> bool {
     matches!(letter, '\u{202d}' | '\u{202e}')
 }
 

@@ -17,11 +17,11 @@ use super::{ENTRIES_MAX, Payment, view::AccountView};
 pub struct Account {
     /// Whose it is.
     pub owner: UserId,
-    /// For people.
+    /// The account's display name.
     pub name: String,
     /// What it holds.
     pub balance: Pence,
-    /// Points of nectar.
+    /// Its points from the `nectar` service.
     pub points: u64,
     /// The latest [`ENTRIES_MAX`] entries, oldest first.
     pub entries: VecDeque<Entry>,
@@ -42,7 +42,7 @@ pub enum Direction {
 /// A line of a statement.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Entry {
-    /// Its event's place in the log.
+    /// The position of its event in the log.
     pub position: Position,
     /// Its number among the events of the account.
     pub version: Version,
@@ -63,14 +63,14 @@ pub struct Entry {
     /// The payment that it is part of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<TransactionId>,
-    /// The request that asked for it.
+    /// The idempotency key of the request that caused it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// All that came of one request.
+    /// The correlation of its event.
     pub correlation: CorrelationId,
 }
 
-/// What an event says that moves money.
+/// The payload of a debit or credit.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Move {
     pub(crate) direction: Direction,
@@ -83,7 +83,7 @@ pub(crate) struct Move {
 impl Direction {
     /// The balance after such a change. The services keep balances within their range. If a log violates this, the
     /// audit reports it; here the balance is clamped.
-    pub(crate) fn moved(self, balance: Pence, pence: Pence) -> Pence {
+    pub(crate) fn apply(self, balance: Pence, pence: Pence) -> Pence {
         match self {
             Self::Credit => balance.plus(pence).unwrap_or(Pence::MAX),
             Self::Debit => balance.minus(pence).unwrap_or(Pence::ZERO),
@@ -91,17 +91,17 @@ impl Direction {
     }
 
     /// The balance before such a change.
-    pub(crate) fn taken_back(self, balance: Pence, pence: Pence) -> Pence {
+    pub(crate) fn undo(self, balance: Pence, pence: Pence) -> Pence {
         match self {
-            Self::Credit => Self::Debit.moved(balance, pence),
-            Self::Debit => Self::Credit.moved(balance, pence),
+            Self::Credit => Self::Debit.apply(balance, pence),
+            Self::Debit => Self::Credit.apply(balance, pence),
         }
     }
 }
 
 impl Entry {
-    /// The line of a statement that an event makes, after which the account held `balance`.
-    pub(crate) fn of(event: &Event, money: Move, balance: Pence, order: Option<&Payment>) -> Self {
+    /// The statement's entry for an event, after which the account held `balance`.
+    pub(crate) fn new(event: &Event, money: Move, balance: Pence, order: Option<&Payment>) -> Self {
         let Move { direction, transaction, why, pence, request } = money;
         Self {
             position: event.position,
@@ -125,10 +125,10 @@ impl Account {
         Self { owner, name, balance: Pence::ZERO, points: 0, entries: VecDeque::new(), more: false }
     }
 
-    /// Money that came or went.
-    pub(super) fn enter(&mut self, event: &Event, money: Move, order: Option<&Payment>) -> Entry {
-        self.balance = money.direction.moved(self.balance, money.pence);
-        let entry = Entry::of(event, money, self.balance, order);
+    /// Applies a debit or credit, and returns its entry.
+    pub(super) fn add_entry(&mut self, event: &Event, money: Move, order: Option<&Payment>) -> Entry {
+        self.balance = money.direction.apply(self.balance, money.pence);
+        let entry = Entry::new(event, money, self.balance, order);
         if self.entries.len() == ENTRIES_MAX {
             self.entries.pop_front();
             self.more = true;

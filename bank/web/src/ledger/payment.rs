@@ -25,7 +25,7 @@ pub enum Status {
 /// A payment that was ordered.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Payment {
-    /// Its name.
+    /// Its id.
     pub id: TransactionId,
     /// Who pays.
     pub from: AccountId,
@@ -45,10 +45,10 @@ pub struct Payment {
     /// Why it was rejected, for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sentence: Option<String>,
-    /// The request that asked for it.
+    /// The idempotency key of the request that ordered it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// All that came of one request.
+    /// The correlation of its events.
     pub correlation: CorrelationId,
 }
 
@@ -70,8 +70,8 @@ impl Payment {
         }
     }
 
-    /// The decision's own words stay behind: they may tell what the other account holds.
-    pub(super) fn decided(&mut self, status: Status, reason: Option<Reason>) {
+    /// Records the decision. The event's own message is not used, since it may reveal the other account's balance.
+    pub(super) fn set_decision(&mut self, status: Status, reason: Option<Reason>) {
         self.status = status;
         self.sentence = reason.map(|reason| outcome::sentence(reason, &self.from, &self.to));
         self.reason = reason;

@@ -1,4 +1,4 @@
-//! What is told to a page: the whole of what a user may see, and the changes of it.
+//! What is sent to a page: everything that a user may see, and the changes to it.
 
 use dacapo_bank::{ids::AccountId, money::Pence};
 use dacapo_core::Position;
@@ -6,12 +6,12 @@ use serde::Serialize;
 
 use super::{Entry, Payment};
 
-/// The whole of what a user may see.
+/// Everything that a user may see.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct View {
-    /// It is as the log was here.
+    /// The position of the log that the view shows.
     pub position: Position,
-    /// By name.
+    /// Sorted by id.
     pub accounts: Vec<AccountView>,
     /// Newest first.
     pub payments: Vec<Payment>,
@@ -20,13 +20,13 @@ pub struct View {
 /// An account of a user.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct AccountView {
-    /// Its name for others.
+    /// Its id, to which others pay.
     pub id: AccountId,
-    /// Its name for its owner.
+    /// Its display name.
     pub name: String,
     /// What it holds.
     pub balance: Pence,
-    /// Points of nectar.
+    /// Its points from the `nectar` service.
     pub points: u64,
     /// Newest first.
     pub entries: Vec<Entry>,
@@ -34,10 +34,10 @@ pub struct AccountView {
     pub more: bool,
 }
 
-/// A change of what a user sees, with its place in the log.
+/// A change of what a user sees, with the position of its event.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct News {
-    /// The place.
+    /// The position of the event in the log.
     pub position: Position,
     /// The change.
     #[serde(flatten)]
@@ -50,7 +50,7 @@ pub struct News {
 pub enum Change {
     /// An account is open.
     Opened {
-        /// Which.
+        /// The new account.
         account: AccountView,
     },
     /// Money came or went.
@@ -64,7 +64,7 @@ pub enum Change {
     },
     /// A payment was ordered or decided.
     Payment {
-        /// As it is now.
+        /// The payment's new state.
         payment: Payment,
     },
     /// Points were earned or spent.

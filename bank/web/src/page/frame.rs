@@ -5,7 +5,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use crate::{chaos::ChaosStatus, site::User};
 
-/// The contents of the frame.
+/// The data that the frame shows.
 #[derive(Default)]
 pub(super) struct Head<'a> {
     /// The user who is logged in.
@@ -13,7 +13,7 @@ pub(super) struct Head<'a> {
     /// The CSRF token of forms.
     pub(super) token: &'a str,
     /// The injected faults, with `--chaos`.
-    pub(super) weather: Option<&'a ChaosStatus>,
+    pub(super) chaos: Option<&'a ChaosStatus>,
 }
 
 /// A whole page.
@@ -52,7 +52,7 @@ pub(super) fn page(title: &str, head: &Head<'_>, body: &Markup) -> Markup {
                         }
                     }
                 }
-                @if let Some(weather) = head.weather { (strip(weather, head.token)) }
+                @if let Some(weather) = head.chaos { (chaos_bar(weather, head.token)) }
                 main #main tabindex="-1" { (body) }
                 footer.foot {
                     span { "A demonstration: the money is not real." }
@@ -62,8 +62,8 @@ pub(super) fn page(title: &str, head: &Head<'_>, body: &Markup) -> Markup {
     }
 }
 
-/// The injected faults, and buttons to inject others.
-fn strip(weather: &ChaosStatus, token: &str) -> Markup {
+/// The bar that shows the injected faults, with buttons to inject others.
+fn chaos_bar(weather: &ChaosStatus, token: &str) -> Markup {
     let report = weather.now();
     let audit = if report.audit.is_empty() { "not audited yet" } else { &report.audit };
     html! {

@@ -15,27 +15,27 @@ use crate::{
     statement::Earlier,
 };
 
-/// What is shown.
+/// The data that the home page shows.
 pub(crate) struct Home<'a> {
     pub(crate) user: &'a User,
     pub(crate) view: &'a View,
-    /// Whose statement is shown; the first one, if none is chosen.
+    /// The account whose statement is shown. `None` means the first one.
     pub(crate) account: Option<&'a AccountId>,
-    /// Entries that are shown in the stead of the latest.
+    /// Older entries, which are shown instead of the latest.
     pub(crate) earlier: Option<&'a Earlier>,
-    /// What forms bear.
+    /// The CSRF token of forms.
     pub(crate) token: &'a str,
-    /// Where causes are shown.
+    /// The URL of the viewer, which shows what caused a payment.
     pub(crate) viewer: Option<&'a str>,
-    /// What became of the last form, where there is no script.
+    /// The outcome of the last form, for a page that runs without its script.
     pub(crate) outcome: Option<&'a Outcome>,
-    /// What was typed into it, if it was rejected, by the ids of the inputs.
+    /// What was typed into that form, if it was rejected, by the ids of the inputs.
     pub(crate) typed: &'a Fields,
-    pub(crate) weather: Option<&'a ChaosStatus>,
+    pub(crate) chaos: Option<&'a ChaosStatus>,
 }
 
 impl Home<'_> {
-    fn current(&self) -> Option<&AccountView> {
+    fn current_account(&self) -> Option<&AccountView> {
         let chosen = self.account.and_then(|id| self.view.accounts.iter().find(|account| account.id == *id));
         chosen.or_else(|| self.view.accounts.first())
     }
@@ -58,7 +58,7 @@ pub(crate) fn page(home: &Home<'_>) -> Markup {
                 nav aria-label="Your accounts" {
                     ul #accounts .accounts {
                         @for account in &home.view.accounts {
-                            (parts::account(Some(account), home.current().is_some_and(|current| current.id == account.id)))
+                            (parts::account(Some(account), home.current_account().is_some_and(|current| current.id == account.id)))
                         }
                     }
                     p.empty data-when="empty" { "You have no account yet. Enter a name, and open one." }
@@ -79,19 +79,19 @@ pub(crate) fn page(home: &Home<'_>) -> Markup {
         template #t-account { (parts::account(None, false)) }
         template #t-entry { (parts::entry(None, home.viewer)) }
         template #t-order { (parts::order(None, home.viewer)) }
-        (keys())
+        (shortcuts_dialog())
     };
-    frame::page("Accounts", &frame::Head { user: Some(home.user), token: home.token, weather: home.weather }, &body)
+    frame::page("Accounts", &frame::Head { user: Some(home.user), token: home.token, chaos: home.chaos }, &body)
 }
 
 fn statement(home: &Home<'_>) -> Markup {
-    let current = home.current();
+    let current = home.current_account();
     let (entries, more) = match (home.earlier, current) {
         (Some(earlier), _) => (&earlier.entries[..], earlier.more),
         (None, Some(account)) => (&account.entries[..], account.more),
         (None, None) => (&[][..], false),
     };
-    let back = current
+    let earlier_url = current
         .zip(entries.last())
         .map(|(account, last)| format!("/accounts/{}/earlier?before={}", account.id, last.position));
     html! {
@@ -107,12 +107,12 @@ fn statement(home: &Home<'_>) -> Markup {
             p.hint data-when="no-entries" hidden[current.is_none_or(|account| !account.entries.is_empty())] {
                 "Nothing has happened here yet. Pay something in."
             }
-            p.back data-when="more" hidden[!more] { a.button data-f="back" href=[back] { "Earlier entries" } }
+            p.back data-when="more" hidden[!more] { a.button data-f="back" href=[earlier_url] { "Earlier entries" } }
         }
     }
 }
 
-/// The four things that one can ask for, one of them at a time.
+/// The forms for the four actions, as tabs.
 fn action_forms(home: &Home<'_>) -> Markup {
     let is_empty = home.view.accounts.is_empty();
     let tab = |action: &str, text: &str, key: &str| {
@@ -131,20 +131,20 @@ fn action_forms(home: &Home<'_>) -> Markup {
                 (tab("pay", "Pay", "p")) (tab("deposit", "Deposit", "d")) (tab("withdraw", "Withdraw", "w")) (tab("open", "Open", "o"))
             }
             (form(home, "pay", "Send money", &html! {
-                label for="pay-account" { "From" } (parts::choice("pay-account", &home.view.accounts, home.account))
+                label for="pay-account" { "From" } (parts::dropdown("pay-account", &home.view.accounts, home.account))
                 label for="pay-to" { "To" }
                 input #pay-to name="to" value=[home.typed.get("pay-to")] required placeholder="bob-everyday" autocapitalize="none" spellcheck="false" autocomplete="off";
-                (amount(home, "pay"))
+                (amount_input(home, "pay"))
                 label for="pay-reference" { "Reference" span.optional { " (optional)" } }
                 input #pay-reference name="reference" value=[home.typed.get("pay-reference")] maxlength=(REFERENCE_MAX) autocomplete="off";
             }))
             (form(home, "deposit", "Deposit", &html! {
-                label for="deposit-account" { "Into" } (parts::choice("deposit-account", &home.view.accounts, home.account))
-                (amount(home, "deposit"))
+                label for="deposit-account" { "Into" } (parts::dropdown("deposit-account", &home.view.accounts, home.account))
+                (amount_input(home, "deposit"))
             }))
             (form(home, "withdraw", "Withdraw", &html! {
-                label for="withdraw-account" { "From" } (parts::choice("withdraw-account", &home.view.accounts, home.account))
-                (amount(home, "withdraw"))
+                label for="withdraw-account" { "From" } (parts::dropdown("withdraw-account", &home.view.accounts, home.account))
+                (amount_input(home, "withdraw"))
             }))
             (form(home, "open", "Open the account", &html! {
                 label for="open-name" { "Name" }
@@ -155,7 +155,7 @@ fn action_forms(home: &Home<'_>) -> Markup {
     }
 }
 
-fn amount(home: &Home<'_>, action: &str) -> Markup {
+fn amount_input(home: &Home<'_>, action: &str) -> Markup {
     html! {
         label for={ (action) "-amount" } { "Amount" }
         span.money { span aria-hidden="true" { "£" }
@@ -175,7 +175,7 @@ fn form(home: &Home<'_>, action: &str, verb: &str, fields: &Markup) -> Markup {
     }
 }
 
-fn keys() -> Markup {
+fn shortcuts_dialog() -> Markup {
     html! {
         dialog #keys aria-labelledby="keys-title" {
             h2 #keys-title { "Keys" }

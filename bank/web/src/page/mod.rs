@@ -19,7 +19,7 @@ pub static STYLE: LazyLock<String> = LazyLock::new(|| format!("{TOKENS}{}", incl
 pub const SCRIPT: &str = include_str!("../../assets/bank.js");
 
 /// A page with one sentence.
-pub(crate) fn plain(title: &str, sentence: &str) -> Markup {
+pub(crate) fn message_page(title: &str, sentence: &str) -> Markup {
     let body = html! {
         section.card.alone {
             h1 { (title) }

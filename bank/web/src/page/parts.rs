@@ -12,19 +12,19 @@ use crate::{
     outcome::pounds,
 };
 
-/// Where a payment's causes are shown.
-fn trail(viewer: Option<&str>, correlation: Option<&CorrelationId>) -> Option<String> {
+/// The URL at which the viewer shows all events of a correlation.
+fn viewer_url(viewer: Option<&str>, correlation: Option<&CorrelationId>) -> Option<String> {
     Some(format!("{}/correlation/{}", viewer?, words::encoded(correlation?.as_str())))
 }
 
-/// A point in time; the script shows it by the reader's own clock.
+/// A point in time. The script converts it to the reader's time zone.
 fn time(us: u64) -> Markup {
     let text = calendar::show(WallTime(us));
     let (day, clock) = text.split_once('T').unwrap_or((&text, ""));
     html! { time data-f="time" datetime=(text) { (day) " " (clock.get(..5).unwrap_or_default()) } }
 }
 
-fn trail_link(href: Option<&str>, what: &str) -> Markup {
+fn viewer_link(href: Option<&str>, what: &str) -> Markup {
     html! {
         a.trail data-f="trail" href=[href] hidden[href.is_none()] target="_blank" rel="noopener"
             aria-label={ "What caused this: " (what) } title="What caused this" {
@@ -36,7 +36,7 @@ fn trail_link(href: Option<&str>, what: &str) -> Markup {
     }
 }
 
-/// A card of an account; without one, the template.
+/// The card of an account. With `None`, it is the script's template.
 pub(super) fn account(account: Option<&AccountView>, is_current: bool) -> Markup {
     let id = account.map(|account| account.id.as_str());
     let points = account.map_or(0, |account| account.points);
@@ -59,7 +59,7 @@ fn points_text(points: u64) -> String {
     format!("{} nectar {}", words::grouped(points), if points == 1 { "point" } else { "points" })
 }
 
-/// A line of a statement; without one, the template.
+/// A line of a statement. With `None`, it is the script's template.
 pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Markup {
     let tone = match entry.map(|entry| entry.direction) {
         Some(Direction::Credit) => "in",
@@ -67,7 +67,7 @@ pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Markup {
         None => "",
     };
     let title = entry.map_or("", |entry| &entry.title);
-    let trail = trail(viewer, entry.map(|entry| &entry.correlation));
+    let trail = viewer_url(viewer, entry.map(|entry| &entry.correlation));
     html! {
         li.entry data-id=[entry.map(|entry| entry.position)] data-tone=(tone) {
             span.mark aria-hidden="true" {}
@@ -78,7 +78,7 @@ pub(super) fn entry(entry: Option<&Entry>, viewer: Option<&str>) -> Markup {
             (time(entry.map_or(0, |entry| entry.time)))
             span.amount data-f="amount" { @if let Some(entry) = entry { (signed(entry)) } }
             span.holds { span.hidden { "balance " } span data-f="holds" { @if let Some(entry) = entry { (pounds(entry.balance)) } } }
-            (trail_link(trail.as_deref(), title))
+            (viewer_link(trail.as_deref(), title))
         }
     }
 }
@@ -88,7 +88,7 @@ fn signed(entry: &Entry) -> String {
     format!("{sign}{}", pounds(entry.pence))
 }
 
-/// Something that was asked for; without one, the template.
+/// A line in the list of payments and requests. With `None`, it is the script's template.
 pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Markup {
     let status = match payment.map(|payment| payment.status) {
         Some(Status::Accepted) => "accepted",
@@ -97,7 +97,7 @@ pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Markup {
     };
     let title = payment.map(|payment| format!("{} to {}", pounds(payment.pence), payment.to)).unwrap_or_default();
     let sentence = payment.and_then(|payment| payment.sentence.as_deref());
-    let trail = trail(viewer, payment.map(|payment| &payment.correlation));
+    let trail = viewer_url(viewer, payment.map(|payment| &payment.correlation));
     html! {
         li.order data-id=[payment.and_then(|payment| payment.request.as_deref()).or(payment.map(|payment| payment.id.as_str()))]
             data-status=(status) {
@@ -108,13 +108,13 @@ pub(super) fn order(payment: Option<&Payment>, viewer: Option<&str>) -> Markup {
             }
             span.badge data-f="status" { (status) }
             (time(payment.map_or(0, |payment| payment.time)))
-            (trail_link(trail.as_deref(), &title))
+            (viewer_link(trail.as_deref(), &title))
         }
     }
 }
 
-/// A choice between the user's accounts.
-pub(super) fn choice(id: &str, accounts: &[AccountView], chosen: Option<&AccountId>) -> Markup {
+/// A drop-down list of the user's accounts.
+pub(super) fn dropdown(id: &str, accounts: &[AccountView], chosen: Option<&AccountId>) -> Markup {
     html! {
         select id=(id) name="account" data-accounts {
             @for account in accounts {

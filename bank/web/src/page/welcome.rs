@@ -5,20 +5,20 @@ use maud::{Markup, html};
 use super::frame;
 use crate::chaos::ChaosStatus;
 
-/// What stands in the forms.
+/// The contents of the forms.
 pub(crate) struct Welcome<'a> {
-    /// What forms bear.
+    /// The CSRF token of forms.
     pub(crate) token: &'a str,
-    /// The name that was tried.
+    /// The name that was entered in the last attempt.
     pub(crate) name: &'a str,
-    /// Why it did not work.
+    /// Why that attempt failed.
     pub(crate) wrong: Option<&'a str>,
-    /// Whether it was a sign-up.
+    /// Whether that attempt was a sign-up.
     pub(crate) is_new: bool,
 }
 
 /// The page.
-pub(crate) fn page(welcome: &Welcome<'_>, weather: Option<&ChaosStatus>) -> Markup {
+pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Markup {
     let body = html! {
         div.welcome {
             section.pitch {
@@ -37,7 +37,7 @@ pub(crate) fn page(welcome: &Welcome<'_>, weather: Option<&ChaosStatus>) -> Mark
             }
         }
     };
-    frame::page("Welcome", &frame::Head { user: None, token: welcome.token, weather }, &body)
+    frame::page("Welcome", &frame::Head { user: None, token: welcome.token, chaos }, &body)
 }
 
 fn form(welcome: &Welcome<'_>, is_new: bool) -> Markup {

@@ -1,5 +1,5 @@
-//! Customers' numbers. Ids become keys of the log, which cannot be forgotten; so only the vault knows which name has
-//! which.
+//! Gives customers numbers as ids. Ids become keys of the log, which cannot be forgotten, so only the vault knows which
+//! name has which id.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -14,9 +14,9 @@ pub(super) const FIRST_NUMBER: u64 = 101;
 const LEDGER_WAIT_MAX: Duration = Duration::from_secs(8);
 
 impl Site {
-    /// Removes name, password and sessions of each customer who is forgotten in the log. It does not return.
+    /// Removes the name, password and sessions of each customer who is forgotten in the log. It never returns.
     pub async fn follow_forgetting(&self) {
-        let (mut moved, mut removed) = (self.ledger.watch(), Vec::new());
+        let (mut changes, mut removed) = (self.ledger.watch(), Vec::new());
         loop {
             let changed = |_, ledger: &Ledger| (ledger.forgotten() != removed).then(|| ledger.forgotten().to_vec());
             if let Some(forgotten) = self.ledger.read(changed).flatten() {
@@ -24,33 +24,33 @@ impl Site {
                     Ok(()) => removed = forgotten,
                     Err(error) => tracing::error!(%error, "cannot remove the names of forgotten customers"),
                 }
-                self.left.send_modify(|left| *left += 1);
+                self.sessions_ended.send_modify(|left| *left += 1);
             }
             // The sender lives in the ledger.
-            let _ = moved.changed().await;
+            let _ = changes.changed().await;
         }
     }
 
-    /// An id that nobody has or had, such as `c101`; none while the ledger cannot tell.
+    /// Returns an id that nobody has or had, such as `c101`. Returns `None` if the ledger is not ready in time.
     pub(super) async fn new_id(&self) -> Result<Option<UserId>, VaultError> {
         loop {
             let id =
                 UserId::new(format!("c{}", self.next_number.fetch_add(1, Ordering::Relaxed))).expect("can be an id");
             let is_taken = |ledger: &Ledger| Some(ledger.knows(&id) || ledger.forgotten().contains(&id));
             let Some(is_taken) = self.ledger.until(LEDGER_WAIT_MAX, is_taken).await else { return Ok(None) };
-            if !is_taken && self.vault.person(&id).await?.is_none() && self.vault.named(id.as_str()).await?.is_none() {
+            if !is_taken && self.vault.by_id(&id).await?.is_none() && self.vault.by_name(id.as_str()).await?.is_none() {
                 return Ok(Some(id));
             }
         }
     }
 
-    /// The fields with ids where accounts are called by their owners' names: `bob-purse` becomes `c102-purse`.
-    pub(super) async fn with_ids(&self, fields: &Fields) -> Result<Fields, VaultError> {
+    /// Replaces owners' names by their ids in the fields that name accounts: `bob-purse` becomes `c102-purse`.
+    pub(super) async fn resolve_names(&self, fields: &Fields) -> Result<Fields, VaultError> {
         let mut fields = fields.clone();
         for (_, text) in fields.iter_mut().filter(|(name, _)| ["account", "to"].contains(&name.as_str())) {
             let Ok(account) = AccountId::new(typed::account(text)) else { continue };
             if let Some((name, rest)) = account.as_str().split_once('-')
-                && let Some(owner) = self.vault.named(name).await?
+                && let Some(owner) = self.vault.by_name(name).await?
                 && self.ledger.until(LEDGER_WAIT_MAX, |ledger| Some(ledger.account(&account).is_some())).await
                     != Some(true)
             {

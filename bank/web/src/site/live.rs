@@ -28,26 +28,26 @@ use crate::{
 };
 
 /// Changes within this time are sent together.
-const GATHER: Duration = Duration::from_millis(25);
+const BATCH_DELAY: Duration = Duration::from_millis(25);
 /// How often a page receives a heartbeat, and its session is checked.
-const SIGN: Duration = Duration::from_secs(10);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// A page sends nothing but heartbeats.
 const MESSAGE_BYTES_MAX: usize = 1_024;
 
 #[derive(Deserialize)]
 pub(super) struct LiveQuery {
-    /// The position up to which the page knows everything; 0: nothing.
+    /// The position up to which the page knows everything. It is 0 if the page knows nothing.
     #[serde(default)]
     after: u64,
-    /// The user's mark there. A page of an older version says none, and is believed.
+    /// The user's mark at that position. A page of an older version sends none, and is trusted.
     mark: Option<String>,
 }
 
-/// What a page is told.
+/// A message to the page.
 #[derive(Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum LiveMessage<'a> {
-    /// Everything.
+    /// The whole state.
     State {
         #[serde(flatten)]
         view: View,
@@ -57,9 +57,9 @@ enum LiveMessage<'a> {
     News { position: Position, news: Vec<News>, mark: String },
     /// The ledger is being rebuilt; the page may show old data.
     Reading,
-    /// Faults.
+    /// The latest fault and audit.
     Weather(&'a Report),
-    /// The connection holds.
+    /// A heartbeat.
     Here,
     /// The session has ended.
     Ended,
@@ -68,57 +68,58 @@ enum LiveMessage<'a> {
 pub(super) async fn live(
     State(site): State<Arc<Site>>,
     visitor: Visitor,
-    Query(asked): Query<LiveQuery>,
+    Query(query): Query<LiveQuery>,
     upgrade: WebSocketUpgrade,
 ) -> Response {
-    let Ok(user) = visitor.user() else { return upgrade.on_upgrade(turn_away) };
+    let Ok(user) = visitor.user() else { return upgrade.on_upgrade(send_session_ended) };
     let user = user.id.clone();
     let Ok(permit) = Arc::clone(&site.sockets).try_acquire_owned() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "too many pages are open; close some\n").into_response();
     };
-    let kept = visitor.secret.kept();
+    let session = visitor.secret.session_hash();
     upgrade.max_message_size(MESSAGE_BYTES_MAX).on_upgrade(async move |socket| {
         let _permit = permit;
-        let (at, mark) = (Position(asked.after), asked.mark);
-        let mut channel = Channel { site, user, kept, socket, generation: None, at, mark, is_reading: false };
-        // Whoever closes the page ends it this way.
+        let (at, mark) = (Position(query.after), query.mark);
+        let mut channel =
+            LiveConnection { site, user, session, socket, generation: None, at, mark, is_rebuilding: false };
+        // An error only means that the page was closed.
         let _ = channel.run().await;
     })
 }
 
-/// Tells a page that its session has ended: a handshake that is refused would not say why.
-async fn turn_away(mut socket: WebSocket) {
+/// Tells a page that its session has ended. A refused handshake could not say why.
+async fn send_session_ended(mut socket: WebSocket) {
     let text = serde_json::to_string(&LiveMessage::Ended).expect("what is told can be JSON");
-    // Whoever has gone needs not be told.
+    // If the page has gone, it does not need the message.
     let _ = socket.send(Message::text(text)).await;
 }
 
-struct Channel {
+struct LiveConnection {
     site: Arc<Site>,
     user: UserId,
-    kept: SecretHash,
+    session: SecretHash,
     socket: WebSocket,
-    /// The number of the ledger that the page has data of; none at the beginning.
+    /// The generation of the ledger from which the page has its data. `None` at the beginning.
     generation: Option<u64>,
-    /// The page knows everything up to here.
+    /// The page knows everything up to this position.
     at: Position,
-    /// What the page says that the user's mark was there, until it was told anything.
+    /// The mark that the page claims for that position. It is cleared once the page is brought up to date.
     mark: Option<String>,
-    is_reading: bool,
+    is_rebuilding: bool,
 }
 
 /// The connection or the session has ended.
 struct ConnectionClosed;
 
-impl Channel {
+impl LiveConnection {
     async fn run(&mut self) -> Result<(), ConnectionClosed> {
-        let mut moved = self.site.ledger.watch();
-        let mut left = self.site.left.subscribe();
+        let mut changes = self.site.ledger.watch();
+        let mut sessions_ended = self.site.sessions_ended.subscribe();
         let mut cuts = self.site.cuts.subscribe();
-        let mut weather = self.site.config.weather.as_ref().map(crate::chaos::ChaosStatus::watch);
-        let mut signs = interval(SIGN);
-        moved.mark_changed();
-        if let Some(reports) = &mut weather {
+        let mut chaos = self.site.config.weather.as_ref().map(crate::chaos::ChaosStatus::watch);
+        let mut heartbeats = interval(HEARTBEAT_INTERVAL);
+        changes.mark_changed();
+        if let Some(reports) = &mut chaos {
             reports.mark_changed();
         }
         loop {
@@ -129,24 +130,24 @@ impl Channel {
                     Some(Ok(_)) => {}
                 },
                 Ok(()) = cuts.changed() => return Err(ConnectionClosed),
-                Ok(()) = left.changed() => self.look_at_session().await?,
-                Ok(()) = moved.changed() => {
-                    sleep(GATHER).await;
-                    moved.mark_unchanged();
+                Ok(()) = sessions_ended.changed() => self.check_session().await?,
+                Ok(()) = changes.changed() => {
+                    sleep(BATCH_DELAY).await;
+                    changes.mark_unchanged();
                     self.send_changes().await?;
                 }
-                Some(report) = report(&mut weather) => self.send_update(&LiveMessage::Weather(&report)).await?,
-                _ = signs.tick() => {
-                    self.look_at_session().await?;
-                    let sign = if self.is_reading { LiveMessage::Reading } else { LiveMessage::Here };
-                    self.send_update(&sign).await?;
+                Some(report) = next_report(&mut chaos) => self.send_update(&LiveMessage::Weather(&report)).await?,
+                _ = heartbeats.tick() => {
+                    self.check_session().await?;
+                    let heartbeat = if self.is_rebuilding { LiveMessage::Reading } else { LiveMessage::Here };
+                    self.send_update(&heartbeat).await?;
                 }
             }
         }
     }
 
-    async fn look_at_session(&mut self) -> Result<(), ConnectionClosed> {
-        if matches!(self.site.vault.who(self.kept).await, Ok(None)) {
+    async fn check_session(&mut self) -> Result<(), ConnectionClosed> {
+        if matches!(self.site.vault.session_user(self.session).await, Ok(None)) {
             self.send_update(&LiveMessage::Ended).await?;
             return Err(ConnectionClosed);
         }
@@ -156,9 +157,9 @@ impl Channel {
     async fn send_changes(&mut self) -> Result<(), ConnectionClosed> {
         let (user, at, known, mark) = (&self.user, self.at, self.generation, self.mark.as_deref());
         let read = self.site.ledger.read(|generation, ledger| {
-            let is_other = known.is_some_and(|known| known != generation);
+            let was_rebuilt = known.is_some_and(|known| known != generation);
             let news = match mark {
-                _ if is_other || at == Position::ZERO || at > ledger.position() => None,
+                _ if was_rebuilt || at == Position::ZERO || at > ledger.position() => None,
                 Some(mark) => ledger.news_since(user, at, mark),
                 None => ledger.news(user, at),
             };
@@ -170,18 +171,18 @@ impl Channel {
             (generation, ledger.position(), update)
         });
         let Some((generation, position, update)) = read else {
-            if !std::mem::replace(&mut self.is_reading, true) {
+            if !std::mem::replace(&mut self.is_rebuilding, true) {
                 self.send_update(&LiveMessage::Reading).await?;
             }
             return Ok(());
         };
-        let was_reading = std::mem::take(&mut self.is_reading);
+        let was_rebuilding = std::mem::take(&mut self.is_rebuilding);
         self.generation = Some(generation);
         self.at = position;
         self.mark = None;
         match &update {
-            // The page says that the ledger is being rebuilt until it is told anything else.
-            LiveMessage::News { news, .. } if news.is_empty() && was_reading => {
+            // The page shows that the ledger is being rebuilt until it receives any other message.
+            LiveMessage::News { news, .. } if news.is_empty() && was_rebuilding => {
                 self.send_update(&LiveMessage::Here).await
             }
             LiveMessage::News { news, .. } if news.is_empty() => Ok(()),
@@ -195,11 +196,11 @@ impl Channel {
     }
 }
 
-async fn report(weather: &mut Option<tokio::sync::watch::Receiver<Report>>) -> Option<Report> {
-    let Some(reports) = weather else { return std::future::pending().await };
+async fn next_report(chaos: &mut Option<tokio::sync::watch::Receiver<Report>>) -> Option<Report> {
+    let Some(reports) = chaos else { return std::future::pending().await };
     if reports.changed().await.is_err() {
-        // The demo is ending; nothing more will be told.
-        *weather = None;
+        // The demo is ending, so no more reports will come.
+        *chaos = None;
         return None;
     }
     Some(reports.borrow_and_update().clone())

@@ -44,9 +44,9 @@ use crate::{
 
 /// A form has a dozen short fields.
 const BODY_BYTES_MAX: usize = 16 << 10;
-/// Pages that are told live at once.
+/// The most live connections at once.
 const SOCKETS_MAX: usize = 1_024;
-/// Outcomes that wait for the page that shows them, where there is no script.
+/// The most outcomes that wait to be shown on the next page, for pages that run without the script.
 const PENDING_OUTCOMES_MAX: usize = 10_000;
 
 /// How the site is set up.
@@ -54,17 +54,17 @@ const PENDING_OUTCOMES_MAX: usize = 10_000;
 pub struct SiteConfig {
     /// Where the viewer is, such as `http://127.0.0.1:7878`; payments link to it.
     pub viewer: Option<String>,
-    /// What is told of faults, where they are let happen.
+    /// The reports of injected faults, if fault injection is on.
     pub weather: Option<ChaosStatus>,
-    /// Whether people come over TLS: cookies are for it alone then.
+    /// Whether visitors come over TLS. Cookies are then marked `Secure`.
     pub is_secure: bool,
-    /// Names under which the page may be reached, besides `localhost` and addresses in digits.
+    /// Host names under which the page may be reached, besides `localhost` and IP addresses.
     pub hosts: Vec<String>,
-    /// Log-ins for one name.
+    /// The rate limit of log-ins for one name.
     pub log_ins_of_name: Pace,
-    /// Log-ins from one address.
+    /// The rate limit of log-ins from one address.
     pub log_ins_of_address: Pace,
-    /// Sign-ups from one address.
+    /// The rate limit of sign-ups from one address.
     pub sign_ups_of_address: Pace,
 }
 
@@ -75,7 +75,7 @@ impl Default for SiteConfig {
             weather: None,
             is_secure: false,
             hosts: Vec::new(),
-            // A person mistypes; a machine that guesses gets five a minute.
+            // Enough for a person who mistypes, while a program that guesses gets five tries a minute.
             log_ins_of_name: Pace { tries: 8, every: Duration::from_secs(12) },
             log_ins_of_address: Pace { tries: 30, every: Duration::from_secs(2) },
             sign_ups_of_address: Pace { tries: 20, every: Duration::from_secs(15) },
@@ -88,7 +88,7 @@ pub struct Site {
     ledger: Arc<SharedLedger>,
     actions: ActionHandler,
     vault: Vault,
-    /// No lower one is free for a new customer.
+    /// The next customer number to try. All lower ones are taken.
     next_number: AtomicU64,
     services: ServiceAddresses,
     config: SiteConfig,
@@ -97,11 +97,11 @@ pub struct Site {
     log_ins_of_address: Limiter,
     sign_ups_of_address: Limiter,
     sockets: Arc<Semaphore>,
-    /// Counts sessions that were ended, so that their sockets look whether it was theirs.
-    left: watch::Sender<u64>,
-    /// Counts the cuts of all live channels.
+    /// Is incremented when sessions end, so that each live connection checks whether its own session has.
+    sessions_ended: watch::Sender<u64>,
+    /// Is incremented to break all live connections.
     cuts: watch::Sender<u64>,
-    /// By session: what became of its last form, until its next page shows it.
+    /// For each session: the outcome and fields of its last form, until its next page shows them.
     pending_outcomes: Mutex<BTreeMap<SecretHash, (Outcome, Fields)>>,
 }
 
@@ -131,7 +131,7 @@ impl Site {
             log_ins_of_address: Limiter::new(config.log_ins_of_address),
             sign_ups_of_address: Limiter::new(config.sign_ups_of_address),
             sockets: Arc::new(Semaphore::new(SOCKETS_MAX)),
-            left: watch::Sender::new(0),
+            sessions_ended: watch::Sender::new(0),
             cuts: watch::Sender::new(0),
             pending_outcomes: Mutex::default(),
             config,
@@ -159,18 +159,18 @@ impl Site {
             .route("/bank.css", get(pages::style))
             .route("/bank.js", get(pages::script))
             .route("/healthz", get(pages::health))
-            .fallback(pages::nowhere)
+            .fallback(pages::not_found)
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-            .layer(from_fn_with_state(Arc::clone(self), admit))
+            .layer(from_fn_with_state(Arc::clone(self), guard_request))
             .with_state(Arc::clone(self))
     }
 
-    /// Breaks every live channel, as a network would.
+    /// Breaks every live connection, as a network fault would.
     pub fn cut(&self) {
         self.cuts.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Ends orderly: names, passwords and sessions are in one file then, which can be copied.
+    /// Closes the vault cleanly. Names, passwords and sessions are then in one file, which can be copied.
     pub async fn close(&self) -> Result<(), VaultError> {
         self.vault.close().await
     }
@@ -180,33 +180,32 @@ impl Site {
     }
 }
 
-/// Every answer says what the browser may do with it.
-async fn admit(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
-    let response = match foreign(&site, request.headers()) {
+/// Middleware that refuses foreign requests, and adds security headers to every response.
+async fn guard_request(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+    let response = match refuse_foreign(&site, request.headers()) {
         Some((status, sentence)) => (status, sentence).into_response(),
         None => next.run(request).await,
     };
-    // What is for one visitor alone says so itself.
+    // Keep a `Cache-Control` header that the route has set itself.
     let caching = response.headers().get(header::CACHE_CONTROL).cloned();
     let mut response = guarded(response);
     if let Some(caching) = caching {
         response.headers_mut().insert(header::CACHE_CONTROL, caching);
     }
-    // Without it, the browser would not say where a form comes from.
+    // Without this policy, the browser would not send the origin of a form.
     response.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("same-origin"));
     response
 }
 
 /// Refuses a foreign host name (DNS rebinding) and requests from pages of other sites.
-fn foreign(site: &Site, headers: &HeaderMap) -> Option<(StatusCode, &'static str)> {
+fn refuse_foreign(site: &Site, headers: &HeaderMap) -> Option<(StatusCode, &'static str)> {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let host = header(header::HOST).unwrap_or_default();
     if !is_ours(host, &site.config.hosts) {
         let sentence = "this host name is not allowed; use localhost or the IP address\n";
         return Some((StatusCode::MISDIRECTED_REQUEST, sentence));
     }
-    // A browser says from which page a form or a socket comes; what is no browser says nothing, and has no cookie
-    // either.
+    // A browser sends `Origin` with a form or a WebSocket. Other clients do not, but they have no cookie either.
     let origin = header(header::ORIGIN)?;
     (!is_own_page(origin, host))
         .then_some((StatusCode::FORBIDDEN, "requests from pages of other sites are not allowed\n"))

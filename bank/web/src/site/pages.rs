@@ -27,7 +27,7 @@ use crate::{
 /// How long a page waits for a ledger that is being rebuilt.
 const LEDGER_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// Everything that the page's script knows, to begin with.
+/// The initial state of the page's script.
 #[derive(Serialize)]
 struct Init {
     user: UserSummary,
@@ -36,7 +36,7 @@ struct Init {
     weather: Option<Report>,
     #[serde(flatten)]
     view: View,
-    /// Stands for all that the user was told up to here; see [`Ledger::mark`](crate::ledger::Ledger::mark).
+    /// A hash of all the user's changes so far. See [`Ledger::mark`](crate::ledger::Ledger::mark).
     mark: String,
 }
 
@@ -46,7 +46,7 @@ struct UserSummary {
     name: String,
 }
 
-/// From where on a statement goes back.
+/// The query of a page of older entries: it shows those before this position.
 #[derive(Deserialize)]
 pub(super) struct Back {
     before: u64,
@@ -69,7 +69,7 @@ pub(super) async fn account(State(site): State<Arc<Site>>, Path(id): Path<String
     };
     match AccountId::new(id) {
         Ok(id) => show(&site, &visitor, &user, Some(&id), None).await,
-        Err(_) => nowhere().await,
+        Err(_) => not_found().await,
     }
 }
 
@@ -84,16 +84,17 @@ pub(super) async fn earlier(
         Ok(user) => user.clone(),
         Err(refused) => return refused.into_response(),
     };
-    let Ok(id) = AccountId::new(id) else { return nowhere().await };
-    let found = statement::earlier(&site.services.bus, &site.ledger, &user.id, &id, Position(back.before)).await;
+    let Ok(id) = AccountId::new(id) else { return not_found().await };
+    let found =
+        statement::earlier_entries(&site.services.bus, &site.ledger, &user.id, &id, Position(back.before)).await;
     match found {
         Ok(earlier) if visitor.wants_json => ([(header::CACHE_CONTROL, "no-store")], Json(earlier)).into_response(),
         Ok(earlier) => show(&site, &visitor, &user, Some(&id), Some(&earlier)).await,
         Err(NoStatement::NotTheirs) => {
             responses::plain(StatusCode::NOT_FOUND, "Not found", "You have no account of that name.")
         }
-        Err(NoStatement::NotNow) => responses::reading(visitor.wants_json),
-        Err(NoStatement::TooFar) => {
+        Err(NoStatement::Unavailable) => responses::loading(visitor.wants_json),
+        Err(NoStatement::TooOld) => {
             let sentence = "These entries are too old for this page. The viewer shows all of them.";
             responses::plain(StatusCode::NOT_FOUND, "Too long ago", sentence)
         }
@@ -108,7 +109,7 @@ async fn show(
     earlier: Option<&Earlier>,
 ) -> Response {
     let view = site.ledger.until(LEDGER_WAIT_MAX, |ledger| Some(ledger.view(&user.id))).await;
-    let Some(view) = view else { return responses::reading(visitor.wants_json) };
+    let Some(view) = view else { return responses::loading(visitor.wants_json) };
     if account.is_some_and(|id| view.accounts.iter().all(|account| account.id != *id)) {
         // The same answer, whether the account belongs to somebody else or does not exist.
         return responses::plain(StatusCode::NOT_FOUND, "Not found", "You have no account of that name.");
@@ -123,7 +124,7 @@ async fn show(
         viewer: site.config.viewer.as_deref(),
         outcome: outcome.as_ref(),
         typed: &typed.unwrap_or_default(),
-        weather: site.config.weather.as_ref(),
+        chaos: site.config.weather.as_ref(),
     };
     responses::page(StatusCode::OK, visitor, site.config.is_secure, page::home::page(&home))
 }
@@ -131,7 +132,7 @@ async fn show(
 pub(super) async fn init(State(site): State<Arc<Site>>, visitor: Visitor) -> Response {
     let Ok(user) = visitor.user() else { return Refusal::LogInFirst { wants_json: true }.into_response() };
     let both = |ledger: &Ledger| Some((ledger.view(&user.id), ledger.mark(&user.id)));
-    let Some((view, mark)) = site.ledger.until(LEDGER_WAIT_MAX, both).await else { return responses::reading(true) };
+    let Some((view, mark)) = site.ledger.until(LEDGER_WAIT_MAX, both).await else { return responses::loading(true) };
     let init = Init {
         user: UserSummary { id: user.id.clone(), name: user.name.clone() },
         viewer: site.config.viewer.clone(),
@@ -144,9 +145,9 @@ pub(super) async fn init(State(site): State<Arc<Site>>, visitor: Visitor) -> Res
 
 /// Whether everything adds up, read from the log: a page for browsers, JSON for programs.
 pub(super) async fn audit(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
-    let Some(weather) = &site.config.weather else { return nowhere().await };
+    let Some(chaos) = &site.config.weather else { return not_found().await };
     let accepted = headers.get(header::ACCEPT).and_then(|accepted| accepted.to_str().ok()).unwrap_or_default();
-    match weather.audit().await {
+    match chaos.audit().await {
         Some(report) if accepted.contains("text/html") => {
             let title = if report.sound { "Everything adds up" } else { "Something does not add up" };
             responses::plain(StatusCode::OK, title, &report.audit)
@@ -158,7 +159,7 @@ pub(super) async fn audit(State(site): State<Arc<Site>>, headers: HeaderMap) -> 
 
 /// Whether pages can be shown.
 pub(super) async fn health(State(site): State<Arc<Site>>) -> Response {
-    if site.ledger.read(|_, _| ()).is_some() { "ready\n".into_response() } else { responses::reading(true) }
+    if site.ledger.read(|_, _| ()).is_some() { "ready\n".into_response() } else { responses::loading(true) }
 }
 
 pub(super) async fn style() -> Response {
@@ -169,6 +170,6 @@ pub(super) async fn script() -> Response {
     ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], page::SCRIPT).into_response()
 }
 
-pub(super) async fn nowhere() -> Response {
+pub(super) async fn not_found() -> Response {
     responses::plain(StatusCode::NOT_FOUND, "Not found", "There is no such page.")
 }

@@ -11,32 +11,32 @@ use serde_json::json;
 use super::visitor::Visitor;
 use crate::{page, site::visitor, vault::VaultError};
 
-/// A page for this visitor alone.
+/// A page for this visitor alone, which must not be cached. A new visitor also gets a cookie.
 pub(super) fn page(status: StatusCode, visitor: &Visitor, is_secure: bool, markup: Markup) -> Response {
     let mut response = (status, Html(markup.into_string())).into_response();
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if visitor.is_new {
-        visitor::give(&mut response, &visitor.secret, is_secure);
+        visitor::set_cookie(&mut response, &visitor.secret, is_secure);
     }
     response
 }
 
-/// To another page, after a form.
-pub(super) fn to(path: &str) -> Response {
+/// Redirects to another page, after a form.
+pub(super) fn redirect(path: &str) -> Response {
     Redirect::to(path).into_response()
 }
 
 /// Why a visitor's request goes no further.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Refusal {
-    /// Only a user may ask.
+    /// The route needs a logged-in user.
     LogInFirst {
-        /// Whether the script asks.
+        /// Whether the request comes from the script.
         wants_json: bool,
     },
-    /// The form was not made for this visitor.
+    /// The form's CSRF token does not belong to this visitor.
     StaleForm {
-        /// Whether the script asks.
+        /// Whether the request comes from the script.
         wants_json: bool,
     },
 }
@@ -44,7 +44,7 @@ pub(super) enum Refusal {
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         match self {
-            Self::LogInFirst { wants_json: false } => to("/"),
+            Self::LogInFirst { wants_json: false } => redirect("/"),
             Self::LogInFirst { wants_json: true } => {
                 error(StatusCode::UNAUTHORIZED, "Your session has ended. Log in again.")
             }
@@ -66,11 +66,11 @@ pub(super) fn error(status: StatusCode, sentence: &str) -> Response {
 
 /// A page with one sentence.
 pub(super) fn plain(status: StatusCode, title: &str, sentence: &str) -> Response {
-    (status, Html(page::plain(title, sentence).into_string())).into_response()
+    (status, Html(page::message_page(title, sentence).into_string())).into_response()
 }
 
 /// The vault does not work. The reason is logged, and not shown to visitors.
-pub(super) fn vault(error: &VaultError) -> Response {
+pub(super) fn vault_failed(error: &VaultError) -> Response {
     tracing::error!(%error, "cannot read the file of names and passwords");
     plain(
         StatusCode::SERVICE_UNAVAILABLE,
@@ -80,7 +80,7 @@ pub(super) fn vault(error: &VaultError) -> Response {
 }
 
 /// The ledger is being rebuilt.
-pub(super) fn reading(wants_json: bool) -> Response {
+pub(super) fn loading(wants_json: bool) -> Response {
     let sentence = "The bank is loading its accounts from the event log. Try again in a moment.";
     let mut response = if wants_json {
         error(StatusCode::SERVICE_UNAVAILABLE, sentence)

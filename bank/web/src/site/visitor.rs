@@ -26,15 +26,15 @@ pub(crate) struct User {
     pub(crate) name: String,
 }
 
-/// Who asks.
+/// The sender of a request.
 pub(super) struct Visitor {
-    /// The cookie's secret; made anew for somebody who has none.
+    /// The cookie's secret. A new one is generated for a visitor without a cookie.
     pub(super) secret: Secret,
-    /// Whether the cookie has to be given.
+    /// Whether the response must set the cookie.
     pub(super) is_new: bool,
     pub(super) user: Option<User>,
     pub(super) address: IpAddr,
-    /// Whether the script asks.
+    /// Whether the request comes from the page's script.
     pub(super) wants_json: bool,
 }
 
@@ -46,29 +46,29 @@ impl FromRequestParts<Arc<Site>> for Visitor {
         let address = peer.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| peer.0.ip());
         let accepts = parts.headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok()).unwrap_or_default();
         let wants_json = accepts.starts_with("application/json");
-        let brought = cookie(&parts.headers);
+        let sent = cookie(&parts.headers);
         let mut user = None;
-        if let Some(secret) = &brought {
-            match site.vault.who(secret.kept()).await {
+        if let Some(secret) = &sent {
+            match site.vault.session_user(secret.session_hash()).await {
                 Ok(found) => user = found.map(|(id, name)| User { id, name }),
                 Err(error) => tracing::error!(%error, "cannot look up the session"),
             }
         }
-        let is_new = brought.is_none();
-        Ok(Self { secret: brought.unwrap_or_else(Secret::draw), is_new, user, address, wants_json })
+        let is_new = sent.is_none();
+        Ok(Self { secret: sent.unwrap_or_else(Secret::generate), is_new, user, address, wants_json })
     }
 }
 
 impl Visitor {
-    /// The user, where only one may ask.
+    /// The logged-in user, for routes that need one.
     pub(super) fn user(&self) -> Result<&User, Refusal> {
         self.user.as_ref().ok_or(Refusal::LogInFirst { wants_json: self.wants_json })
     }
 
-    /// Whether the form was made for this visitor.
-    pub(super) fn vouch(&self, fields: &Fields) -> Result<(), Refusal> {
+    /// Checks that the form's CSRF token belongs to this visitor.
+    pub(super) fn check_csrf(&self, fields: &Fields) -> Result<(), Refusal> {
         let token = fields.get("token").map_or("", String::as_str);
-        if self.secret.vouches_for(token) { Ok(()) } else { Err(Refusal::StaleForm { wants_json: self.wants_json }) }
+        if self.secret.accepts_token(token) { Ok(()) } else { Err(Refusal::StaleForm { wants_json: self.wants_json }) }
     }
 }
 
@@ -78,8 +78,8 @@ fn cookie(headers: &HeaderMap) -> Option<Secret> {
     pairs.find(|(name, _)| *name == COOKIE).and_then(|(_, value)| Secret::parse(value))
 }
 
-/// Gives the visitor the cookie: for this site alone, out of reach of scripts, not sent along by other sites' forms.
-pub(super) fn give(response: &mut Response, secret: &Secret, is_secure: bool) {
+/// Sets the cookie. It is for this site alone, hidden from scripts, and not sent with forms of other sites.
+pub(super) fn set_cookie(response: &mut Response, secret: &Secret, is_secure: bool) {
     let age = crate::vault::SESSION.as_secs();
     let secure = if is_secure { "; Secure" } else { "" };
     let text = format!("{COOKIE}={}; Path=/; HttpOnly; SameSite=Lax; Max-Age={age}{secure}", secret.as_str());

@@ -10,12 +10,12 @@ use super::VaultError;
 type Query = Box<dyn FnOnce(&Connection) + Send>;
 
 enum Job {
-    Answer(Query),
-    /// The last one: what stands in the log beside the file goes into the file.
+    Run(Query),
+    /// The last job. Closing merges the write-ahead log into the file.
     Close(oneshot::Sender<rusqlite::Result<()>>),
 }
 
-/// Where questions are put.
+/// A handle that sends queries to the thread.
 #[derive(Debug, Clone)]
 pub(super) struct DatabaseThread(mpsc::Sender<Job>);
 
@@ -25,9 +25,9 @@ impl DatabaseThread {
         thread::Builder::new().name("vault".to_owned()).spawn(move || {
             for job in queue {
                 match job {
-                    Job::Answer(query) => query(&connection),
+                    Job::Run(query) => query(&connection),
                     Job::Close(closed) => {
-                        // Whoever asked may have gone; the file is closed all the same.
+                        // The caller may have gone. The file is closed anyway.
                         let _ = closed.send(connection.close().map_err(|(_, error)| error));
                         return;
                     }
@@ -37,19 +37,19 @@ impl DatabaseThread {
         Ok(Self(jobs))
     }
 
-    pub(super) async fn ask<T: Send + 'static>(
+    pub(super) async fn run<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, VaultError> {
         let (answer, answered) = oneshot::channel();
         let query = Box::new(move |connection: &Connection| drop(answer.send(query(connection))));
-        self.0.send(Job::Answer(query)).map_err(|_| VaultError::Stopped)?;
+        self.0.send(Job::Run(query)).map_err(|_| VaultError::Stopped)?;
         Ok(answered.await.map_err(|_| VaultError::Stopped)??)
     }
 
     pub(super) async fn close(&self) -> Result<(), VaultError> {
-        let (closed, heard) = oneshot::channel();
+        let (closed, result) = oneshot::channel();
         self.0.send(Job::Close(closed)).map_err(|_| VaultError::Stopped)?;
-        Ok(heard.await.map_err(|_| VaultError::Stopped)??)
+        Ok(result.await.map_err(|_| VaultError::Stopped)??)
     }
 }

@@ -1,6 +1,6 @@
 //! Names, passwords and sessions, in a SQLite file of their own.
 //!
-//! They are not in the event log, from which nothing can be deleted: an old password or session must be. If this file
+//! They are not in the event log, since nothing can be deleted there, and old passwords and sessions must be. If this file
 //! is lost, no money is, since users and their accounts are in the log.
 //!
 //! SQLite and password hashing run on their own threads, so that neither blocks a page. Sessions end by the wall clock,
@@ -21,9 +21,9 @@ use passwords::Hasher;
 
 /// How long a session lasts.
 pub const SESSION: Duration = Duration::from_secs(12 * 3_600);
-/// Sessions of one user; a further one ends the oldest.
+/// The most sessions of one user. A further one ends the oldest.
 const SESSIONS_MAX: u32 = 16;
-/// Threads that hash: a hash takes tens of milliseconds and 19 MiB, and half of the cores are others'.
+/// The number of threads that hash. A hash takes tens of milliseconds and 19 MiB, and other work needs half of the cores.
 const HASHERS: usize = 2;
 
 const SCHEMA: &str = "
@@ -45,10 +45,10 @@ const BY_NAME: &str = "SELECT name, password, claim, is_made, id FROM users WHER
 /// Why the vault cannot do its work.
 #[derive(Debug, thiserror::Error)]
 pub enum VaultError {
-    /// The file.
+    /// SQLite has returned an error.
     #[error("cannot use the file of names and passwords: {0}; check its disk and permissions, or use another file")]
     File(#[from] rusqlite::Error),
-    /// Threads.
+    /// The threads could not be started.
     #[error("cannot start the threads for names and passwords: {0}; free some resources and start again")]
     Threads(#[from] std::io::Error),
     /// A thread has panicked, or the file was closed.
@@ -59,20 +59,20 @@ pub enum VaultError {
     Hash(String),
 }
 
-/// Somebody who may be asked for a password.
+/// A user who has signed up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Person {
     /// Their id at the bank.
     pub(crate) id: UserId,
-    /// For people.
+    /// The name with which they log in.
     pub(crate) name: String,
-    /// The idempotency key under which the users service was, or will be, asked to make them a user.
-    pub(crate) claim: String,
-    /// Whether it has said that it did.
-    pub(crate) is_made: bool,
+    /// The idempotency key of the request that asks the users service to create them.
+    pub(crate) request_key: String,
+    /// Whether the users service has confirmed that.
+    pub(crate) is_created: bool,
 }
 
-/// The vault.
+/// The store of names, passwords and sessions.
 #[derive(Clone)]
 pub struct Vault {
     database: DatabaseThread,
@@ -104,8 +104,8 @@ impl Vault {
         self.clock.now().wall.0 as i64
     }
 
-    /// Takes a name for somebody who signs up; none if it is taken. A name whose user was never made is given away
-    /// again to whoever knows its password.
+    /// Reserves a name for a sign-up. Returns `None` if it is taken. If the name's user was never created at the bank,
+    /// whoever knows its password gets it again.
     pub(crate) async fn sign_up(
         &self,
         id: &UserId,
@@ -113,11 +113,11 @@ impl Vault {
         password: String,
     ) -> Result<Option<Person>, VaultError> {
         let hash = self.hasher.hash(password.clone()).await?;
-        let claim = Secret::draw().as_str().to_owned();
+        let claim = Secret::generate().as_str().to_owned();
         let row = (id.clone(), name.to_owned(), claim);
-        let is_new = self
+        let inserted = self
             .database
-            .ask(move |connection| {
+            .run(move |connection| {
                 let (id, name, claim) = row;
                 connection.execute(
                     "INSERT INTO users (id, name, password, claim, is_made) VALUES (?1, ?2, ?3, ?4, 0)
@@ -126,42 +126,41 @@ impl Vault {
                 )
             })
             .await?;
-        let person = self.check(name, password).await?;
-        Ok(person.filter(|person| is_new == 1 || !person.is_made))
+        let person = self.authenticate(name, password).await?;
+        Ok(person.filter(|person| inserted == 1 || !person.is_created))
     }
 
-    /// The user of this name stands in the log now.
-    pub(crate) async fn made(&self, id: &UserId) -> Result<(), VaultError> {
+    /// Records that the user exists in the log.
+    pub(crate) async fn mark_created(&self, id: &UserId) -> Result<(), VaultError> {
         let id = id.clone();
         let mark = move |connection: &Connection| {
             connection.execute("UPDATE users SET is_made = 1 WHERE id = ?1", [id.as_str()])
         };
-        self.database.ask(mark).await.map(drop)
+        self.database.run(mark).await.map(drop)
     }
 
-    /// The name was taken in the log by somebody who is not here; gives it back.
-    pub(crate) async fn give_back(&self, person: &Person) -> Result<(), VaultError> {
-        let (id, claim) = (person.id.clone(), person.claim.clone());
+    /// Releases a reserved name, because the log already has a user of that id who is not in the vault.
+    pub(crate) async fn release_name(&self, person: &Person) -> Result<(), VaultError> {
+        let (id, claim) = (person.id.clone(), person.request_key.clone());
         let delete = move |connection: &Connection| {
             let sql = "DELETE FROM users WHERE id = ?1 AND claim = ?2 AND is_made = 0";
             connection.execute(sql, [id.as_str(), &claim])
         };
-        self.database.ask(delete).await.map(drop)
+        self.database.run(delete).await.map(drop)
     }
 
-    /// Whoever has this name and password. It takes as long for a name that nobody has.
-    pub(crate) async fn check(&self, name: &str, password: String) -> Result<Option<Person>, VaultError> {
+    /// The person with this name and password. It takes just as long for an unknown name.
+    pub(crate) async fn authenticate(&self, name: &str, password: String) -> Result<Option<Person>, VaultError> {
         let (person, hash) = self.find(BY_NAME, name).await?.unzip();
-        let is_right = self.hasher.check(password, hash).await?;
+        let is_right = self.hasher.verify(password, hash).await?;
         Ok(person.filter(|_| is_right))
     }
 
-    /// Whoever has this name.
-    pub(crate) async fn named(&self, name: &str) -> Result<Option<Person>, VaultError> {
+    pub(crate) async fn by_name(&self, name: &str) -> Result<Option<Person>, VaultError> {
         Ok(self.find(BY_NAME, name).await?.map(|(person, _)| person))
     }
 
-    /// Removes these customers, and what is left of them in the files.
+    /// Removes these customers, and all traces of them in the files.
     pub(crate) async fn forget(&self, ids: Vec<UserId>) -> Result<(), VaultError> {
         let delete = move |connection: &Connection| {
             for id in &ids {
@@ -171,66 +170,65 @@ impl Vault {
             connection.execute_batch("VACUUM")?;
             connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
         };
-        self.database.ask(delete).await
+        self.database.run(delete).await
     }
 
-    /// Whoever has this id.
-    pub(crate) async fn person(&self, id: &UserId) -> Result<Option<Person>, VaultError> {
+    pub(crate) async fn by_id(&self, id: &UserId) -> Result<Option<Person>, VaultError> {
         Ok(self.find(BY_ID, id.as_str()).await?.map(|(person, _)| person))
     }
 
-    /// Closes the file, with everything in it: nothing is left beside it. Whatever is asked afterwards fails.
+    /// Closes the file, and merges its write-ahead log into it. All later calls fail.
     pub async fn close(&self) -> Result<(), VaultError> {
         self.database.close().await
     }
 
+    /// Returns a person with the hash of their password.
     async fn find(&self, sql: &'static str, wanted: &str) -> Result<Option<(Person, String)>, VaultError> {
         let wanted = wanted.to_owned();
         let find = move |connection: &Connection| {
             let mut statement = connection.prepare_cached(sql)?;
             let row = statement.query_row([wanted.as_str()], |row| {
                 let id = UserId::new(row.get::<_, String>(4)?).map_err(|error| FromSqlError::Other(error.into()))?;
-                let person = Person { id, name: row.get(0)?, claim: row.get(2)?, is_made: row.get(3)? };
+                let person = Person { id, name: row.get(0)?, request_key: row.get(2)?, is_created: row.get(3)? };
                 Ok((person, row.get::<_, String>(1)?))
             });
             row.optional()
         };
-        self.database.ask(find).await
+        self.database.run(find).await
     }
 
-    /// Begins a session.
-    pub(crate) async fn begin(&self, id: &UserId) -> Result<Secret, VaultError> {
-        let secret = Secret::draw();
-        let (kept, id, now) = (secret.kept(), id.clone(), self.now_us());
+    /// Begins a session, and returns its secret.
+    pub(crate) async fn begin_session(&self, id: &UserId) -> Result<Secret, VaultError> {
+        let secret = Secret::generate();
+        let (session, id, now) = (secret.session_hash(), id.clone(), self.now_us());
         let until = now + SESSION.as_micros() as i64;
         let insert = move |connection: &Connection| {
             connection.execute("DELETE FROM sessions WHERE until <= ?1", [now])?;
             let oldest = "DELETE FROM sessions WHERE kept IN
                 (SELECT kept FROM sessions WHERE user = ?1 ORDER BY until DESC LIMIT -1 OFFSET ?2)";
             connection.execute(oldest, params![id.as_str(), SESSIONS_MAX - 1])?;
-            connection.execute("INSERT INTO sessions VALUES (?1, ?2, ?3)", params![kept, id.as_str(), until])
+            connection.execute("INSERT INTO sessions VALUES (?1, ?2, ?3)", params![session, id.as_str(), until])
         };
-        self.database.ask(insert).await?;
+        self.database.run(insert).await?;
         Ok(secret)
     }
 
-    /// Whose session this is, with the name for people; none if it has ended.
-    pub(crate) async fn who(&self, kept: SecretHash) -> Result<Option<(UserId, String)>, VaultError> {
+    /// The id and name of a session's user. `None` if the session has ended.
+    pub(crate) async fn session_user(&self, session: SecretHash) -> Result<Option<(UserId, String)>, VaultError> {
         let now = self.now_us();
         let find = move |connection: &Connection| {
             let sql = "SELECT user, name FROM sessions JOIN users ON id = user WHERE kept = ?1 AND until > ?2";
             let mut statement = connection.prepare_cached(sql)?;
-            statement.query_row(params![kept, now], |row| Ok((row.get::<_, String>(0)?, row.get(1)?))).optional()
+            statement.query_row(params![session, now], |row| Ok((row.get::<_, String>(0)?, row.get(1)?))).optional()
         };
-        let found = self.database.ask(find).await?;
+        let found = self.database.run(find).await?;
         Ok(found.and_then(|(user, name)| Some((UserId::new(user).ok()?, name))))
     }
 
-    /// Ends a session.
-    pub(crate) async fn end(&self, kept: SecretHash) -> Result<(), VaultError> {
+    pub(crate) async fn end_session(&self, session: SecretHash) -> Result<(), VaultError> {
         let delete =
-            move |connection: &Connection| connection.execute("DELETE FROM sessions WHERE kept = ?1", params![kept]);
-        self.database.ask(delete).await.map(drop)
+            move |connection: &Connection| connection.execute("DELETE FROM sessions WHERE kept = ?1", params![session]);
+        self.database.run(delete).await.map(drop)
     }
 }
 

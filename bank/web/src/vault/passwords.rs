@@ -18,12 +18,12 @@ use crate::secrets::random;
 
 type Job = Box<dyn FnOnce(&Argon2<'_>) + Send>;
 
-/// Where hashing is asked for.
+/// A handle that sends jobs to the hashing threads.
 #[derive(Debug, Clone)]
 pub(super) struct Hasher {
     jobs: mpsc::Sender<Job>,
-    /// Of a password that nobody knows.
-    nobody: Arc<str>,
+    /// The hash of a random password, which is checked for unknown names.
+    dummy_hash: Arc<str>,
 }
 
 impl Hasher {
@@ -41,27 +41,27 @@ impl Hasher {
                 }
             })?;
         }
-        let nobody = hash(&Argon2::default(), &random::<32>())?.into();
-        Ok(Self { jobs, nobody })
+        let dummy_hash = hash(&Argon2::default(), &random::<32>())?.into();
+        Ok(Self { jobs, dummy_hash })
     }
 
     /// The hash of a password, with its salt and parameters.
     pub(super) async fn hash(&self, password: String) -> Result<String, VaultError> {
-        self.ask(move |argon2| hash(argon2, password.as_bytes())).await?
+        self.run(move |argon2| hash(argon2, password.as_bytes())).await?
     }
 
-    /// Whether the password has this hash; never, where there is none, and it takes as long.
-    pub(super) async fn check(&self, password: String, kept: Option<String>) -> Result<bool, VaultError> {
-        let nobody = Arc::clone(&self.nobody);
-        self.ask(move |argon2| {
-            let text = kept.as_deref().unwrap_or(&nobody);
+    /// Whether the password matches the stored hash. Without a hash it returns false, and takes just as long.
+    pub(super) async fn verify(&self, password: String, stored: Option<String>) -> Result<bool, VaultError> {
+        let dummy_hash = Arc::clone(&self.dummy_hash);
+        self.run(move |argon2| {
+            let text = stored.as_deref().unwrap_or(&dummy_hash);
             let parsed = PasswordHash::new(text).map_err(|error| VaultError::Hash(error.to_string()))?;
-            Ok(argon2.verify_password(password.as_bytes(), &parsed).is_ok() && kept.is_some())
+            Ok(argon2.verify_password(password.as_bytes(), &parsed).is_ok() && stored.is_some())
         })
         .await?
     }
 
-    async fn ask<T: Send + 'static>(
+    async fn run<T: Send + 'static>(
         &self,
         job: impl FnOnce(&Argon2<'_>) -> T + Send + 'static,
     ) -> Result<T, VaultError> {
