@@ -1,4 +1,4 @@
-//! What all directions share: both sides, the clock, and the request to end.
+//! What all directions of the bridge share: the clients of the bus and of Kafka, the clock, and the request to stop.
 
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
@@ -21,14 +21,14 @@ use crate::{
     watch,
 };
 
-/// How often anything that waits looks whether the bridge was asked to end.
+/// How often a waiting operation checks whether the bridge was asked to stop.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
 
-/// Between two attempts at a side that is down.
+/// The pause between two attempts to reach a side that is down.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A bus that takes longer for a response makes the bridge unhealthy.
-const BUS_IS_SLOW: Duration = Duration::from_secs(3);
+const SLOW_BUS_LIMIT: Duration = Duration::from_secs(3);
 
 /// The bus of a bridge.
 #[non_exhaustive]
@@ -40,7 +40,7 @@ pub struct Bus {
 }
 
 impl Bus {
-    /// `name` tells its records from those of other buses.
+    /// `name` distinguishes this bus's records from those of other buses.
     pub fn new(name: String, client: Client, connectors: Vec<BusConnect>, token: Option<Secret>) -> Self {
         Self { name, client, connectors, token }
     }
@@ -90,7 +90,7 @@ impl Bridge {
         http.map_or(Ok(()), |address| status::serve(&self.status, address, direction, &self.topic.name))
     }
 
-    /// The default name of the service that sends to the topic. Names with a dot are those of couriers.
+    /// The default name of the service that sends to the topic. Dots are replaced, since names with a dot belong to couriers.
     pub(crate) fn service(&self) -> ServiceName {
         let name = format!("kafka-{}", self.topic.name.replace('.', "_"));
         ServiceName::new(name.as_str())
@@ -104,34 +104,34 @@ impl Bridge {
 
     /// Checks that the bus responds, and lets the token read.
     pub(crate) fn check_bus(&self) -> Result<(), Error> {
-        self.find(&EventId::of("$none")).map(drop)
+        self.find_event(&EventId::of("$none")).map(drop)
     }
 
     /// The time of the first event that the token may read.
-    pub(crate) fn log_began(&self) -> Result<Option<WallTime>, Error> {
+    pub(crate) fn log_start(&self) -> Result<Option<WallTime>, Error> {
         Ok(self.first_event()?.map(|event| event.time))
     }
 
     /// The first event that the token may read. The bus searches only the beginning of the log for it.
     pub(crate) fn first_event(&self) -> Result<Option<Event>, Error> {
-        Ok(self.ask(self.bus.client.query(&Query { limit: 1, ..Query::default() }))??.events.pop())
+        Ok(self.wait_for(self.bus.client.query(&Query { limit: 1, ..Query::default() }))??.events.pop())
     }
 
     /// The log's event of this id.
-    pub(crate) fn find(&self, id: &EventId) -> Result<Option<Event>, Error> {
+    pub(crate) fn find_event(&self, id: &EventId) -> Result<Option<Event>, Error> {
         let query = Query { id: Some(id.clone()), limit: 1, ..Query::default() };
-        Ok(self.ask(self.bus.client.query(&query))??.events.pop())
+        Ok(self.wait_for(self.bus.client.query(&query))??.events.pop())
     }
 
-    /// Waits for a response of the bus, unless the bridge is asked to end meanwhile.
-    pub(crate) fn ask<T>(&self, response: impl Future<Output = T>) -> Result<T, Error> {
+    /// Waits for a response of the bus, unless the bridge is asked to stop meanwhile.
+    pub(crate) fn wait_for<T>(&self, response: impl Future<Output = T>) -> Result<T, Error> {
         let (mut response, since) = (pin!(response), self.now());
         loop {
             if let Ok(response) = self.runtime.block_on(async { time::timeout(TICK, &mut response).await }) {
                 return Ok(response);
             }
-            self.go_on()?;
-            if self.now().since(since) > BUS_IS_SLOW {
+            self.check_running()?;
+            if self.now().since(since) > SLOW_BUS_LIMIT {
                 self.status.fail(Part::Bus, "the bus does not respond");
             }
         }
@@ -140,11 +140,11 @@ impl Bridge {
     /// Waits before the next attempt.
     pub(crate) fn pause(&self) -> Result<(), Error> {
         self.runtime.block_on(async { time::sleep(RETRY_PAUSE).await });
-        self.go_on()
+        self.check_running()
     }
 
-    /// Fails once the bridge was asked to end.
-    pub(crate) fn go_on(&self) -> Result<(), Error> {
+    /// Fails once the bridge was asked to stop.
+    pub(crate) fn check_running(&self) -> Result<(), Error> {
         if (self.is_interrupted)() { Err(Error::Interrupted) } else { Ok(()) }
     }
 

@@ -1,8 +1,8 @@
-//! Why the bridge cannot go on.
+//! The errors that stop the bridge.
 
 use dacapo_service::ClientError;
 
-/// Why the bridge cannot go on. Each text says what failed, why, and what to do.
+/// Why the bridge cannot continue. Each text says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -12,7 +12,7 @@ pub enum Error {
     /// The bus refuses the bridge's token or types.
     #[error("{0}")]
     Refused(String),
-    /// One side does not respond. That ends a bridge at its start; later it tries again.
+    /// One side does not respond. At the start that ends the bridge. Later on, the bridge tries again.
     #[error("{0}")]
     Unavailable(String),
     /// Kafka denies a right. That is treated like [`Self::Unavailable`], but shows only once the group is joined.
@@ -21,7 +21,7 @@ pub enum Error {
     /// Anything else.
     #[error("{0}")]
     Failed(String),
-    /// It was asked to end.
+    /// The bridge was asked to stop.
     #[error("interrupted")]
     Interrupted,
 }

@@ -9,7 +9,7 @@
 //! | `mapping` | events as records, and records as events |
 //! | `kafka` | librdkafka's settings and clients |
 //! | `status` | health and metrics |
-//! | `watch` | a thread that asks the brokers for leaders, ends and losses |
+//! | `watch` | a thread that polls the brokers for partition leaders, end offsets and lost records |
 
 #![cfg(feature = "kafka")]
 #![doc(hidden)]
@@ -24,7 +24,7 @@ mod outbound;
 mod status;
 mod watch;
 
-/// For the tests of the binary, since a development dependency cannot be optional.
+/// Re-exported for the tests of the binary, since a development dependency cannot be optional.
 pub use rdkafka;
 
 pub use self::{

@@ -23,12 +23,12 @@ const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), readi
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
     Out,
-    /// Out, to a permanent copy.
+    /// From the bus to a topic that is the permanent copy of its log.
     Copy,
     In,
 }
 
-/// What can have a problem.
+/// A part of the bridge that can have a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Part {
     Bus,
@@ -39,7 +39,7 @@ pub(crate) enum Part {
     Partition(i32),
 }
 
-/// The figures of [`Status::metrics`], which describes them.
+/// The values behind [`Status::metrics`], whose help texts describe them.
 #[derive(Debug, Default)]
 pub(crate) struct Figures {
     pub(crate) records: u64,
@@ -54,6 +54,7 @@ pub(crate) struct Figures {
     lags: BTreeMap<i32, Lag>,
 }
 
+/// How far the bridge is behind in one partition: the next offset to read, and the partition's end.
 #[derive(Debug, Default)]
 struct Lag {
     next: i64,
@@ -78,7 +79,7 @@ impl Status {
         lock(&self.figures)
     }
 
-    /// Notes a problem. It is logged when it begins.
+    /// Records a problem. It is logged only when it begins.
     pub(crate) fn fail(&self, part: Part, why: &str) {
         if lock(&self.problems).insert(part, why.to_owned()).is_none() {
             tracing::warn!("{why}");
@@ -92,7 +93,7 @@ impl Status {
         }
     }
 
-    /// Notes that a partition is done up to this offset.
+    /// Records that a partition is done up to this offset.
     pub(crate) fn advance(&self, partition: i32, next: i64) {
         let mut figures = self.figures();
         let lag = figures.lags.entry(partition).or_default();
@@ -103,16 +104,16 @@ impl Status {
     }
 
     /// Forgets the partitions that this instance no longer reads.
-    pub(crate) fn keep_partitions(&self, is_kept: impl Fn(i32) -> bool) {
+    pub(crate) fn retain_partitions(&self, is_kept: impl Fn(i32) -> bool) {
         self.figures().lags.retain(|partition, _| is_kept(*partition));
     }
 
     /// The partitions that this instance reads, each with its next offset.
-    pub(crate) fn read_partitions(&self) -> BTreeMap<i32, i64> {
+    pub(crate) fn next_offsets(&self) -> BTreeMap<i32, i64> {
         self.figures().lags.iter().map(|(partition, lag)| (*partition, lag.next)).collect()
     }
 
-    /// Counts and logs offsets that a partition has had, and has lost from its end.
+    /// Counts and logs the offsets that a partition has lost from its end.
     pub(crate) fn report_truncated(&self, topic: &str, partition: i32, lost: Range<i64>, consequence: &str) {
         if !lost.is_empty() {
             let (first, last) = (lost.start, lost.end - 1);
@@ -124,7 +125,7 @@ impl Status {
         }
     }
 
-    pub(crate) fn note_ends(&self, ends: &BTreeMap<i32, i64>) {
+    pub(crate) fn update_ends(&self, ends: &BTreeMap<i32, i64>) {
         for (partition, lag) in &mut self.figures().lags {
             lag.end = ends.get(partition).copied().unwrap_or(lag.end);
             lag.since = (lag.next < lag.end).then_some(lag.since.unwrap_or(self.now().monotonic));
@@ -147,11 +148,11 @@ impl Status {
         let lag = behind_since.map_or(figures.oldest_delivery, |since| self.now().monotonic.since(since));
 
         let mut page = MetricsPage::new();
-        let way = if direction == Direction::In { "in" } else { "out" };
+        let direction_label = if direction == Direction::In { "in" } else { "out" };
         let mut add = |name: &str, help: &str, value: u64| {
             let name = format!("dacapo_bridge_{name}");
             page.header_by_name(&name, help);
-            page.with_labels(&name, &[("direction", way), ("topic", topic)], value);
+            page.with_labels(&name, &[("direction", direction_label), ("topic", topic)], value);
         };
         add("healthy", "1 if the health check passes.", problems.is_empty().into());
         add("lag_seconds", "For how long the bridge has been behind.", lag.as_secs());

@@ -1,9 +1,9 @@
 //! Watches the topic on a thread, so that health, lag and losses show also while the bridge is idle or waits for the bus.
 //!
-//! * A partition without a leader makes the bridge unhealthy, and is left out of all questions.
+//! * A partition without a leader makes the bridge unhealthy, and is left out of all requests to the brokers.
 //! * A partition was truncated if its end goes back, or if it gives an offset to a second record.
 //! * A broker answers a batch that it already has with error 46 and the offset -1. librdkafka reports that as a success, and
-//!   numbers the records -1, 0, 1, and so on. Those are no offsets.
+//!   numbers the records -1, 0, 1, and so on. Those numbers are not offsets.
 //! * A permanent copy has lost all offsets before the beginning of a partition.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, thread, time::Duration};
@@ -18,20 +18,21 @@ use crate::{
 };
 
 /// How often the brokers are asked for the topic and its ends.
-const WATCH_EVERY: Duration = Duration::from_secs(2);
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often they are asked for the settings of a permanent copy.
-const SETTINGS_EVERY: Duration = Duration::from_secs(60);
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What a truncation means for `out`.
 pub(crate) const NOT_SENT_AGAIN: &str =
     "their events count as sent; check min.insync.replicas, and send all events again with another --service";
 
-/// How far each partition is known to have come.
+/// The known end offset of each partition.
 #[derive(Debug, Default)]
 pub(crate) struct Ends(BTreeMap<i32, End>);
 
-/// Each is compared only with its like, since an open transaction holds the reported end back.
+/// The end that a broker reports, and the end of the records that it has acknowledged. Each is compared only with its own
+/// earlier value, since an open transaction holds the reported end back.
 #[derive(Debug, Default)]
 struct End {
     reported: i64,
@@ -41,38 +42,38 @@ struct End {
 }
 
 impl Ends {
-    /// Notes the end that a broker has reported. Returns the offsets that are lost.
-    fn reported(&mut self, partition: i32, end: i64) -> Option<Range<i64>> {
+    /// Records the end that a broker has reported. Returns the offsets that are lost, if any.
+    fn on_reported(&mut self, partition: i32, end: i64) -> Option<Range<i64>> {
         let known = self.0.entry(partition).or_default();
-        let lost = (end < known.reported).then(|| known.cut(end));
+        let lost = (end < known.reported).then(|| known.truncate(end));
         known.reported = end;
         lost
     }
 
-    /// Notes the offset that a record has got. Returns the offsets that are lost.
-    pub(crate) fn acknowledged(&mut self, partition: i32, offset: i64) -> Option<Range<i64>> {
+    /// Records the offset that a sent record has got. Returns the offsets that are lost, if any.
+    pub(crate) fn on_acknowledged(&mut self, partition: i32, offset: i64) -> Option<Range<i64>> {
         let known = self.0.entry(partition).or_default();
         let is_duplicate = offset < 0 || known.next_duplicate == Some(offset);
         known.next_duplicate = is_duplicate.then_some(offset + 1);
         if is_duplicate {
             return None;
         }
-        let lost = (offset < known.acknowledged).then(|| known.cut(offset));
+        let lost = (offset < known.acknowledged).then(|| known.truncate(offset));
         known.acknowledged = offset + 1;
         lost
     }
 
-    /// Forgets a partition, and returns its told end.
+    /// Forgets a partition, and returns its reported end.
     pub(crate) fn take(&mut self, partition: i32) -> i64 {
         self.0.remove(&partition).unwrap_or_default().reported
     }
 }
 
 impl End {
-    /// Forgets both ends, so that a loss counts once.
-    fn cut(&mut self, offset: i64) -> Range<i64> {
-        let former = std::mem::take(self);
-        offset..former.reported.max(former.acknowledged)
+    /// Returns the offsets that are lost from `offset` on. It resets both ends, so that a loss counts only once.
+    fn truncate(&mut self, offset: i64) -> Range<i64> {
+        let previous = std::mem::take(self);
+        offset..previous.reported.max(previous.acknowledged)
     }
 }
 
@@ -82,27 +83,27 @@ pub(crate) fn start(status: &Arc<Status>, topic: &Arc<Topic>, direction: Directi
     let mut watch = Watch { direction, beginnings: BTreeMap::new(), settings_due: Timestamp::ZERO, warning: None };
     thread::spawn(move || {
         while let (Some(status), Some(topic)) = (status.upgrade(), topic.upgrade()) {
-            match watch.look(&status, &topic) {
+            match watch.poll(&status, &topic) {
                 Ok(()) => status.recover(Part::Topic),
                 Err(error) => status.fail(Part::Topic, &error.to_string()),
             }
             drop((status, topic));
-            thread::sleep(WATCH_EVERY);
+            thread::sleep(WATCH_INTERVAL);
         }
     });
 }
 
 struct Watch {
     direction: Direction,
-    /// The offsets of a copy up to which its losses are counted.
+    /// For each partition of a permanent copy: the offset up to which deleted records are counted.
     beginnings: BTreeMap<i32, i64>,
     settings_due: Timestamp,
-    /// What was last said of a copy's settings.
+    /// The last warning about the settings of a permanent copy.
     warning: Option<String>,
 }
 
 impl Watch {
-    fn look(&mut self, status: &Status, topic: &Topic) -> Result<(), Error> {
+    fn poll(&mut self, status: &Status, topic: &Topic) -> Result<(), Error> {
         let partitions = topic.partitions()?;
         match partitions.problem(&topic.name) {
             Some(problem) => {
@@ -132,7 +133,7 @@ impl Watch {
         {
             tracing::warn!("{text}");
         }
-        (self.warning, self.settings_due) = (warning, now + SETTINGS_EVERY);
+        (self.warning, self.settings_due) = (warning, now + SETTINGS_INTERVAL);
     }
 
     fn check_beginnings(&mut self, status: &Status, topic: &Topic, partitions: &[i32]) -> Result<(), Error> {
@@ -148,7 +149,7 @@ impl Watch {
 
 fn check_written_ends(status: &Status, topic: &Topic, partitions: &[i32]) -> Result<(), Error> {
     for (partition, end) in topic.ends(partitions)? {
-        let lost = status.figures().ends.reported(partition, end);
+        let lost = status.figures().ends.on_reported(partition, end);
         if let Some(lost) = lost {
             status.report_truncated(&topic.name, partition, lost, NOT_SENT_AGAIN);
         }
@@ -157,16 +158,16 @@ fn check_written_ends(status: &Status, topic: &Topic, partitions: &[i32]) -> Res
 }
 
 fn check_read_ends(status: &Status, topic: &Topic, mut partitions: Vec<i32>) -> Result<(), Error> {
-    let read = status.read_partitions();
+    let read = status.next_offsets();
     partitions.retain(|partition| read.contains_key(partition));
     let ends = topic.ends(&partitions)?;
-    status.note_ends(&ends);
+    status.update_ends(&ends);
     for (partition, end) in ends {
         // If it has lost offsets that were read, the consumer fails, and counts the whole loss when it begins again.
         if end < read[&partition] {
             continue;
         }
-        let lost = status.figures().ends.reported(partition, end);
+        let lost = status.figures().ends.on_reported(partition, end);
         if let Some(lost) = lost {
             status.report_truncated(&topic.name, partition, lost, "they were not read, so ask their producers");
         }
@@ -182,16 +183,19 @@ mod tests {
     fn a_duplicate_batch_is_no_truncation_and_hides_none() {
         let mut ends = Ends::default();
         for offset in [9, -1, 0, 1, -1, 0, 15] {
-            assert_eq!(ends.acknowledged(0, offset), None, "{offset}");
+            assert_eq!(ends.on_acknowledged(0, offset), None, "{offset}");
         }
-        assert_eq!(ends.acknowledged(0, 1), Some(1..16));
+        assert_eq!(ends.on_acknowledged(0, 1), Some(1..16));
     }
 
     #[test]
     fn a_truncation_counts_once_however_it_shows() {
         let mut ends = Ends::default();
-        assert_eq!([ends.acknowledged(0, 9), ends.reported(0, 8), ends.reported(1, 0)], [None, None, None]);
-        assert_eq!([ends.reported(0, 5), ends.acknowledged(0, 5), ends.reported(0, 7)], [Some(5..10), None, None]);
-        assert_eq!([ends.acknowledged(0, 2), ends.reported(0, 3)], [Some(2..7), None]);
+        assert_eq!([ends.on_acknowledged(0, 9), ends.on_reported(0, 8), ends.on_reported(1, 0)], [None, None, None]);
+        assert_eq!(
+            [ends.on_reported(0, 5), ends.on_acknowledged(0, 5), ends.on_reported(0, 7)],
+            [Some(5..10), None, None]
+        );
+        assert_eq!([ends.on_acknowledged(0, 2), ends.on_reported(0, 3)], [Some(2..7), None]);
     }
 }

@@ -1,10 +1,10 @@
 //! Fills an empty bus from a topic that is the permanent copy of a log.
 //!
-//! * Only each key is in order within a partition, since lanes are independent. So all records are sorted on disk.
-//! * Repeats count once, and events that a restore took back are left out (`spool`).
+//! * A partition has only each key's events in order, since lanes are independent. So all records are sorted on disk.
+//! * Duplicates count once, and events that a restore took back are left out (`spool`).
 //! * A copy has every position. Filling ends before the first that is missing, unless gaps are to be skipped.
-//! * Each service of the log is registered without types. Those that it declares later count from then on, so it folds the
-//!   history, and does not handle it again.
+//! * Each service of the log is registered without types. Types that it declares later count only from then on, so it folds
+//!   the history, and does not handle it again.
 
 pub(crate) mod retention;
 mod spool;
@@ -21,19 +21,19 @@ use crate::{
     mapping::{self, original},
 };
 
-/// A batch ends at so many events or bytes.
+/// A batch ends at this many events or bytes.
 const BATCH_EVENTS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What the topic had.
+/// A summary of what the topic held.
 #[derive(Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Filled {
     /// All records.
     pub records: u64,
-    /// Those that are not of this bus's copy.
+    /// The records that do not belong to this bus's copy.
     pub foreign: u64,
-    /// Those that repeat an earlier one.
+    /// The records that are duplicates of an earlier one.
     pub repeats: u64,
     /// Events that a restore has taken back.
     pub taken_back: u64,
@@ -53,15 +53,15 @@ pub fn fill(
 ) -> Result<Filled, Error> {
     check_no_service(bridge)?;
     let mut filled = Filled::default();
-    let mut spool = read(bridge, &mut filled)?;
+    let mut spool = read_topic(bridge, &mut filled)?;
     filled.foreign += spool.keep_one_log()?;
     filled.repeats += spool.drop_moved()?;
-    filled.taken_back = spool.settle()?;
+    filled.taken_back = spool.drop_taken_back()?;
     check_empty(bridge, &spool)?;
     let mut position = Position::ZERO;
     loop {
-        bridge.go_on()?;
-        let mut batch = spool.run_after(position, BATCH_EVENTS, BATCH_BYTES)?;
+        bridge.check_running()?;
+        let mut batch = spool.next_batch(position, BATCH_EVENTS, BATCH_BYTES)?;
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return Ok(filled) };
         filled.missing += first.position.0 - position.0 - 1;
         if filled.missing > 0 && !skips_gaps {
@@ -79,12 +79,12 @@ pub fn fill(
         }
         position = last.position;
         for event in &mut batch {
-            if let Some(service) = registered_by(event).filter(|service| *service != bridge.service()) {
+            if let Some(service) = registered_service(event).filter(|service| *service != bridge.service()) {
                 register(bridge, &service)?;
                 filled.services.push(service);
             }
             if let Some(cause) = event.causation.as_ref().filter(|_| filled.missing > 0)
-                && !spool.has(cause)?
+                && !spool.contains(cause)?
             {
                 event.causation = None;
             }
@@ -94,7 +94,7 @@ pub fn fill(
 }
 
 /// Reads the topic up to its present end.
-fn read(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
+fn read_topic(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
     let (reader, spool, bus) = (Reader::new(bridge)?, Spool::new()?, bridge.bus.name.as_str());
     let partitions = bridge.topic.partitions()?;
     if let Some(problem) = partitions.problem(&bridge.topic.name) {
@@ -109,7 +109,7 @@ fn read(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
             continue;
         }
         tracing::info!("reading partition {partition}, offsets {} to {}", offsets.start, offsets.end - 1);
-        // A fetch tells where the partition ends. Asked for that, Tansu leaves out most of its last batch.
+        // Read until a fetch shows the partition's end. If given the end offset, the broker Tansu leaves out most of its last batch.
         reader.read(partition, offsets.start..i64::MAX, |fetched| {
             filled.records += 1;
             match original::read(&fetched.record).filter(|_| mapping::sender(&fetched.record) == Some(bus)) {
@@ -130,7 +130,7 @@ fn read(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
 }
 
 fn check_no_service(bridge: &Bridge) -> Result<(), Error> {
-    let listed: Value = bridge.ask(bridge.bus.client.call(Method::Get, &["v1", "services"], &Value::Null))??;
+    let listed: Value = bridge.wait_for(bridge.bus.client.call(Method::Get, &["v1", "services"], &Value::Null))??;
     match listed["services"].as_array().into_iter().flatten().find(|service| !service["types"][0].is_null()) {
         None => Ok(()),
         Some(service) => Err(Error::Usage(format!(
@@ -145,7 +145,7 @@ fn check_empty(bridge: &Bridge, spool: &Spool) -> Result<(), Error> {
     for newest_first in [false, true] {
         let mut query = Query { newest_first, ..Query::default() };
         let outermost = loop {
-            let page = bridge.ask(bridge.bus.client.query(&query))??;
+            let page = bridge.wait_for(bridge.bus.client.query(&query))??;
             let found = page.events.into_iter().find(|event| !event.key.is_reserved());
             if found.is_some() || page.next.is_none() {
                 break found;
@@ -153,7 +153,7 @@ fn check_empty(bridge: &Bridge, spool: &Spool) -> Result<(), Error> {
             query.cursor = page.next;
         };
         if let Some(Event { id, .. }) = outermost
-            && !spool.has(&id)?
+            && !spool.contains(&id)?
         {
             return Err(Error::Usage(format!("the bus is not empty: it has the event {id}; fill a new store")));
         }
@@ -161,15 +161,16 @@ fn check_empty(bridge: &Bridge, spool: &Spool) -> Result<(), Error> {
     Ok(())
 }
 
-fn registered_by(event: &Event) -> Option<ServiceName> {
+/// The service that an event registers: the first event on a key `$service/NAME`.
+fn registered_service(event: &Event) -> Option<ServiceName> {
     let name = event.key.as_str().strip_prefix("$service/").filter(|_| event.version.0 == 1)?;
     ServiceName::new(name).ok()
 }
 
 fn register(bridge: &Bridge, service: &ServiceName) -> Result<(), Error> {
     let hello = bridge.bus.hello(service.clone(), InstanceName::of("bridge-fill"), Vec::new());
-    let joined = bridge.ask(Link::new(bridge.bus.connectors.clone()).join(hello, bridge.now()))?;
+    let joined = bridge.wait_for(Link::new(bridge.bus.connectors.clone()).join(hello, bridge.now()))?;
     let (session, _) =
         joined.map_err(|failure| Error::Failed(format!("cannot register {service}: {}", failure.why)))?;
-    bridge.ask(session.leave())
+    bridge.wait_for(session.leave())
 }

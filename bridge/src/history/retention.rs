@@ -7,7 +7,7 @@ use crate::kafka::Topic;
 
 const PERMANENT: &str = "retention.ms=-1, retention.bytes=-1 and cleanup.policy=delete";
 
-/// Returns none if the topic's settings let it keep all records.
+/// Returns a warning, unless the topic's settings let it keep all records.
 pub(crate) fn warning(topic: &Topic) -> Option<String> {
     let name = &topic.name;
     let unknown = |why: &str| {
@@ -17,7 +17,7 @@ pub(crate) fn warning(topic: &Topic) -> Option<String> {
         Ok(settings) => settings,
         Err(error) => return Some(unknown(&error.to_string())),
     };
-    let deleting = deleting(&settings).join(" and ");
+    let deleting = deleting_settings(&settings).join(" and ");
     if !deleting.is_empty() {
         Some(format!("the topic {name} is no permanent copy: Kafka deletes records by {deleting}; set {PERMANENT}"))
     } else if settings.contains_key("retention.ms") {
@@ -42,7 +42,7 @@ pub(crate) fn report_deleted(topic: &Topic, partition: i32, offsets: Range<i64>)
 }
 
 /// The settings by which Kafka deletes records, each as `name=value`.
-fn deleting(settings: &BTreeMap<String, String>) -> Vec<String> {
+fn deleting_settings(settings: &BTreeMap<String, String>) -> Vec<String> {
     let policy = settings.get("cleanup.policy").map_or("delete", String::as_str);
     let mut found = Vec::new();
     for (name, value) in settings {
@@ -76,7 +76,7 @@ mod tests {
         ] {
             let settings = [("cleanup.policy", policy), ("retention.ms", millis), ("retention.bytes", bytes)];
             let settings = BTreeMap::from(settings.map(|(name, value)| (name.to_owned(), value.to_owned())));
-            assert_eq!(deleting(&settings).join(" "), named);
+            assert_eq!(deleting_settings(&settings).join(" "), named);
         }
     }
 }

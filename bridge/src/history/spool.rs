@@ -1,10 +1,10 @@
-//! Sorts events by position, in a temporary file that has no name.
+//! The *spool* sorts events by position, in a temporary SQLite file that has no name.
 //!
-//! Two events at one position show a restore: the later one is the log's. Events behind that position which are older than it
-//! were taken back too.
+//! Two events at one position show that the log was restored: the later one is valid. Events at higher positions that are
+//! older than that one were taken back too.
 //!
 //! A restore also *repeats* the forgettings since its backup, at the next positions. That alone takes nothing back, since
-//! `restore --lost` may bring all events back behind them. The position after them decides.
+//! `restore --lost` may bring all events back after them. The position after the repeated forgettings decides.
 
 use dacapo_core::{Data, Event, EventId, Position, WallTime, personal};
 use rusqlite::{Connection, params};
@@ -26,7 +26,7 @@ const DROP_MOVED: &str = "
         WHERE first.id = events.id AND abs(first.time - events.time) <= 1
             AND (first.position, first.time) < (events.position, events.time))";
 
-/// The positions with several events, each with the latest time of such events up to there.
+/// Lists the positions that have several events. Each gets the latest time of all such events up to that position.
 const RESTORES: &str = "
     CREATE TABLE restores (position INTEGER PRIMARY KEY, time INTEGER);
     INSERT INTO restores
@@ -37,8 +37,8 @@ const TAKE_BACK: &str = "
     DELETE FROM events WHERE time < (
         SELECT time FROM restores WHERE restores.position <= events.position ORDER BY restores.position DESC LIMIT 1)";
 
-/// Leaves one event at each position with a repeated forgetting: that one if a restore follows, and else the former event.
-const CHOOSE: &str = "
+/// Leaves one event at each position with a repeated forgetting: that one if a restore follows, and else the earlier event.
+const RESOLVE_REPEATED: &str = "
     WITH RECURSIVE restored (position) AS (
         SELECT position FROM restores
         UNION SELECT events.position FROM restored JOIN events ON events.position = restored.position - 1 AND is_repeated),
@@ -57,7 +57,7 @@ impl Spool {
         Ok(Self(connection))
     }
 
-    /// Returns false for a repeat.
+    /// Adds an event. Returns false if it is a duplicate.
     pub(super) fn add(&self, log: WallTime, event: &Event) -> Result<bool, Error> {
         let is_repeated =
             event.key.as_str() == personal::KEY && event.data.to::<Value>().is_ok_and(|data| data["by"] == "$restore");
@@ -80,29 +80,29 @@ impl Spool {
         Ok(self.0.execute(others, [])? as u64)
     }
 
-    /// Removes the repeats that have another position or time, and counts them.
+    /// Removes the duplicates that have another position or time, and counts them.
     pub(super) fn drop_moved(&mut self) -> Result<u64, Error> {
         self.0.execute_batch("CREATE INDEX ids ON events (id)")?;
         Ok(self.0.execute(DROP_MOVED, [])? as u64)
     }
 
     /// Removes the events that restores have taken back, and counts them.
-    pub(super) fn settle(&mut self) -> Result<u64, Error> {
+    pub(super) fn drop_taken_back(&mut self) -> Result<u64, Error> {
         self.0.execute_batch(RESTORES)?;
         let count =
             || self.0.query_row("SELECT count(*) FROM events WHERE NOT is_repeated", [], |row| row.get::<_, i64>(0));
         let before = count()?;
         self.0.execute_batch(TAKE_BACK)?;
-        self.0.execute_batch(CHOOSE)?;
+        self.0.execute_batch(RESOLVE_REPEATED)?;
         Ok((before - count()?) as u64)
     }
 
-    pub(super) fn has(&self, id: &EventId) -> Result<bool, Error> {
+    pub(super) fn contains(&self, id: &EventId) -> Result<bool, Error> {
         Ok(self.0.prepare_cached("SELECT 1 FROM events WHERE id = ?")?.exists([id.as_str()])?)
     }
 
     /// The next events after a position, with no gap between them.
-    pub(super) fn run_after(
+    pub(super) fn next_batch(
         &self,
         position: Position,
         events_max: usize,
@@ -114,12 +114,12 @@ impl Spool {
         while let Some(row) = rows.next()? {
             let json: String = row.get(0)?;
             let event: Event = serde_json::from_str(&json).expect("it was written from an event");
-            let is_behind_gap = events.last().is_some_and(|last| last.position.next() != event.position);
-            // The bus finds the persons of a kept response among the events of its batch, so a request is not split.
+            let is_after_gap = events.last().is_some_and(|last| last.position.next() != event.position);
+            // Avoid splitting a request's events: the bus finds the persons of a stored response among the events of its batch.
             let is_same_step =
                 events.last().is_some_and(|last| (last.time, &last.correlation) == (event.time, &event.correlation));
-            let room = if is_same_step { 2 } else { 1 };
-            if is_behind_gap || events.len() >= room * events_max || bytes >= room * bytes_max {
+            let factor = if is_same_step { 2 } else { 1 };
+            if is_after_gap || events.len() >= factor * events_max || bytes >= factor * bytes_max {
                 break;
             }
             bytes += json.len();
@@ -151,8 +151,8 @@ mod tests {
             spool.add(WallTime(1), &event.accepted(Position(*position), Version(1), WallTime(*time))).unwrap();
         }
         spool.drop_moved().unwrap();
-        spool.settle().unwrap();
-        spool.run_after(Position::ZERO, 100, 100_000).unwrap().iter().map(|event| event.time.0).collect()
+        spool.drop_taken_back().unwrap();
+        spool.next_batch(Position::ZERO, 100, 100_000).unwrap().iter().map(|event| event.time.0).collect()
     }
 
     #[test]

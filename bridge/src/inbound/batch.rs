@@ -8,13 +8,13 @@ use crate::{
     mapping::incoming::{Incoming, Route},
 };
 
-/// A batch ends at so many records or bytes, or when no more have arrived.
+/// A batch ends at this many records or bytes, or when no more have arrived.
 const RECORDS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct Batch {
     pub(super) entries: Vec<Entry>,
-    /// Where each partition goes on after it, or the error that has ended it.
+    /// Each partition with its next offset after this batch, or the error that ended the batch.
     pub(super) positions: Result<Vec<(i32, i64)>, Error>,
 }
 
@@ -24,14 +24,14 @@ pub(super) struct Entry {
 }
 
 impl Batch {
-    /// It waits only for its first record.
+    /// Collects the records that have arrived. It waits only for the first one, for at most `within`.
     pub(super) fn poll(group: &Group, route: &Route<'_>, mut within: Duration) -> Self {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         while entries.len() < RECORDS_MAX && bytes < BYTES_MAX {
             match group.poll(std::mem::take(&mut within)) {
                 Ok(Some(fetched)) => {
-                    bytes += fetched.record.bytes();
-                    entries.push(Entry { incoming: Incoming::of(&fetched, route), fetched });
+                    bytes += fetched.record.byte_len();
+                    entries.push(Entry { incoming: Incoming::convert(&fetched, route), fetched });
                 }
                 Ok(None) => break,
                 Err(error) => return Self { entries, positions: Err(error) },

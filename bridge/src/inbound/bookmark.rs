@@ -1,5 +1,5 @@
-//! What is committed beside an offset. An offset holds only for one topic, one history of its partition, and one log, so each
-//! commit names all three.
+//! A *bookmark* is the metadata that is committed with an offset. An offset is valid only for one topic, one history of its
+//! partition, and one log, so each bookmark identifies all three.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::kafka::{FetchedRecord, digest};
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Bookmark {
     pub(super) topic_id: Option<String>,
-    /// Where the group began to read.
+    /// The offset at which the group began to read.
     pub(super) first: i64,
     /// If the log has this event, it has all records before the offset.
     pub(super) receipt: Option<Receipt>,
@@ -33,7 +33,7 @@ pub(super) struct CommittedOffset {
 }
 
 impl LastRecord {
-    pub(super) fn of(FetchedRecord { offset, timestamp, record, .. }: &FetchedRecord) -> Self {
+    pub(super) fn new(FetchedRecord { offset, timestamp, record, .. }: &FetchedRecord) -> Self {
         let time = timestamp.unwrap_or_default().to_le_bytes();
         let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_deref().unwrap_or_default());
         let id = record.header("ce_id").unwrap_or_default();
@@ -45,7 +45,7 @@ impl CommittedOffset {
     /// `remembered` is the last bookmark that this process has stored. Some brokers keep no text beside an offset.
     pub(super) fn read(next: i64, text: &str, remembered: Option<&Bookmark>) -> Self {
         let bookmark = match remembered {
-            // It may be that of another offset.
+            // The remembered bookmark may belong to another offset, so its last record is not used.
             Some(remembered) if text.is_empty() => Bookmark { last: None, ..remembered.clone() },
             // Kafka's tools commit offsets without a text.
             _ => serde_json::from_str(text).unwrap_or_else(|_| Bookmark { first: next, ..Bookmark::default() }),

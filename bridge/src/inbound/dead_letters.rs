@@ -2,7 +2,7 @@
 
 use tokio::time::timeout;
 
-use super::{log::Verdict, patiently};
+use super::{log::Verdict, retrying};
 use crate::{
     Bridge, Error,
     bridge::TICK,
@@ -24,12 +24,12 @@ impl DeadLetters {
         Ok(Self { topic: topic.to_owned(), producer: Producer::new(&bridge.settings, topic)? })
     }
 
-    /// Sends the record as it is, with its place and the reason, and waits for the broker.
+    /// Sends the record unchanged, with headers for its origin and the reason, and waits for the broker.
     pub(super) fn send(&mut self, bridge: &Bridge, fetched: &FetchedRecord, reason: &str) -> Result<Verdict, Error> {
         let mut record = fetched.record.clone();
         record.add_header("dacapo_reason", reason);
         record.add_header("dacapo_record", format!("{}/{}/{}", bridge.topic.name, fetched.partition, fetched.offset));
-        patiently(bridge, Part::Producer, || match self.attempt(bridge, &record)? {
+        retrying(bridge, Part::Producer, || match self.attempt(bridge, &record)? {
             Outcome::Acknowledged => Ok(Verdict::Accepted),
             Outcome::Refused(why) => Ok(Verdict::Refused(why)),
             Outcome::Failed(why) => Err(Error::Unavailable(format!("cannot write to {}: {why}", self.topic))),
@@ -39,11 +39,11 @@ impl DeadLetters {
     fn attempt(&mut self, bridge: &Bridge, record: &Record) -> Result<Outcome, Error> {
         self.producer.send_unordered(record, ());
         loop {
-            let report = bridge.runtime.block_on(async { timeout(TICK, self.producer.report()).await });
+            let report = bridge.runtime.block_on(async { timeout(TICK, self.producer.next_report()).await });
             match (report, self.producer.renew_if_broken()?) {
                 (_, Some(why)) => return Ok(Outcome::Failed(why)),
                 (Ok(report), None) => return Ok(report.outcome),
-                (Err(_), None) => bridge.go_on()?,
+                (Err(_), None) => bridge.check_running()?,
             }
         }
     }

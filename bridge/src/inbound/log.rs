@@ -1,21 +1,21 @@
-//! Publishes batches, and only to the log that has the earlier ones.
+//! Publishes batches to the bus, and makes sure that its log is still the one that has the earlier batches.
 
 use dacapo_core::{Position, Refusal, WallTime, limits::FRAME_BYTES_MAX};
 use dacapo_service::{ClientError, Method, client::Published};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{bookmark::Bookmark, patiently};
+use super::{bookmark::Bookmark, retrying};
 use crate::{Bridge, Error, status::Part};
 
-/// Names an event of one log: after a restore, its position is empty or has another time.
+/// Identifies an event of one log. After a restore that lost the event, its position is empty or has another time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Receipt {
     pub(super) position: Position,
     time: WallTime,
 }
 
-/// What the bus says to a batch.
+/// The bus's response to a batch.
 pub(super) enum Verdict {
     Accepted,
     Refused(String),
@@ -25,6 +25,7 @@ pub(super) enum Verdict {
 
 pub(super) struct Log<'a> {
     bridge: &'a Bridge,
+    /// The newest and the oldest event that the log is known to have.
     pub(super) newest: Option<Receipt>,
     oldest: Option<Receipt>,
     has_asked_for_first: bool,
@@ -37,43 +38,43 @@ impl<'a> Log<'a> {
 
     /// Fails if the log was replaced.
     pub(super) fn check(&self) -> Result<(), Error> {
-        if patiently(self.bridge, Part::Bus, || self.is_same())? { Ok(()) } else { Err(replaced()) }
+        if retrying(self.bridge, Part::Bus, || self.is_same_log())? { Ok(()) } else { Err(replaced_error()) }
     }
 
-    /// The oldest known event of the log, once that has taken a record. A token may not be allowed to read the first.
+    /// The oldest known event of the log, once the log has accepted a record. The token may not be allowed to read the very first.
     pub(super) fn oldest(&mut self) -> Result<Option<Receipt>, Error> {
         if self.newest.is_some() && !self.has_asked_for_first {
-            let first = patiently(self.bridge, Part::Bus, || self.bridge.first_event())?;
+            let first = retrying(self.bridge, Part::Bus, || self.bridge.first_event())?;
             self.check()?;
             self.has_asked_for_first = true;
             if let Some(event) = first {
-                self.note(Receipt { position: event.position, time: event.time });
+                self.remember(Receipt { position: event.position, time: event.time });
             }
         }
         Ok(self.oldest)
     }
 
-    /// Says whether a bookmark is of this log, which may have been restored since. If so, its oldest event is kept.
+    /// Whether a bookmark belongs to this log, which may have been restored since. If so, its oldest event is remembered.
     pub(super) fn recognise(&mut self, bookmark: &Bookmark) -> Result<bool, Error> {
         let Some(receipt) = bookmark.receipt else { return Ok(true) };
         if self.adopt(receipt)? {
-            self.note(bookmark.oldest.unwrap_or(receipt));
+            self.remember(bookmark.oldest.unwrap_or(receipt));
             return Ok(true);
         }
         if let Some(oldest) = bookmark.oldest {
             return self.adopt(oldest);
         }
-        // The bookmarks of 0.4.0 have only the receipt.
-        let began = patiently(self.bridge, Part::Bus, || self.bridge.log_began())?;
+        // The bookmarks of release 0.4.0 have only the receipt.
+        let began = retrying(self.bridge, Part::Bus, || self.bridge.log_start())?;
         Ok(began.is_some_and(|began| began <= receipt.time))
     }
 
-    /// Says whether the log has the event of another instance's receipt. If so, it must keep it from now on.
+    /// Whether the log has the event of another instance's receipt. If so, later checks expect that it still has it.
     pub(super) fn adopt(&mut self, receipt: Receipt) -> Result<bool, Error> {
-        let is_there = patiently(self.bridge, Part::Bus, || self.has(receipt))?;
+        let is_there = retrying(self.bridge, Part::Bus, || self.has_event(receipt))?;
         self.check()?;
         if is_there {
-            self.note(receipt);
+            self.remember(receipt);
         }
         Ok(is_there)
     }
@@ -83,17 +84,17 @@ impl<'a> Log<'a> {
             return Ok(Verdict::Refused(format!("it takes {} bytes, the limit is {FRAME_BYTES_MAX}", body.len())));
         }
         let bridge = self.bridge;
-        let attempt = || if self.is_same()? { self.attempt(content_type, body).map(Some) } else { Ok(None) };
-        patiently(bridge, Part::Bus, attempt)?.ok_or_else(replaced)
+        let attempt = || if self.is_same_log()? { self.attempt(content_type, body).map(Some) } else { Ok(None) };
+        retrying(bridge, Part::Bus, attempt)?.ok_or_else(replaced_error)
     }
 
     fn attempt(&mut self, content_type: &'static str, body: &str) -> Result<Verdict, Error> {
-        match self.bridge.ask(self.bridge.bus.client.try_publish(content_type, body.to_owned()))? {
+        match self.bridge.wait_for(self.bridge.bus.client.try_publish(content_type, body.to_owned()))? {
             Ok(receipts) => {
                 let mut figures = self.bridge.status.figures();
                 for Published { position, time, is_duplicate, .. } in receipts {
                     *if is_duplicate { &mut figures.duplicates } else { &mut figures.records } += 1;
-                    self.note(Receipt { position, time });
+                    self.remember(Receipt { position, time });
                 }
                 Ok(Verdict::Accepted)
             }
@@ -107,26 +108,26 @@ impl<'a> Log<'a> {
         }
     }
 
-    /// Notes an event that the log has.
-    fn note(&mut self, receipt: Receipt) {
+    /// Remembers an event that the log has.
+    fn remember(&mut self, receipt: Receipt) {
         self.newest = self.newest.max(Some(receipt));
         self.oldest = Some(self.oldest.unwrap_or(receipt).min(receipt));
     }
 
-    fn is_same(&self) -> Result<bool, Error> {
+    fn is_same_log(&self) -> Result<bool, Error> {
         match self.newest {
-            Some(newest) => self.has(newest),
+            Some(newest) => self.has_event(newest),
             None => self.bridge.check_bus().map(|()| true),
         }
     }
 
-    fn has(&self, receipt: Receipt) -> Result<bool, Error> {
+    fn has_event(&self, receipt: Receipt) -> Result<bool, Error> {
         #[derive(Deserialize)]
         struct Found {
             event: Receipt,
         }
         let path = ["v1", "events", &receipt.position.to_string()];
-        match self.bridge.ask(self.bridge.bus.client.call(Method::Get, &path, &Value::Null))? {
+        match self.bridge.wait_for(self.bridge.bus.client.call(Method::Get, &path, &Value::Null))? {
             Ok(Found { event }) => Ok(event == receipt),
             Err(ClientError::Answered { status: 404, .. }) => self.bridge.check_bus().map(|()| false),
             Err(error) => Err(error.into()),
@@ -134,6 +135,6 @@ impl<'a> Log<'a> {
     }
 }
 
-fn replaced() -> Error {
+fn replaced_error() -> Error {
     Error::Unavailable("the log has lost records that it had taken, so the bridge joins its group again".to_owned())
 }

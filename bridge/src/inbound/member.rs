@@ -15,8 +15,8 @@ use super::{
     bookmark::{Bookmark, CommittedOffset, LastRecord},
     dead_letters::DeadLetters,
     log::{Log, Verdict},
-    patiently,
-    start::{Progress, Starts},
+    retrying,
+    start::{Progress, StartFinder},
 };
 use crate::{
     Bridge, Error,
@@ -26,8 +26,8 @@ use crate::{
     status::Part,
 };
 
-/// While the bus takes a batch of at least so many records, a thread prepares the next.
-const WORTH_A_THREAD: usize = 50;
+/// While the bus processes a batch of at least this many records, a thread prepares the next one.
+const PREFETCH_MIN: usize = 50;
 
 /// How often topic and log are checked while no record comes.
 const IDLE_CHECK: Duration = Duration::from_secs(1);
@@ -41,8 +41,8 @@ pub(super) struct Member<'a> {
     new_log: NewLog,
     partitions: BTreeMap<i32, Progress>,
     /// The partitions that have had no leader since they were assigned.
-    waiting: BTreeSet<i32>,
-    /// The last that this process has stored for each partition.
+    leaderless: BTreeSet<i32>,
+    /// The last bookmark that this process has stored for each partition.
     bookmarks: &'a mut BTreeMap<i32, Bookmark>,
 }
 
@@ -67,30 +67,30 @@ impl Member<'_> {
             log,
             new_log,
             partitions: BTreeMap::new(),
-            waiting: BTreeSet::new(),
+            leaderless: BTreeSet::new(),
             bookmarks,
         };
-        let ended = member.consume();
+        let result = member.consume();
         for partition in member.partitions.into_keys() {
             bridge.status.recover(Part::Partition(partition));
         }
         group.leave();
-        ended
+        result
     }
 
     fn consume(&mut self) -> Result<Infallible, Error> {
         let (mut checked, mut was_assigned) = (self.bridge.now(), false);
         loop {
-            self.bridge.go_on()?;
+            self.bridge.check_running()?;
             let batch = Batch::poll(self.group, &self.route, TICK);
             if !batch.entries.is_empty() || batch.positions.is_err() || self.bridge.now().since(checked) >= IDLE_CHECK {
-                self.take_backlog(batch)?;
+                self.process_backlog(batch)?;
                 checked = self.bridge.now();
                 if was_assigned {
                     self.bridge.status.recover(Part::Consumer);
                 }
             }
-            match self.group.rebalance() {
+            match self.group.pending_rebalance() {
                 Some(Rebalance::Assign(partitions)) => {
                     self.assign(&partitions)?;
                     (checked, was_assigned) = (self.bridge.now(), true);
@@ -102,28 +102,28 @@ impl Member<'_> {
         }
     }
 
-    /// Takes a batch, and those that wait behind it.
-    fn take_backlog(&mut self, mut batch: Batch) -> Result<(), Error> {
+    /// Processes a batch, and those that wait behind it.
+    fn process_backlog(&mut self, mut batch: Batch) -> Result<(), Error> {
         let (group, route) = (self.group, self.route);
-        while batch.entries.len() >= WORTH_A_THREAD
+        while batch.entries.len() >= PREFETCH_MIN
             && batch.positions.is_ok()
-            && group.rebalance().is_none()
+            && group.pending_rebalance().is_none()
             && !self.has_leader_returned()
         {
             batch = thread::scope(|scope| {
                 let next = scope.spawn(|| Batch::poll(group, &route, Duration::ZERO));
-                self.take(batch).map(|()| next.join().expect("polling does not panic"))
+                self.process_batch(batch).map(|()| next.join().expect("polling does not panic"))
             })?;
             self.bridge.status.recover(Part::Consumer);
-            self.bridge.go_on()?;
+            self.bridge.check_running()?;
         }
-        self.take(batch)
+        self.process_batch(batch)
     }
 
-    fn take(&mut self, Batch { entries, positions }: Batch) -> Result<(), Error> {
-        // A record does not tell the id of its topic. If the id is the same after the fetch, it was so during it.
+    fn process_batch(&mut self, Batch { entries, positions }: Batch) -> Result<(), Error> {
+        // A record does not carry its topic's id. If the id is unchanged after the fetch, it was the same during it.
         let topic = &self.bridge.topic;
-        if patiently(self.bridge, Part::Topic, || topic.id())?.as_deref() != self.route.topic_id {
+        if retrying(self.bridge, Part::Topic, || topic.id())?.as_deref() != self.route.topic_id {
             return Err(Error::Unavailable(format!("the topic {} was made anew", topic.name)));
         }
         let mut wanted = Vec::new();
@@ -136,13 +136,13 @@ impl Member<'_> {
         if wanted.is_empty() {
             self.log.check()?;
         }
-        for alike in wanted.chunk_by(|one, next| next.incoming.may_follow(&one.incoming)) {
-            self.publish(alike)?;
+        for run in wanted.chunk_by(|one, next| next.incoming.may_follow(&one.incoming)) {
+            self.publish(run)?;
         }
-        let lasts: BTreeMap<i32, &FetchedRecord> =
+        let last_records: BTreeMap<i32, &FetchedRecord> =
             entries.iter().map(|it| (it.fetched.partition, &it.fetched)).collect();
-        for (partition, last) in lasts {
-            self.advance(partition, last.offset + 1, Some(LastRecord::of(last)))?;
+        for (partition, last) in last_records {
+            self.advance(partition, last.offset + 1, Some(LastRecord::new(last)))?;
         }
         for (partition, next) in positions? {
             let last = self.partitions.get(&partition).and_then(|progress| progress.last.clone());
@@ -162,11 +162,11 @@ impl Member<'_> {
         }
     }
 
-    /// The bus takes all of a batch or none. Halving a refused one finds the record at fault, or the first that is no repeat.
-    fn publish(&mut self, alike: &[&Entry]) -> Result<(), Error> {
+    /// The bus accepts all of a batch or none. Halving a refused one finds the record at fault, or the first that is no duplicate.
+    fn publish(&mut self, run: &[&Entry]) -> Result<(), Error> {
         let is_running =
             |entry: &&Entry| self.partitions.get(&entry.fetched.partition).is_some_and(|it| !it.is_stopped);
-        let entries: Vec<&Entry> = alike.iter().copied().filter(is_running).collect();
+        let entries: Vec<&Entry> = run.iter().copied().filter(is_running).collect();
         let body = || format!("[{}]", entries.iter().filter_map(|it| it.incoming.json()).collect::<Vec<_>>().join(","));
         let verdict = match entries.first().map(|first| &first.incoming) {
             Some(Incoming::Event(_)) => self.log.publish("application/json", &body())?,
@@ -178,8 +178,8 @@ impl Member<'_> {
         };
         match (verdict, &entries[..]) {
             (Verdict::Accepted, _) => Ok(()),
-            (Verdict::Refused(why), [entry]) => self.refuse(&entry.fetched, &why, false),
-            (Verdict::Forbidden(why), [entry]) => self.refuse(&entry.fetched, &why, true),
+            (Verdict::Refused(why), [entry]) => self.handle_refused(&entry.fetched, &why, false),
+            (Verdict::Forbidden(why), [entry]) => self.handle_refused(&entry.fetched, &why, true),
             _ => {
                 let (earlier, later) = entries.split_at(entries.len() / 2);
                 self.publish(earlier)?;
@@ -188,7 +188,8 @@ impl Member<'_> {
         }
     }
 
-    fn refuse(&mut self, fetched: &FetchedRecord, why: &str, is_forbidden: bool) -> Result<(), Error> {
+    /// Sends a refused record to the dead letters if possible, and otherwise stops its partition.
+    fn handle_refused(&mut self, fetched: &FetchedRecord, why: &str, is_forbidden: bool) -> Result<(), Error> {
         let (bridge, partition, offset) = (self.bridge, fetched.partition, fetched.offset);
         bridge.status.figures().refused += 1;
         let refusal =
@@ -212,16 +213,16 @@ impl Member<'_> {
         self.group.pause(partition)
     }
 
-    /// Notes that a partition is done up to this offset, unless it is stopped.
+    /// Records that a partition is done up to this offset, unless it is stopped.
     fn advance(&mut self, partition: i32, next: i64, last: Option<LastRecord>) -> Result<(), Error> {
         if let Some(progress) = self.partitions.get_mut(&partition).filter(|it| !it.is_stopped && it.next < next) {
             (progress.next, progress.last) = (next, last);
-            self.store(partition)?;
+            self.store_offset(partition)?;
         }
         Ok(())
     }
 
-    fn store(&mut self, partition: i32) -> Result<(), Error> {
+    fn store_offset(&mut self, partition: i32) -> Result<(), Error> {
         let progress = &self.partitions[&partition];
         let bookmark = Bookmark {
             topic_id: self.route.topic_id.map(str::to_owned),
@@ -233,51 +234,51 @@ impl Member<'_> {
         let text = Data::of(&bookmark);
         self.bridge.status.advance(partition, progress.next);
         self.bookmarks.insert(partition, bookmark);
-        self.group.store(partition, progress.next, text.as_str())
+        self.group.store_offset(partition, progress.next, text.as_str())
     }
 
     fn assign(&mut self, partitions: &[i32]) -> Result<(), Error> {
-        let started = self.start(partitions)?;
+        let started = self.find_starts(partitions)?;
         let next = |partition: i32| self.partitions.get(&partition).map_or(0, |progress| progress.next);
         self.group.assign(partitions.iter().map(|partition| (*partition, next(*partition))))?;
         for &partition in partitions {
             if started.contains(&partition) {
-                self.store(partition)?;
+                self.store_offset(partition)?;
             } else {
-                self.waiting.insert(partition);
+                self.leaderless.insert(partition);
                 self.group.pause(partition)?;
             }
         }
-        self.bridge.status.keep_partitions(|partition| self.partitions.contains_key(&partition));
+        self.bridge.status.retain_partitions(|partition| self.partitions.contains_key(&partition));
         Ok(())
     }
 
     fn has_leader_returned(&self) -> bool {
-        !self.waiting.is_subset(&self.bridge.topic.known_partitions().leaderless)
+        !self.leaderless.is_subset(&self.bridge.topic.known_partitions().leaderless)
     }
 
     fn resume(&mut self) -> Result<(), Error> {
-        let waiting: Vec<i32> = self.waiting.iter().copied().collect();
-        for partition in self.start(&waiting)? {
-            self.waiting.remove(&partition);
+        let waiting: Vec<i32> = self.leaderless.iter().copied().collect();
+        for partition in self.find_starts(&waiting)? {
+            self.leaderless.remove(&partition);
             self.group.resume(partition, self.partitions[&partition].next)?;
-            self.store(partition)?;
+            self.store_offset(partition)?;
         }
         Ok(())
     }
 
-    /// Finds where those of the partitions go on that have a leader, and returns them.
-    fn start(&mut self, partitions: &[i32]) -> Result<Vec<i32>, Error> {
+    /// Finds the offsets at which these partitions continue. Skips those without a leader, and returns the others.
+    fn find_starts(&mut self, partitions: &[i32]) -> Result<Vec<i32>, Error> {
         let topic = &self.bridge.topic;
         let known = topic.partitions()?;
         let usable: Vec<i32> = partitions.iter().copied().filter(|it| !known.leaderless.contains(it)).collect();
-        let mut asked = usable.clone();
+        let mut to_check = usable.clone();
         if self.new_log == NewLog::Refuse {
-            // An instance must refuse also if its own partitions have had no record yet.
-            asked.extend(known.all().into_iter().filter(|partition| !usable.contains(partition)));
+            // An instance must refuse even if its own partitions have had no record yet.
+            to_check.extend(known.all().into_iter().filter(|partition| !usable.contains(partition)));
         }
         let mut committed = BTreeMap::new();
-        for (partition, (next, text)) in self.group.committed(&asked)? {
+        for (partition, (next, text)) in self.group.committed(&to_check)? {
             committed.insert(partition, CommittedOffset::read(next, &text, self.bookmarks.get(&partition)));
         }
         let mut is_same_log = true;
@@ -285,9 +286,9 @@ impl Member<'_> {
             is_same_log &= self.log.recognise(bookmark)?;
         }
         if !is_same_log {
-            self.announce_new_log()?;
+            self.handle_new_log()?;
         }
-        let mut starts = Starts::new(self.bridge, self.route.topic_id)?;
+        let mut starts = StartFinder::new(self.bridge, self.route.topic_id)?;
         for (partition, offsets) in topic.ranges(&usable)? {
             let progress = starts.find(partition, offsets, committed.remove(&partition), &mut self.log)?;
             self.partitions.insert(partition, progress);
@@ -296,7 +297,7 @@ impl Member<'_> {
         Ok(usable)
     }
 
-    fn announce_new_log(&self) -> Result<(), Error> {
+    fn handle_new_log(&self) -> Result<(), Error> {
         let (topic, group) = (self.route.topic, self.bridge.group());
         let why = format!("the bus does not have the log that the group {group} has written to");
         if self.new_log == NewLog::Refuse {
@@ -315,7 +316,7 @@ impl Member<'_> {
     fn revoke(&mut self, partitions: &[i32]) -> Result<(), Error> {
         for partition in partitions {
             self.partitions.remove(partition);
-            self.waiting.remove(partition);
+            self.leaderless.remove(partition);
             self.bridge.status.recover(Part::Partition(*partition));
         }
         self.group.revoke(partitions)

@@ -1,11 +1,11 @@
-//! In: a consumer that publishes the topic's records, and commits their offsets after the receipts.
+//! From Kafka to the bus: a consumer that publishes the topic's records, and commits their offsets once the bus has them.
 //!
 //! * **Exactly once** needs no fencing. A record always gets the same id, so a repeat is a duplicate.
-//! * **Order.** Every instance publishes a partition without gaps from a committed offset, one batch after the other. So also
+//! * **Order.** Every instance publishes a partition without gaps from a committed offset, one batch after the other. So even
 //!   an instance that has lost the partition can only add the record that is next.
 //! * **Before each batch** it makes sure that topic and log are still the same. Otherwise, and after any error that lasts, it
 //!   leaves the group, and begins again from what was committed.
-//! * **A partition without a leader** is assigned but paused, until the brokers can tell where it goes on.
+//! * **A partition without a leader** is assigned but paused, until the brokers can say at which offset it continues.
 //! * **Memory** is two batches, and what librdkafka fetches ahead.
 
 mod batch;
@@ -23,17 +23,17 @@ use crate::{
     status::{Direction, Part},
 };
 
-/// For so long an instance keeps its partitions while it cannot go on. It is well below `max.poll.interval.ms`.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// An instance keeps its partitions for this long while it cannot continue. It is well below `max.poll.interval.ms`.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Each join rebalances the whole group. So while it keeps failing, the pauses before it double up to so many.
+/// Each join rebalances the whole group. So while joins keep failing, the number of pauses before each doubles, up to this.
 const PAUSES_MAX: u32 = 64;
 
-/// What a bridge does if the bus has another log than its group has written to.
+/// What a bridge does if the bus's log is not the one that its consumer group has written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NewLog {
-    /// It says so, and reads the topic again.
+    /// It logs a warning, and reads the topic again.
     Replay,
     /// It ends, and leaves the log and the group's offsets as they are.
     Refuse,
@@ -54,22 +54,22 @@ pub fn bring_in(
     loop {
         let joined = bridge.now();
         match Member::run(bridge, dead_letters.as_mut(), new_log, &mut bookmarks) {
-            Err(denied @ Error::Denied(_)) if bridge.now().since(started) < PATIENCE => return Err(denied),
+            Err(denied @ Error::Denied(_)) if bridge.now().since(started) < RETRY_TIMEOUT => return Err(denied),
             Err(Error::Unavailable(why) | Error::Denied(why)) => bridge.status.fail(Part::Consumer, &why),
             Err(error) => return Err(error),
         }
-        pauses = if bridge.now().since(joined) < PATIENCE { (2 * pauses).min(PAUSES_MAX) } else { 1 };
+        pauses = if bridge.now().since(joined) < RETRY_TIMEOUT { (2 * pauses).min(PAUSES_MAX) } else { 1 };
         (0..pauses).try_for_each(|_| bridge.pause())?;
     }
 }
 
-/// Tries again while a part is unavailable.
-fn patiently<T>(bridge: &Bridge, part: Part, mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+/// Retries while a part is unavailable, for at most `RETRY_TIMEOUT`.
+fn retrying<T>(bridge: &Bridge, part: Part, mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
     let since = bridge.now();
     loop {
         match attempt() {
-            Err(Error::Unavailable(why)) if bridge.now().since(since) < PATIENCE => bridge.status.fail(part, &why),
-            ended => return ended.inspect(|_| bridge.status.recover(part)),
+            Err(Error::Unavailable(why)) if bridge.now().since(since) < RETRY_TIMEOUT => bridge.status.fail(part, &why),
+            result => return result.inspect(|_| bridge.status.recover(part)),
         }
         bridge.pause()?;
     }

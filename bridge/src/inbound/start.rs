@@ -1,10 +1,10 @@
-//! Where an assigned partition goes on, and what was lost before that.
+//! Finds the offset at which an assigned partition continues, and reports what was lost before that offset.
 //!
-//! * It goes on at the group's offset only if its bookmark holds. Otherwise it is read again from where the group began, which
-//!   doubles nothing.
-//! * Offsets that retention took are *missed* if the log lacks them: they were never read, or a restore took them back.
-//! * A truncated partition gives its offsets to other records. Nothing tells where it was cut once it has grown again, so that
-//!   loss is a lower bound.
+//! * It continues at the group's offset only if the bookmark committed with it is still valid. Otherwise it is read again from
+//!   where the group began, which duplicates nothing.
+//! * Offsets that retention has deleted are *missed* if the log lacks them: they were never read, or a restore took them back.
+//! * A truncated partition gives its offsets to other records. Once it has grown again, nothing shows where it was cut, so the
+//!   reported loss is a lower bound.
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{Bridge, Error, kafka::Reader, mapping::outgoing};
 
-/// How long the log is searched for the records that a restore has left. The whole group waits meanwhile.
-const SEARCH_MAX: Duration = Duration::from_secs(30);
+/// How long the log is searched for the records that have survived a restore. The whole group waits meanwhile.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A partition that this instance reads.
+/// How far this instance has read a partition. `first` is the offset at which the group began.
 #[derive(Debug)]
 pub(super) struct Progress {
     pub(super) first: i64,
@@ -29,7 +29,7 @@ pub(super) struct Progress {
 }
 
 /// Finds the starts of the partitions of one assignment.
-pub(super) struct Starts<'a> {
+pub(super) struct StartFinder<'a> {
     bridge: &'a Bridge,
     topic_id: Option<&'a str>,
     reader: Reader<'a>,
@@ -43,12 +43,12 @@ struct Search {
     newest: BTreeMap<i32, i64>,
 }
 
-impl<'a> Starts<'a> {
+impl<'a> StartFinder<'a> {
     pub(super) fn new(bridge: &'a Bridge, topic_id: Option<&'a str>) -> Result<Self, Error> {
         Ok(Self { bridge, topic_id, reader: Reader::new(bridge)?, search: None })
     }
 
-    /// `offsets` are those that the partition has now.
+    /// Finds where a partition continues. `offsets` are those that the partition has now.
     pub(super) fn find(
         &mut self,
         partition: i32,
@@ -57,14 +57,14 @@ impl<'a> Starts<'a> {
         log: &mut Log<'_>,
     ) -> Result<Progress, Error> {
         let Bridge { topic, status, .. } = self.bridge;
-        let at = |first, next| Progress { first, next, last: None, is_stopped: false };
-        let (oldest, former_end) = (offsets.start, status.figures().ends.take(partition));
-        let Some(CommittedOffset { next, bookmark }) = committed else { return Ok(at(oldest, oldest)) };
+        let progress = |first, next| Progress { first, next, last: None, is_stopped: false };
+        let (oldest, old_end) = (offsets.start, status.figures().ends.take(partition));
+        let Some(CommittedOffset { next, bookmark }) = committed else { return Ok(progress(oldest, oldest)) };
         let name = format!("partition {partition} of {}", topic.name);
 
         if bookmark.topic_id.as_deref().zip(self.topic_id).is_some_and(|(then, now)| then != now) {
             tracing::warn!("{name} is read from its beginning, since the topic was made anew");
-            return Ok(at(oldest, oldest));
+            return Ok(progress(oldest, oldest));
         }
         let cut = self.truncated_at(partition, &offsets, next, bookmark.last.as_ref())?;
         let mut is_in_log = true;
@@ -83,19 +83,19 @@ impl<'a> Starts<'a> {
             let again = if self.topic_id.is_some() { bookmark.first.min(cut).max(oldest) } else { oldest };
             let kept = if is_in_log { "the log keeps those that were read" } else { "the log may have lost them too" };
             let consequence = format!("{kept}, and the partition is read again from offset {again}");
-            let end = if offsets.end < former_end { next.max(former_end) } else { next };
+            let end = if offsets.end < old_end { next.max(old_end) } else { next };
             status.report_truncated(&topic.name, partition, cut..end, &consequence);
-            return Ok(at(bookmark.first.min(again), again));
+            return Ok(progress(bookmark.first.min(again), again));
         }
         if !is_in_log {
             let again = bookmark.first.max(oldest);
             tracing::warn!("{name} is read again from offset {again}, since the log was restored or replaced");
-            return Ok(at(bookmark.first, again));
+            return Ok(progress(bookmark.first, again));
         }
-        Ok(Progress { last: bookmark.last, ..at(bookmark.first, next.max(oldest)) })
+        Ok(Progress { last: bookmark.last, ..progress(bookmark.first, next.max(oldest)) })
     }
 
-    /// The first offset before `next` that is known to have lost what the group has read there.
+    /// The first offset before `next` at which the partition is known to have lost the record that the group has read.
     fn truncated_at(
         &self,
         partition: i32,
@@ -111,33 +111,33 @@ impl<'a> Starts<'a> {
             }
         }
         let Some(last) = last.filter(|last| offsets.contains(&last.offset)) else { return Ok(None) };
-        // Only another record is evidence, since compaction may have taken this one.
+        // Only a different record proves a truncation, since compaction may have removed this one.
         let mut cut = None;
         let read = self.reader.read(partition, last.offset..next, |fetched| {
-            if cut.is_none() && LastRecord::of(&fetched) != *last {
+            if cut.is_none() && LastRecord::new(&fetched) != *last {
                 cut = Some(fetched.offset);
             }
             Ok(())
         });
         match read {
             Ok(()) => Ok(cut),
-            // Retention may just have taken the record.
+            // Retention may have just deleted the record.
             Err(Error::Failed(why)) => Err(Error::Unavailable(why)),
             Err(error) => Err(error),
         }
     }
 
-    /// Reports those of the offsets that were read and then `deleted` which the log has lost as well.
+    /// Reports the offsets in `deleted`, which Kafka deleted after they were read, that the log has lost as well.
     fn report_lost_by_both(&mut self, partition: i32, deleted: Range<i64>, lost: Receipt) -> Result<(), Error> {
         if deleted.is_empty() {
             return Ok(());
         }
         let bridge = self.bridge;
-        // All that a restore has left is before a lost event.
+        // Everything that has survived a restore lies before a lost event.
         let begin =
-            || Search { cursor: Some(lost.position), deadline: bridge.now() + SEARCH_MAX, newest: BTreeMap::new() };
-        let kept = self.search.get_or_insert_with(begin).newest_of(partition, bridge)?;
-        let first = kept.map_or(deleted.start, |kept| deleted.start.max(kept.saturating_add(1)));
+            || Search { cursor: Some(lost.position), deadline: bridge.now() + SEARCH_TIMEOUT, newest: BTreeMap::new() };
+        let survivor = self.search.get_or_insert_with(begin).newest_offset(partition, bridge)?;
+        let first = survivor.map_or(deleted.start, |survivor| deleted.start.max(survivor.saturating_add(1)));
         if first < deleted.end {
             tracing::error!(
                 "Kafka has deleted the offsets {first} to {} of partition {partition} of {}, and they were not found in the \
@@ -152,12 +152,13 @@ impl<'a> Starts<'a> {
 }
 
 impl Search {
-    fn newest_of(&mut self, partition: i32, bridge: &Bridge) -> Result<Option<i64>, Error> {
+    /// The highest offset of this partition that the log still has, if the search finds one in time.
+    fn newest_offset(&mut self, partition: i32, bridge: &Bridge) -> Result<Option<i64>, Error> {
         while !self.newest.contains_key(&partition) && self.cursor.is_some() && bridge.now() < self.deadline {
             let query = Query { cursor: self.cursor, newest_first: true, limit: PAGE_EVENTS_MAX, ..Query::default() };
-            let page = bridge.ask(bridge.bus.client.query(&query))??;
+            let page = bridge.wait_for(bridge.bus.client.query(&query))??;
             for event in &page.events {
-                if let Some((partition, offset)) = outgoing::place_in(event, &bridge.topic.address) {
+                if let Some((partition, offset)) = outgoing::source_offset(event, &bridge.topic.address) {
                     self.newest.entry(partition).or_insert(offset);
                 }
             }

@@ -1,4 +1,4 @@
-//! Takes what librdkafka logs, and keeps its latest complaint for the bridge's own messages.
+//! Receives librdkafka's log lines and errors, and keeps the latest error for the bridge's own messages.
 
 use std::sync::{
     Arc, Mutex,
@@ -14,43 +14,43 @@ use rdkafka::{
 
 use crate::{Settings, status::lock};
 
-/// The context of a client, with what that kind of client needs besides.
+/// The callback context of a client. `T` is the extra state that a producer or a group member needs.
 pub(super) struct Context<T = ()> {
     pub(super) settings: Arc<Settings>,
-    pub(super) own: T,
-    complaint: Mutex<Option<Complaint>>,
+    pub(super) state: T,
+    last_error: Mutex<Option<ClientError>>,
     has_logged: AtomicBool,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Complaint {
+pub(super) struct ClientError {
     pub(super) code: RDKafkaErrorCode,
     pub(super) text: String,
 }
 
 impl<T> Context<T> {
-    pub(super) fn new(settings: &Arc<Settings>, own: T) -> Self {
-        Self { settings: Arc::clone(settings), own, complaint: Mutex::default(), has_logged: AtomicBool::new(false) }
+    pub(super) fn new(settings: &Arc<Settings>, state: T) -> Self {
+        Self { settings: Arc::clone(settings), state, last_error: Mutex::default(), has_logged: AtomicBool::new(false) }
     }
 
-    /// Whether a line has come since this was last asked.
-    pub(super) fn has_logged(&self) -> bool {
+    /// Whether librdkafka has logged a line or sent statistics since the previous call.
+    pub(super) fn take_has_logged(&self) -> bool {
         self.has_logged.swap(false, Ordering::Relaxed)
     }
 
-    pub(super) fn complaint(&self) -> Option<Complaint> {
-        lock(&self.complaint).clone()
+    pub(super) fn last_error(&self) -> Option<ClientError> {
+        lock(&self.last_error).clone()
     }
 
-    pub(super) fn forget_complaint(&self) {
-        *lock(&self.complaint) = None;
+    pub(super) fn clear_last_error(&self) {
+        *lock(&self.last_error) = None;
     }
 }
 
 impl<T: Send + Sync> ClientContext for Context<T> {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
         self.has_logged.store(true, Ordering::Relaxed);
-        let text = self.settings.masked(text);
+        let text = self.settings.redact(text);
         if matches!(level, RDKafkaLogLevel::Debug) {
             // There are such lines only if the setting `debug` asks for them.
             tracing::info!("librdkafka: {facility} {text}");
@@ -60,7 +60,7 @@ impl<T: Send + Sync> ClientContext for Context<T> {
         if facility == "FAIL" {
             // Some lost connections are only logged.
             let text = text.split_once("]: ").map_or(text.as_str(), |(_thread, text)| text).to_owned();
-            lock(&self.complaint).get_or_insert(Complaint { code: RDKafkaErrorCode::BrokerTransportFailure, text });
+            lock(&self.last_error).get_or_insert(ClientError { code: RDKafkaErrorCode::BrokerTransportFailure, text });
         }
     }
 
@@ -70,9 +70,9 @@ impl<T: Send + Sync> ClientContext for Context<T> {
 
     fn error(&self, error: KafkaError, reason: &str) {
         match error.rdkafka_error_code() {
-            // The first follows the errors that name the cause, and the second is none.
+            // `AllBrokersDown` only follows the errors that name the cause, and `PartitionEOF` is not a failure.
             Some(RDKafkaErrorCode::AllBrokersDown | RDKafkaErrorCode::PartitionEOF) | None => {}
-            Some(code) => *lock(&self.complaint) = Some(Complaint { code, text: self.settings.masked(reason) }),
+            Some(code) => *lock(&self.last_error) = Some(ClientError { code, text: self.settings.redact(reason) }),
         }
     }
 }

@@ -40,7 +40,7 @@ type Member = BaseConsumer<Context<Rebalances>>;
 
 #[derive(Default)]
 struct Rebalances {
-    waiting: Mutex<Option<Rebalance>>,
+    pending: Mutex<Option<Rebalance>>,
     is_leaving: AtomicBool,
 }
 
@@ -51,56 +51,56 @@ impl Group {
         let client = settings.config().set("group.id", &name).create_with_context(context);
         let client = client.map_err(|error| settings.unusable(&error))?;
         let group = Self { name, topic: Arc::clone(&bridge.topic), client };
-        group.checked(group.client.subscribe(&[&group.topic.name]))?;
+        group.check(group.client.subscribe(&[&group.topic.name]))?;
         Ok(group)
     }
 
-    /// The next record, unless none comes in time or a rebalance waits. After an error the group must be joined anew.
-    pub(crate) fn poll(&self, within: Duration) -> Result<Option<FetchedRecord>, Error> {
-        match self.client.poll(within) {
-            Some(Ok(message)) => Ok(Some(FetchedRecord::of(&message))),
+    /// Returns `None` if no record arrives in time or a rebalance is pending. After an error, join the group again.
+    pub(crate) fn poll(&self, timeout: Duration) -> Result<Option<FetchedRecord>, Error> {
+        match self.client.poll(timeout) {
+            Some(Ok(message)) => Ok(Some(FetchedRecord::from_message(&message))),
             None | Some(Err(KafkaError::PartitionEOF(_))) => Ok(None),
-            Some(Err(KafkaError::MessageConsumption(code))) if passes(code) => Ok(None),
-            Some(Err(error)) => self.checked(Err(error)),
+            Some(Err(KafkaError::MessageConsumption(code))) if is_transient(code) => Ok(None),
+            Some(Err(error)) => self.check(Err(error)),
         }
     }
 
-    pub(crate) fn rebalance(&self) -> Option<Rebalance> {
-        lock(&self.client.context().own.waiting).clone()
+    pub(crate) fn pending_rebalance(&self) -> Option<Rebalance> {
+        lock(&self.client.context().state.pending).clone()
     }
 
     pub(crate) fn assign(&self, starts: impl Iterator<Item = (i32, i64)>) -> Result<(), Error> {
-        *lock(&self.client.context().own.waiting) = None;
+        *lock(&self.client.context().state.pending) = None;
         let list = self.topic.list(starts.map(|(partition, offset)| (partition, Offset::Offset(offset))));
-        self.checked(assign(&self.client, &list))
+        self.check(assign(&self.client, &list))
     }
 
-    /// Gives partitions up. That commits what was stored for them.
+    /// Gives up partitions, which also commits the offsets that were stored for them.
     pub(crate) fn revoke(&self, partitions: &[i32]) -> Result<(), Error> {
-        *lock(&self.client.context().own.waiting) = None;
-        let list = self.list(partitions);
+        *lock(&self.client.context().state.pending) = None;
+        let list = self.partition_list(partitions);
         // A pause would outlast the assignment.
-        self.checked(self.client.resume(&list).and(revoke(&self.client, &list)))
+        self.check(self.client.resume(&list).and(revoke(&self.client, &list)))
     }
 
     pub(crate) fn pause(&self, partition: i32) -> Result<(), Error> {
-        self.checked(self.client.pause(&self.list(&[partition])))
+        self.check(self.client.pause(&self.partition_list(&[partition])))
     }
 
-    /// Lets a paused partition go on at this offset.
+    /// Resumes a paused partition at the offset `next`.
     pub(crate) fn resume(&self, partition: i32, next: i64) -> Result<(), Error> {
-        self.checked(self.client.seek(&self.topic.name, partition, Offset::Offset(next), TIMEOUT))?;
-        self.checked(self.client.resume(&self.list(&[partition])))
+        self.check(self.client.seek(&self.topic.name, partition, Offset::Offset(next), TIMEOUT))?;
+        self.check(self.client.resume(&self.partition_list(&[partition])))
     }
 
-    /// The group's offsets, each with the text that was committed beside it.
+    /// The group's committed offset of each partition, with the metadata text that was committed with it.
     pub(crate) fn committed(&self, partitions: &[i32]) -> Result<BTreeMap<i32, (i64, String)>, Error> {
         let mut committed = BTreeMap::new();
         if partitions.is_empty() {
             return Ok(committed);
         }
-        for entry in self.checked(self.client.committed_offsets(self.list(partitions), TIMEOUT))?.elements() {
-            self.checked(entry.error())?;
+        for entry in self.check(self.client.committed_offsets(self.partition_list(partitions), TIMEOUT))?.elements() {
+            self.check(entry.error())?;
             if let Offset::Offset(offset) = entry.offset() {
                 committed.insert(entry.partition(), (offset, entry.metadata().to_owned()));
             }
@@ -108,10 +108,10 @@ impl Group {
         Ok(committed)
     }
 
-    /// The offsets behind all that was polled, including the markers of transactions.
+    /// Each partition with the offset after everything that was polled, including transaction markers.
     pub(crate) fn positions(&self) -> Result<Vec<(i32, i64)>, Error> {
         let mut positions = Vec::new();
-        for entry in self.checked(self.client.position())?.elements() {
+        for entry in self.check(self.client.position())?.elements() {
             if let Offset::Offset(offset) = entry.offset() {
                 positions.push((entry.partition(), offset));
             }
@@ -119,19 +119,19 @@ impl Group {
         Ok(positions)
     }
 
-    /// Lets librdkafka commit an offset: at its interval, at a rebalance, and at the end.
-    pub(crate) fn store(&self, partition: i32, next: i64, text: &str) -> Result<(), Error> {
+    /// Stores an offset for librdkafka to commit: periodically, at a rebalance, and when the client closes.
+    pub(crate) fn store_offset(&self, partition: i32, next: i64, metadata: &str) -> Result<(), Error> {
         let list = self.topic.list([(partition, Offset::Offset(next))]);
-        list.elements()[0].set_metadata(text);
-        self.checked(self.client.store_offsets(&list))
+        list.elements()[0].set_metadata(metadata);
+        self.check(self.client.store_offsets(&list))
     }
 
-    /// Commits and leaves. If the brokers are down, that goes on in the background.
+    /// Commits and leaves the group. If the brokers are down, this continues in the background.
     pub(crate) fn leave(self) {
-        self.client.context().own.is_leaving.store(true, Ordering::SeqCst);
-        let _ = match self.rebalance() {
-            Some(Rebalance::Assign(partitions)) => assign(&self.client, &self.list(&partitions)),
-            Some(Rebalance::Revoke(partitions)) => revoke(&self.client, &self.list(&partitions)),
+        self.client.context().state.is_leaving.store(true, Ordering::SeqCst);
+        let _ = match self.pending_rebalance() {
+            Some(Rebalance::Assign(partitions)) => assign(&self.client, &self.partition_list(&partitions)),
+            Some(Rebalance::Revoke(partitions)) => revoke(&self.client, &self.partition_list(&partitions)),
             None => Ok(()),
         };
         let (done, left) = mpsc::channel();
@@ -142,15 +142,15 @@ impl Group {
         let _ = left.recv_timeout(TIMEOUT);
     }
 
-    fn list(&self, partitions: &[i32]) -> TopicPartitionList {
+    fn partition_list(&self, partitions: &[i32]) -> TopicPartitionList {
         self.topic.list(partitions.iter().map(|partition| (*partition, Offset::Invalid)))
     }
 
-    fn checked<T>(&self, result: KafkaResult<T>) -> Result<T, Error> {
+    fn check<T>(&self, result: KafkaResult<T>) -> Result<T, Error> {
         result.map_err(|error| {
-            let complaint = self.client.context().complaint().filter(|it| Some(it.code) == error.rdkafka_error_code());
-            let why = complaint.map_or_else(|| error.to_string(), |complaint| complaint.text);
-            let failure = format!("cannot read {} in the group {}: {why}", self.topic.name, self.name);
+            let cause = self.client.context().last_error().filter(|it| Some(it.code) == error.rdkafka_error_code());
+            let reason = cause.map_or_else(|| error.to_string(), |cause| cause.text);
+            let failure = format!("cannot read {} in the group {}: {reason}", self.topic.name, self.name);
             match error.rdkafka_error_code() {
                 Some(Code::GroupAuthorizationFailed | Code::TopicAuthorizationFailed) => {
                     Error::Denied(format!("{failure}; check the ACLs"))
@@ -161,8 +161,8 @@ impl Group {
     }
 }
 
-/// Whether librdkafka gets over an error by itself. Its own codes are negative; a broker's, such as a denied right, need a person.
-fn passes(code: Code) -> bool {
+/// Whether librdkafka recovers by itself. Its own codes are negative; a broker's, such as denied access, need an operator.
+fn is_transient(code: Code) -> bool {
     (code as i32) < 0 && !loses_records(code)
 }
 
@@ -183,13 +183,13 @@ fn revoke(client: &Member, list: &TopicPartitionList) -> KafkaResult<()> {
 impl ConsumerContext for Context<Rebalances> {
     fn rebalance(&self, client: &Member, kind: RDKafkaRespErr, list: &mut TopicPartitionList) {
         let is_assigned = kind == RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
-        if self.own.is_leaving.load(Ordering::SeqCst) {
+        if self.state.is_leaving.load(Ordering::SeqCst) {
             let _ = if is_assigned { assign(client, list) } else { revoke(client, list) };
             return;
         }
         let partitions = list.elements().iter().map(TopicPartitionListElem::partition).collect();
         let rebalance = if is_assigned { Rebalance::Assign(partitions) } else { Rebalance::Revoke(partitions) };
-        *lock(&self.own.waiting) = Some(rebalance);
+        *lock(&self.state.pending) = Some(rebalance);
     }
 
     fn commit_callback(&self, result: KafkaResult<()>, _offsets: &TopicPartitionList) {

@@ -1,4 +1,4 @@
-//! librdkafka's settings and clients.
+//! The bridge's Kafka clients (producer, consumer group, range reader) and their settings, all built on librdkafka.
 
 mod context;
 mod group;

@@ -1,4 +1,4 @@
-//! What librdkafka can do, and the crate `rdkafka` cannot.
+//! Direct calls into librdkafka, for features that the crate `rdkafka` lacks.
 
 #![expect(unsafe_code, reason = "the crate `rdkafka` has no safe form of these calls")]
 
@@ -31,7 +31,7 @@ impl<T> Drop for OwnedPtr<T> {
     }
 }
 
-fn checked(code: RDKafkaRespErr) -> Result<(), RDKafkaErrorCode> {
+fn check(code: RDKafkaRespErr) -> Result<(), RDKafkaErrorCode> {
     if code.is_error() { Err(code.into()) } else { Ok(()) }
 }
 
@@ -43,7 +43,7 @@ pub(super) fn topic_id<C: ClientContext>(
 ) -> Result<Option<String>, RDKafkaErrorCode> {
     let name = CString::new(topic).map_err(|_| RDKafkaErrorCode::InvalidTopic)?;
     let (client, millis) = (client.native_ptr(), TIMEOUT.as_millis() as i32);
-    let (mut names, mut why) = ([name.as_ptr()], [0; 256]);
+    let (mut names, mut errstr) = ([name.as_ptr()], [0; 256]);
     // SAFETY: the client is borrowed for the whole call, and each array goes with its length. The request copies its
     // arguments. The description and its id belong to the event, which lives to the end of the block.
     let halves = unsafe {
@@ -52,8 +52,8 @@ pub(super) fn topic_id<C: ClientContext>(
         let topics = OwnedPtr(topics, c::rd_kafka_TopicCollection_destroy);
         let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBETOPICS);
         let options = OwnedPtr(options, c::rd_kafka_AdminOptions_destroy);
-        checked(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, why.as_mut_ptr(), why.len()))?;
-        checked(c::rd_kafka_AdminOptions_set_broker(options.0, broker, why.as_mut_ptr(), why.len()))?;
+        check(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, errstr.as_mut_ptr(), errstr.len()))?;
+        check(c::rd_kafka_AdminOptions_set_broker(options.0, broker, errstr.as_mut_ptr(), errstr.len()))?;
         c::rd_kafka_DescribeTopics(client, topics.0, options.0, queue.0);
 
         let event = OwnedPtr(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
@@ -61,20 +61,20 @@ pub(super) fn topic_id<C: ClientContext>(
         if result.is_null() {
             return Err(RDKafkaErrorCode::OperationTimedOut);
         }
-        checked(c::rd_kafka_event_error(event.0))?;
+        check(c::rd_kafka_event_error(event.0))?;
         let mut count = 0;
         let descriptions = c::rd_kafka_DescribeTopics_result_topics(result, &raw mut count);
         if count == 0 {
             return Err(RDKafkaErrorCode::UnknownTopicOrPartition);
         }
-        checked(c::rd_kafka_error_code(c::rd_kafka_TopicDescription_error(*descriptions)))?;
+        check(c::rd_kafka_error_code(c::rd_kafka_TopicDescription_error(*descriptions)))?;
         let id = c::rd_kafka_TopicDescription_topic_id(*descriptions);
         [c::rd_kafka_Uuid_most_significant_bits(id), c::rd_kafka_Uuid_least_significant_bits(id)]
     };
     Ok((halves != [0, 0]).then(|| URL_SAFE_NO_PAD.encode(halves.map(i64::to_be_bytes).concat())))
 }
 
-/// Asks a broker for the settings of a topic. The safe function takes a denied right for a topic without settings.
+/// Asks a broker for a topic's settings. The safe function in `rdkafka` mistakes denied access for an empty result.
 pub(super) fn topic_settings<C: ClientContext>(
     client: &Client<C>,
     broker: i32,
@@ -82,34 +82,34 @@ pub(super) fn topic_settings<C: ClientContext>(
 ) -> Result<BTreeMap<String, String>, RDKafkaErrorCode> {
     let name = CString::new(topic).map_err(|_| RDKafkaErrorCode::InvalidTopic)?;
     let (client, millis) = (client.native_ptr(), TIMEOUT.as_millis() as i32);
-    let (mut settings, mut why) = (BTreeMap::new(), [0; 256]);
+    let (mut settings, mut errstr) = (BTreeMap::new(), [0; 256]);
     // SAFETY: the client is borrowed for the whole call, and each array goes with its length. The request copies its
     // arguments. The entries and their texts, which end with a zero, belong to the event, which lives to the end of the block.
     unsafe {
         let queue = OwnedPtr(c::rd_kafka_queue_new(client), c::rd_kafka_queue_destroy);
-        let asked = c::rd_kafka_ConfigResource_new(c::rd_kafka_ResourceType_t::RD_KAFKA_RESOURCE_TOPIC, name.as_ptr());
-        if asked.is_null() {
+        let query = c::rd_kafka_ConfigResource_new(c::rd_kafka_ResourceType_t::RD_KAFKA_RESOURCE_TOPIC, name.as_ptr());
+        if query.is_null() {
             return Err(RDKafkaErrorCode::InvalidTopic);
         }
-        let mut asked = OwnedPtr(asked, c::rd_kafka_ConfigResource_destroy);
+        let mut query = OwnedPtr(query, c::rd_kafka_ConfigResource_destroy);
         let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
         let options = OwnedPtr(options, c::rd_kafka_AdminOptions_destroy);
-        checked(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, why.as_mut_ptr(), why.len()))?;
-        checked(c::rd_kafka_AdminOptions_set_broker(options.0, broker, why.as_mut_ptr(), why.len()))?;
-        c::rd_kafka_DescribeConfigs(client, &raw mut asked.0, 1, options.0, queue.0);
+        check(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, errstr.as_mut_ptr(), errstr.len()))?;
+        check(c::rd_kafka_AdminOptions_set_broker(options.0, broker, errstr.as_mut_ptr(), errstr.len()))?;
+        c::rd_kafka_DescribeConfigs(client, &raw mut query.0, 1, options.0, queue.0);
 
         let event = OwnedPtr(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
         let result = c::rd_kafka_event_DescribeConfigs_result(event.0);
         if result.is_null() {
             return Err(RDKafkaErrorCode::OperationTimedOut);
         }
-        checked(c::rd_kafka_event_error(event.0))?;
+        check(c::rd_kafka_event_error(event.0))?;
         let mut count = 0;
         let resources = c::rd_kafka_DescribeConfigs_result_resources(result, &raw mut count);
         if count == 0 {
             return Err(RDKafkaErrorCode::UnknownTopicOrPartition);
         }
-        checked(c::rd_kafka_ConfigResource_error(*resources))?;
+        check(c::rd_kafka_ConfigResource_error(*resources))?;
         let entries = c::rd_kafka_ConfigResource_configs(*resources, &raw mut count);
         for index in 0..count {
             let entry = *entries.add(index);

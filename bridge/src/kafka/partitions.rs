@@ -15,7 +15,7 @@ pub(crate) struct Partitions {
 }
 
 impl Partitions {
-    pub(super) fn of(metadata: &Metadata) -> Self {
+    pub(super) fn from_metadata(metadata: &Metadata) -> Self {
         let mut partitions = Self::default();
         for partition in metadata.topics().iter().flat_map(MetadataTopic::partitions) {
             partitions.count += 1;
@@ -34,7 +34,7 @@ impl Partitions {
         (0..self.count).filter(|partition| !self.leaderless.contains(partition)).collect()
     }
 
-    /// The partition of this key, if that has no leader.
+    /// Returns the partition of this key if that partition has no leader.
     pub(crate) fn leaderless_for(&self, key: &[u8], settings: &Settings) -> Option<i32> {
         if self.leaderless.is_empty() {
             return None;
@@ -42,7 +42,7 @@ impl Partitions {
         self.leaderless.get(&native::partition_of(key, settings.partitioner(), self.count)).copied()
     }
 
-    /// Says which partitions have no leader, if there are any.
+    /// Describes which partitions have no leader, if there are any.
     pub(crate) fn problem(&self, topic: &str) -> Option<String> {
         let numbers: Vec<String> = self.leaderless.iter().map(i32::to_string).collect();
         match &numbers[..] {

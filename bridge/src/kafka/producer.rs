@@ -1,8 +1,8 @@
 //! Sends records, and reports one outcome for each.
 //!
-//! **Only the broker's response to a record acknowledges it.** With idempotence, librdkafka also calls a failed batch delivered
-//! once a later one succeeds, since a broker should refuse a gap in the sequence. A broker that does not know the producer yet
-//! may take it, though. Such a record has no offset, and counts as failed.
+//! **Only the broker's response to a record acknowledges it.** With idempotence, librdkafka also reports a failed batch as
+//! delivered once a later one succeeds, since a broker should refuse a gap in the sequence. But a broker that does not know
+//! the producer yet may accept the gap. Such a record has no offset, and counts as failed.
 
 use std::sync::Arc;
 
@@ -20,9 +20,9 @@ use crate::{Error, Settings};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Acknowledged,
-    /// The broker will never take the record, or another one of its batch.
+    /// The broker will never accept this record, or another record in the same batch.
     Refused(String),
-    /// It is not the record's fault. The topic may have it all the same.
+    /// Sending failed for a reason other than the record's content. The record may still have reached the topic.
     Failed(String),
 }
 
@@ -30,15 +30,15 @@ pub(crate) struct Report<Tag> {
     pub(crate) tag: Tag,
     pub(crate) outcome: Outcome,
     /// The record's partition and offset, if it is acknowledged. The offsets of a duplicate batch count from -1.
-    pub(crate) place: Option<(i32, i64)>,
+    pub(crate) location: Option<(i32, i64)>,
 }
 
-/// The callers bound how many records are under way, and so how many reports wait.
-type Reports<Tag> = UnboundedSender<Report<Tag>>;
+/// Unbounded, because callers limit how many records are in flight, and so how many reports can queue up.
+type ReportSender<Tag> = UnboundedSender<Report<Tag>>;
 
 pub(crate) struct Producer<Tag: Send + Sync + 'static> {
     topic: String,
-    client: ThreadedProducer<Context<Reports<Tag>>>,
+    client: ThreadedProducer<Context<ReportSender<Tag>>>,
     reports: UnboundedReceiver<Report<Tag>>,
 }
 
@@ -56,7 +56,7 @@ impl<Tag: Send + Sync + 'static> Producer<Tag> {
     /// Sends a record whose order does not matter. If its key's partition has no leader, it goes to another.
     pub(crate) fn send_unordered(&self, record: &Record, tag: Tag) {
         let metadata = self.client.client().fetch_metadata(Some(&self.topic), TIMEOUT);
-        let partitions = metadata.as_ref().map(Partitions::of).unwrap_or_default();
+        let partitions = metadata.as_ref().map(Partitions::from_metadata).unwrap_or_default();
         let settings = &self.client.context().settings;
         let would_wait = record.key.as_ref().is_some_and(|key| partitions.leaderless_for(key, settings).is_some());
         let partition = if would_wait { partitions.with_leader().pop() } else { None };
@@ -72,29 +72,29 @@ impl<Tag: Send + Sync + 'static> Producer<Tag> {
         (sent.key, sent.payload) = (record.key.as_deref(), record.value.as_deref());
         sent.partition = partition;
         if let Err((error, sent)) = self.client.send(sent) {
-            let report = Report { tag: *sent.delivery_opaque, outcome: Outcome::of(&error), place: None };
-            let _ = self.client.context().own.send(report);
+            let report = Report { tag: *sent.delivery_opaque, outcome: Outcome::from_error(&error), location: None };
+            let _ = self.client.context().state.send(report);
         }
     }
 
-    pub(crate) async fn report(&mut self) -> Report<Tag> {
+    pub(crate) async fn next_report(&mut self) -> Report<Tag> {
         self.reports.recv().await.expect("the client has the sender")
     }
 
-    pub(crate) fn try_report(&mut self) -> Option<Report<Tag>> {
+    pub(crate) fn try_next_report(&mut self) -> Option<Report<Tag>> {
         self.reports.try_recv().ok()
     }
 
-    /// Replaces a client that librdkafka has given up, and returns why. Earlier records then get no report.
+    /// Replaces the client after a fatal error of librdkafka, and returns the reason. Earlier records then get no report.
     pub(crate) fn renew_if_broken(&mut self) -> Result<Option<String>, Error> {
-        let Some((_, why)) = self.client.client().fatal_error() else { return Ok(None) };
+        let Some((_, reason)) = self.client.client().fatal_error() else { return Ok(None) };
         *self = Self::new(&self.client.context().settings, &self.topic)?;
-        Ok(Some(why))
+        Ok(Some(reason))
     }
 }
 
 impl Outcome {
-    fn of(error: &KafkaError) -> Self {
+    fn from_error(error: &KafkaError) -> Self {
         match error.rdkafka_error_code() {
             Some(
                 code @ (Code::MessageSizeTooLarge
@@ -108,17 +108,17 @@ impl Outcome {
     }
 }
 
-impl<Tag: Send + Sync> ProducerContext for Context<Reports<Tag>> {
+impl<Tag: Send + Sync> ProducerContext for Context<ReportSender<Tag>> {
     type DeliveryOpaque = Box<Tag>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, tag: Box<Tag>) {
-        let (outcome, place) = match result {
+        let (outcome, location) = match result {
             Ok(sent) if Offset::from_raw(sent.offset()) == Offset::Invalid => {
                 (Outcome::Failed("the broker has acknowledged only a later record".to_owned()), None)
             }
             Ok(sent) => (Outcome::Acknowledged, Some((sent.partition(), sent.offset()))),
-            Err((error, _)) => (Outcome::of(error), None),
+            Err((error, _)) => (Outcome::from_error(error), None),
         };
-        let _ = self.own.send(Report { tag: *tag, outcome, place });
+        let _ = self.state.send(Report { tag: *tag, outcome, location });
     }
 }

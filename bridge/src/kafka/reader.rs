@@ -11,7 +11,7 @@ use rdkafka::{
 use super::{FetchedRecord, context::Context};
 use crate::{Bridge, Error, bridge::TICK};
 
-/// A read fails after so long without a record.
+/// A read fails if no record arrives for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) struct Reader<'a> {
@@ -31,12 +31,12 @@ impl<'a> Reader<'a> {
         Ok(Self { bridge, client: client.map_err(|error| settings.unusable(&error))? })
     }
 
-    /// Not every offset has a record: compaction and transactions leave gaps, also at the end.
+    /// Passes each record in `offsets` to the callback. Compaction and transactions leave gaps, also at the end.
     pub(crate) fn read(
         &self,
         partition: i32,
         offsets: Range<i64>,
-        mut take: impl FnMut(FetchedRecord) -> Result<(), Error>,
+        mut on_record: impl FnMut(FetchedRecord) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let topic = &self.bridge.topic;
         let failure = |why: String| format!("cannot read partition {partition} of {}: {why}", topic.name);
@@ -44,21 +44,21 @@ impl<'a> Reader<'a> {
         self.client.assign(&start).map_err(|error| Error::Unavailable(failure(error.to_string())))?;
         let (mut next, mut last_read) = (offsets.start, self.bridge.now());
         while next < offsets.end {
-            self.bridge.go_on()?;
+            self.bridge.check_running()?;
             match self.client.poll(TICK) {
                 Some(Ok(message)) => {
-                    let fetched = FetchedRecord::of(&message);
+                    let fetched = FetchedRecord::from_message(&message);
                     (next, last_read) = (fetched.offset + 1, self.bridge.now());
                     if offsets.contains(&fetched.offset) {
-                        take(fetched)?;
+                        on_record(fetched)?;
                     }
                 }
                 Some(Err(KafkaError::PartitionEOF(ended))) if ended == partition => break,
-                Some(Err(KafkaError::MessageConsumption(code))) if is_lasting(code) => {
+                Some(Err(KafkaError::MessageConsumption(code))) if is_permanent(code) => {
                     return Err(Error::Failed(failure(code.to_string())));
                 }
                 _ if self.bridge.now().since(last_read) > SILENCE_MAX => {
-                    let why = self.client.context().complaint().map(|complaint| complaint.text);
+                    let why = self.client.context().last_error().map(|complaint| complaint.text);
                     return Err(Error::Unavailable(failure(why.unwrap_or("Kafka does not respond".to_owned()))));
                 }
                 _ => {}
@@ -68,11 +68,11 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn is_lasting(code: Code) -> bool {
+fn is_permanent(code: Code) -> bool {
     code == Code::TopicAuthorizationFailed || loses_records(code)
 }
 
-/// After these errors librdkafka goes on behind records that it could not read, or stops fetching.
+/// After these errors librdkafka skips records that it could not read, or stops fetching.
 pub(super) fn loses_records(code: Code) -> bool {
     matches!(
         code,

@@ -8,7 +8,7 @@ use rdkafka::{Message as _, message::BorrowedMessage};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) key: Option<Vec<u8>>,
-    /// A tombstone has none.
+    /// `None` for a tombstone.
     pub(crate) value: Option<Vec<u8>>,
     pub(crate) headers: Vec<Header>,
 }
@@ -19,7 +19,7 @@ pub(crate) struct Header {
     pub(crate) value: Option<Vec<u8>>,
 }
 
-/// A record with its place in the topic.
+/// A record with its partition and offset.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FetchedRecord {
     pub(crate) partition: i32,
@@ -30,7 +30,7 @@ pub(crate) struct FetchedRecord {
 }
 
 impl Record {
-    /// The last header of this name, if it is a text.
+    /// The value of the last header with this name, if it is UTF-8.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().rfind(|header| header.name == name)?.text()
     }
@@ -39,7 +39,7 @@ impl Record {
         self.headers.push(Header { name: name.into(), value: Some(text.into().into_bytes()) });
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    pub(crate) fn byte_len(&self) -> usize {
         let values = self.headers.iter().map(|header| &header.value).chain([&self.key, &self.value]);
         let names: usize = self.headers.iter().map(|header| header.name.len()).sum();
         names + values.flatten().map(Vec::len).sum::<usize>()
@@ -53,7 +53,7 @@ impl Header {
 }
 
 impl FetchedRecord {
-    pub(super) fn of(message: &BorrowedMessage<'_>) -> Self {
+    pub(super) fn from_message(message: &BorrowedMessage<'_>) -> Self {
         Self {
             partition: message.partition(),
             offset: message.offset(),
@@ -67,7 +67,7 @@ impl FetchedRecord {
     }
 }
 
-/// A digest of parts of a record. Kafka keeps the results, so they must never change.
+/// A digest of parts of a record. Digests are stored in Kafka, so the algorithm must never change.
 pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
     let mut hasher = StableHasher::new(0);
     for part in parts {

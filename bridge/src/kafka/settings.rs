@@ -1,4 +1,4 @@
-//! librdkafka's settings: the bridge's defaults, then the user's file. Those that a promise rests on are fixed.
+//! librdkafka's settings: the bridge's defaults, overridden by the user's file. Those that guarantees depend on are fixed.
 //!
 //! No message shows a line of the file, or the value of a secret.
 
@@ -10,11 +10,11 @@ use crate::Error;
 
 const BROKERS: &str = "bootstrap.servers";
 
-/// It chooses the same partition for a key as Java's producer.
+/// This partitioner chooses the same partition for a key as Java's producer.
 const PARTITIONER: &str = "murmur2_random";
 
-/// A comment is not cut off, since a password or the name of a group may look like one.
-const COMMENT: &str = "the # and what follows it are part of the value; put a comment on a line of its own";
+/// A trailing `#` comment is not stripped from a value, since a password or a group name may contain `#`.
+const COMMENT_HINT: &str = "the # and what follows it are part of the value; put a comment on a line of its own";
 
 /// Settings with two names, and the one that is used here.
 const ALIASES: &[(&str, &str)] = &[
@@ -47,8 +47,8 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("auto.commit.interval.ms", "1000"),
 ];
 
-/// librdkafka compares these pairs. If the file has the first, the bridge's default for the second could contradict it.
-const PARTNERS: &[(&str, &str)] = &[
+/// librdkafka compares these pairs. If the file sets the first, the bridge omits its default for the second, which could clash.
+const RELATED: &[(&str, &str)] = &[
     ("message.max.bytes", "fetch.max.bytes"),
     ("fetch.max.bytes", "message.max.bytes"),
     ("reconnect.backoff.ms", "reconnect.backoff.max.ms"),
@@ -57,43 +57,43 @@ const PARTNERS: &[(&str, &str)] = &[
 /// A setting that the file cannot change.
 struct FixedSetting {
     name: &'static str,
-    /// The bridge sets the first. The file may have any, since they describe what the bridge does.
+    /// The values that the file may give, since they match what the bridge does. The bridge always sets the first.
     values: &'static [&'static str],
-    because: &'static str,
+    reason: &'static str,
 }
 
-const COMMITS: &str = "the bridge commits an offset after the bus's receipt";
+const COMMIT_REASON: &str = "the bridge commits an offset after the bus's receipt";
 
 const FIXED: &[FixedSetting] = &[
     FixedSetting {
         name: "acks",
         values: &["all", "-1"],
-        because: "an event is completed only when all replicas have it",
+        reason: "an event is completed only when all replicas have it",
     },
     FixedSetting {
         name: "delivery.report.only.error",
         values: &["false"],
-        because: "the bridge waits for acknowledgements",
+        reason: "the bridge waits for acknowledgements",
     },
-    FixedSetting { name: "transactional.id", values: &[], because: "the bridge writes no transactions" },
+    FixedSetting { name: "transactional.id", values: &[], reason: "the bridge writes no transactions" },
     FixedSetting {
         name: "isolation.level",
         values: &["read_committed"],
-        because: "a log cannot take an aborted record back",
+        reason: "a log cannot take an aborted record back",
     },
-    FixedSetting { name: "enable.auto.commit", values: &["true", "false"], because: COMMITS },
-    FixedSetting { name: "enable.auto.offset.store", values: &["false"], because: COMMITS },
+    FixedSetting { name: "enable.auto.commit", values: &["true", "false"], reason: COMMIT_REASON },
+    FixedSetting { name: "enable.auto.offset.store", values: &["false"], reason: COMMIT_REASON },
     FixedSetting {
         name: "auto.offset.reset",
         values: &["error", "earliest", "smallest", "beginning"],
-        because: "the bridge begins at its group's offsets, or else at the oldest record",
+        reason: "the bridge begins at its group's offsets, or else at the oldest record",
     },
 ];
 
 /// The settings of all clients of a bridge.
 #[derive(Default)]
 pub struct Settings {
-    given: BTreeMap<String, String>,
+    user: BTreeMap<String, String>,
 }
 
 impl Settings {
@@ -105,13 +105,13 @@ impl Settings {
                 continue;
             }
             let value = line.split_once('=').map_or("", |(_, value)| value);
-            if let Err(why) = settings.add(line) {
-                let is_for_comment = line.split_once('#').is_some_and(|(bare, _)| Self::default().add(bare).is_ok());
-                let why = if is_for_comment { COMMENT.to_owned() } else { settings.masked(&why) };
-                return Err(Error::Usage(format!("{file}:{number}: {why}")));
+            if let Err(reason) = settings.add(line) {
+                let due_to_comment = line.split_once('#').is_some_and(|(bare, _)| Self::default().add(bare).is_ok());
+                let reason = if due_to_comment { COMMENT_HINT.to_owned() } else { settings.redact(&reason) };
+                return Err(Error::Usage(format!("{file}:{number}: {reason}")));
             }
             if value.contains(" #") || value.contains("\t#") {
-                tracing::warn!("{file}:{number}: {COMMENT}");
+                tracing::warn!("{file}:{number}: {COMMENT_HINT}");
             }
         }
         Ok(settings)
@@ -119,12 +119,12 @@ impl Settings {
 
     /// Replaces the brokers that the file names.
     pub fn set_brokers(&mut self, brokers: &str) {
-        self.given.insert(BROKERS.to_owned(), brokers.to_owned());
+        self.user.insert(BROKERS.to_owned(), brokers.to_owned());
     }
 
-    /// Finds the mistakes of which librdkafka tells no cause.
+    /// Detects the mistakes for which librdkafka reports no cause.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        let lowered = |name: &str| self.given.get(name).map(|value| value.to_ascii_lowercase()).unwrap_or_default();
+        let lowered = |name: &str| self.user.get(name).map(|value| value.to_ascii_lowercase()).unwrap_or_default();
         let (brokers, mechanism) = (self.brokers(), lowered("sasl.mechanism"));
         if brokers.trim().is_empty()
             || brokers.contains('@')
@@ -140,6 +140,7 @@ impl Settings {
         Ok(())
     }
 
+    /// Parses one `name=value` line, and stores the setting.
     fn add(&mut self, line: &str) -> Result<(), String> {
         let is_name = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_'));
         let Some((name, value)) = line.split_once('=').filter(|(name, _)| is_name(name.trim())) else {
@@ -151,17 +152,17 @@ impl Settings {
         let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, usual)| usual);
         let value = value.trim();
         if let Some(fixed) = FIXED.iter().find(|fixed| fixed.name == name) {
-            let agrees = fixed.values.iter().any(|allowed| allowed.eq_ignore_ascii_case(value));
-            return if agrees {
+            let is_allowed = fixed.values.iter().any(|allowed| allowed.eq_ignore_ascii_case(value));
+            return if is_allowed {
                 Ok(())
             } else {
-                Err(format!("{name} cannot be changed: {}; remove the line", fixed.because))
+                Err(format!("{name} cannot be changed: {}; remove the line", fixed.reason))
             };
         }
         if (name, value) == ("partitioner", "random") {
             return Err("this partitioner would mix up a key's events; choose one that hashes the key".to_owned());
         }
-        self.given.insert(name.to_owned(), value.to_owned());
+        self.user.insert(name.to_owned(), value.to_owned());
         match ClientConfig::new().set(name, value).create_native_config() {
             Ok(_) => Ok(()),
             Err(KafkaError::ClientConfig(_, why, ..)) => Err(format!("{why}; the file takes librdkafka's settings")),
@@ -169,12 +170,12 @@ impl Settings {
         }
     }
 
-    /// For a client that is in no group.
+    /// The client configuration, without `group.id`.
     pub(super) fn config(&self) -> ClientConfig {
-        let gives_way =
-            |name| PARTNERS.iter().any(|(given, default)| *default == name && self.given.contains_key(*given));
-        let defaults = DEFAULTS.iter().copied().filter(|(name, _)| !gives_way(*name));
-        let given = self.given.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let is_omitted =
+            |name| RELATED.iter().any(|(given, default)| *default == name && self.user.contains_key(*given));
+        let defaults = DEFAULTS.iter().copied().filter(|(name, _)| !is_omitted(*name));
+        let given = self.user.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let fixed = FIXED.iter().filter_map(|fixed| Some((fixed.name, *fixed.values.first()?)));
         let mut config = ClientConfig::new();
         for (name, value) in defaults.chain(given).chain(fixed) {
@@ -185,36 +186,36 @@ impl Settings {
     }
 
     pub(crate) fn group(&self) -> Option<&str> {
-        self.given.get("group.id").map(String::as_str)
+        self.user.get("group.id").map(String::as_str)
     }
 
     pub(super) fn partitioner(&self) -> &str {
-        self.given.get("partitioner").map_or(PARTITIONER, String::as_str)
+        self.user.get("partitioner").map_or(PARTITIONER, String::as_str)
     }
 
     pub(super) fn brokers(&self) -> String {
         self.config().get(BROKERS).unwrap_or_default().to_owned()
     }
 
-    /// A text of librdkafka or of a broker, without secrets.
-    pub(super) fn masked(&self, text: &str) -> String {
-        const SECRET: [&str; 5] = ["password", "passphrase", "secret", "key.pem", ".config"];
+    /// Replaces secret values with `***` in a message from librdkafka or a broker.
+    pub(super) fn redact(&self, text: &str) -> String {
+        const SECRET_SUFFIXES: [&str; 5] = ["password", "passphrase", "secret", "key.pem", ".config"];
         let mut text = text.to_owned();
-        for (name, value) in &self.given {
-            if !value.is_empty() && SECRET.iter().any(|ending| name.ends_with(ending)) {
+        for (name, value) in &self.user {
+            if !value.is_empty() && SECRET_SUFFIXES.iter().any(|ending| name.ends_with(ending)) {
                 text = text.replace(value, "***");
             }
         }
         text
     }
 
-    /// Why librdkafka makes no client of these settings.
+    /// The error for settings from which librdkafka cannot create a client.
     pub(super) fn unusable(&self, error: &KafkaError) -> Error {
-        Error::Usage(format!("the settings for Kafka cannot be used: {}", self.masked(&error.to_string())))
+        Error::Usage(format!("the settings for Kafka cannot be used: {}", self.redact(&error.to_string())))
     }
 }
 
-/// Whether the bridge has an opinion on this setting.
+/// Whether this setting is fixed, has a default of the bridge, or is an alias.
 fn is_known(name: &str) -> bool {
     FIXED.iter().any(|fixed| fixed.name == name) || DEFAULTS.iter().chain(ALIASES).any(|(known, _)| *known == name)
 }

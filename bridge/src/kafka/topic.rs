@@ -1,4 +1,4 @@
-//! Questions about a topic. They have connections of their own, since a broker responds in order, and a fetch waits.
+//! Queries a topic's metadata and offsets. Uses its own connections, since a broker responds in order and a fetch blocks.
 
 use std::{
     collections::BTreeMap,
@@ -20,10 +20,10 @@ use crate::{Error, Settings, status::lock};
 
 pub(crate) struct Topic {
     pub(crate) name: String,
-    /// The id of its cluster, a slash and its name: no other topic has that.
+    /// `CLUSTER_ID/NAME`, which is unique across clusters.
     pub(crate) address: String,
     client: BaseConsumer<Context>,
-    /// The one that has told the topic's id last.
+    /// The broker that last reported the topic's id.
     broker: Mutex<Option<i32>>,
     known_partitions: Mutex<Partitions>,
 }
@@ -53,18 +53,18 @@ impl Topic {
 
     pub(crate) fn partitions(&self) -> Result<Partitions, Error> {
         let metadata = self.metadata()?;
-        self.take_complaints();
-        self.client.context().forget_complaint();
+        self.drain_events();
+        self.client.context().clear_last_error();
         let topic = metadata.topics().first().ok_or_else(|| self.error(Code::UnknownTopicOrPartition))?;
         if let Some(code) = topic.error() {
             return Err(self.error(code.into()));
         }
-        let partitions = Partitions::of(&metadata);
+        let partitions = Partitions::from_metadata(&metadata);
         lock(&self.known_partitions).clone_from(&partitions);
         Ok(partitions)
     }
 
-    /// What the brokers have last said of the partitions. The watch keeps that current.
+    /// The partitions as the brokers last reported them. The bridge's watch keeps them up to date.
     pub(crate) fn known_partitions(&self) -> Partitions {
         lock(&self.known_partitions).clone()
     }
@@ -77,7 +77,7 @@ impl Topic {
         })
     }
 
-    /// The id that the topic has now. One that is made anew gets another.
+    /// The topic's current id. A topic that is deleted and created again gets a new id.
     pub(crate) fn id(&self) -> Result<Option<String>, Error> {
         let known = lock(&self.broker).take();
         let broker = known.map_or_else(|| self.live_broker(), Ok)?;
@@ -86,7 +86,7 @@ impl Topic {
         Ok(id)
     }
 
-    /// The offsets that each of these partitions has.
+    /// The range of offsets in each of these partitions.
     pub(crate) fn ranges(&self, partitions: &[i32]) -> Result<BTreeMap<i32, Range<i64>>, Error> {
         let (beginnings, ends) = (self.beginnings(partitions)?, self.ends(partitions)?);
         Ok(partitions.iter().map(|partition| (*partition, beginnings[partition]..ends[partition])).collect())
@@ -97,12 +97,12 @@ impl Topic {
         self.offsets(partitions, Offset::Beginning)
     }
 
-    /// The offsets behind the last committed records.
+    /// The offsets just after the last committed records.
     pub(crate) fn ends(&self, partitions: &[i32]) -> Result<BTreeMap<i32, i64>, Error> {
         self.offsets(partitions, Offset::End)
     }
 
-    /// The offset behind the last record, also if that is in an open transaction.
+    /// The offset just after the last record, even if that record is in an open transaction.
     pub(crate) fn uncommitted_end(&self, partition: i32) -> Result<i64, Error> {
         let settings = &self.client.context().settings;
         let client = settings
@@ -119,8 +119,8 @@ impl Topic {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let asked = self.list(partitions.iter().map(|partition| (*partition, which)));
-        let found = self.client.offsets_for_times(asked, TIMEOUT).map_err(|error| self.unavailable(&error))?;
+        let query = self.list(partitions.iter().map(|partition| (*partition, which)));
+        let found = self.client.offsets_for_times(query, TIMEOUT).map_err(|error| self.unavailable(&error))?;
         let mut offsets = BTreeMap::new();
         for entry in found.elements() {
             entry.error().map_err(|error| self.unavailable(&error))?;
@@ -149,9 +149,9 @@ impl Topic {
         responded.or(metadata.brokers().first().map(MetadataBroker::id)).ok_or_else(|| self.error(Code::AllBrokersDown))
     }
 
-    /// Hands the queued errors and lines to the context. `poll` returns nothing for a line, as for an empty queue.
-    fn take_complaints(&self) {
-        while self.client.poll(Duration::ZERO).is_some() || self.client.context().has_logged() {}
+    /// Passes queued errors and log lines to the context. `poll` returns `None` both for a log line and for an empty queue.
+    fn drain_events(&self) {
+        while self.client.poll(Duration::ZERO).is_some() || self.client.context().take_has_logged() {}
     }
 
     fn error(&self, code: Code) -> Error {
@@ -168,17 +168,17 @@ impl Topic {
     }
 
     fn unavailable(&self, error: &dyn Display) -> Error {
-        self.take_complaints();
+        self.drain_events();
         let brokers = self.client.context().settings.brokers();
-        let Some(complaint) = self.client.context().complaint() else {
+        let Some(cause) = self.client.context().last_error() else {
             let name = &self.name;
             return Error::Unavailable(format!("Kafka at {brokers} does not respond for the topic {name}: {error}"));
         };
-        let (what, check) = match complaint.code {
+        let (action, check) = match cause.code {
             Code::Authentication => ("log in to", "sasl.username, sasl.password and sasl.mechanism"),
             Code::SSL => ("use TLS with", "security.protocol and ssl.ca.location"),
             _ => ("reach", "the address and security.protocol"),
         };
-        Error::Unavailable(format!("cannot {what} Kafka at {brokers}: {}; check {check}", complaint.text))
+        Error::Unavailable(format!("cannot {action} Kafka at {brokers}: {}; check {check}", cause.text))
     }
 }

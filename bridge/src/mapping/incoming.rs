@@ -1,7 +1,8 @@
-//! A record as something to publish.
+//! Converts a Kafka record into an event to publish on the bus.
 //!
-//! A CloudEvent stays one, since only the bus can tell whether its id is free and its cause is there. Any other record gets
-//! an id from its place. The result for a record must never change: read again, it would be doubled or refused.
+//! A CloudEvent is published as a CloudEvent, since only the bus can tell whether its id is unused and its cause exists.
+//! Any other record is *plain*, and gets an id from its partition and offset. The result for a record must never change:
+//! if the record were read again, it would be duplicated or refused.
 //!
 //! A derived record with a source or id of its own is a CloudEvent like any other. One that has inherited both from an event of
 //! this bus cannot enter the log under them, so it is a plain record.
@@ -16,7 +17,7 @@ use dacapo_core::{
 use serde_json::{Value, json};
 
 use super::{
-    CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA, is_internal, original,
+    CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE_ATTRIBUTES, VIA, is_internal, original,
     seal::{self, Change, SealedFields},
 };
 use crate::kafka::{FetchedRecord, Header};
@@ -24,15 +25,15 @@ use crate::kafka::{FetchedRecord, Header};
 /// The source of records that name none.
 const SOURCE: &str = "kafka";
 
-/// Attributes for what a record has, and an event has no field for.
+/// Attributes for the parts of a record that an event has no field for.
 const HEADERS: &str = "kafkaheaders";
 const KEY: &str = "kafkakey";
 const TOMBSTONE: &str = "kafkatombstone";
 
-/// How the attributes begin that hold for only one event, such as the one from which idempotency keys derive.
-const OF_ONE_EVENT: &str = "dacapo";
+/// The prefix of attributes that are valid for only one event, such as the one from which idempotency keys derive.
+const PER_EVENT_PREFIX: &str = "dacapo";
 
-/// The reading bus, and the topic.
+/// The bus that reads a record, and the topic that the record is in.
 #[derive(Clone, Copy)]
 pub(crate) struct Route<'a> {
     pub(crate) bus: &'a str,
@@ -43,9 +44,9 @@ pub(crate) struct Route<'a> {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Incoming {
-    /// In the bus's own JSON.
+    /// A plain record, in the bus's own JSON format.
     Event(Data),
-    /// In structured mode.
+    /// A CloudEvent in structured mode.
     CloudEvent(Data),
     /// A CloudEvent with a cause and no correlation. If the cause is not in the log, it gets the correlation of its batch.
     Uncorrelated(Data),
@@ -57,27 +58,27 @@ pub(crate) enum Incoming {
 enum Mode {
     Plain,
     Binary,
-    /// Binary, with a value that is not the JSON that its content type says.
+    /// Binary mode, where the content type says JSON but the value is not JSON.
     Mislabelled,
     Structured,
 }
 
 impl Incoming {
-    pub(crate) fn of(fetched: &FetchedRecord, route: &Route<'_>) -> Self {
+    pub(crate) fn convert(fetched: &FetchedRecord, route: &Route<'_>) -> Self {
         let content_type = fetched.record.header(CONTENT_TYPE).unwrap_or_default().trim().to_ascii_lowercase();
-        let read = if content_type.starts_with("application/cloudevents+json") && fetched.record.value.is_some() {
-            structured(fetched, route)
+        let converted = if content_type.starts_with("application/cloudevents+json") && fetched.record.value.is_some() {
+            from_structured(fetched, route)
         } else if fetched.record.header("ce_specversion").is_some()
             && !content_type.starts_with("application/cloudevents")
         {
-            Ok(binary(fetched, route, Mode::Binary))
+            Ok(from_binary(fetched, route, Mode::Binary))
         } else {
-            plain(fetched, route)
+            from_plain(fetched, route)
         };
-        read.unwrap_or_else(Self::Unreadable)
+        converted.unwrap_or_else(Self::Unreadable)
     }
 
-    /// Whether it can be in one batch with the record before it.
+    /// Whether this can be published in the same batch as the preceding record.
     pub(crate) fn may_follow(&self, before: &Self) -> bool {
         matches!(
             (before, self),
@@ -93,13 +94,13 @@ impl Incoming {
     }
 }
 
-fn plain(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String> {
+fn from_plain(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String> {
     let FetchedRecord { partition, offset, timestamp, record } = fetched;
     let mut attributes = attributes(fetched, route, Mode::Plain);
-    // With the timestamp, it differs also where a broker has no topic ids, or uses an offset again after losing records.
+    // The timestamp keeps the id unique where a broker has no topic ids, or reuses an offset after losing records.
     let (topic, topic_id, stamp) = (route.topic, route.topic_id.unwrap_or("-"), timestamp.unwrap_or_default());
     let id = binding::name_of(&format!("{topic}/{topic_id}/{partition}/{offset:012}/{stamp}"));
-    let whole_key = key(fetched).unwrap_or_else(|| format!("{topic}-{partition}"));
+    let whole_key = key_text(fetched).unwrap_or_else(|| format!("{topic}-{partition}"));
     let key = binding::name_of(&whole_key);
     if key != whole_key {
         attributes.insert(KEY.to_owned(), whole_key);
@@ -116,38 +117,38 @@ fn plain(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String>
     Ok(Incoming::Event(Data::of(&event)))
 }
 
-fn binary(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
+fn from_binary(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
     let attributes = attributes(fetched, route, mode);
     let content_type = attributes.get(DATA_CONTENT_TYPE).map(String::as_str);
     let data = binding::data_member(content_type, fetched.record.value.as_deref());
     if matches!(data, Some(("data_base64", _))) && content_type.is_some_and(is_json) {
         // The bus would refuse it. Serializers with a schema registry write such values.
-        return binary(fetched, route, Mode::Mislabelled);
+        return from_binary(fetched, route, Mode::Mislabelled);
     }
     let mut members = Members(attributes.into_iter().map(|(name, text)| (name, Data::of(&text))).collect());
     members.0.extend(data.map(|(name, data)| (name.to_owned(), data)));
-    members.finish(fetched, route, mode)
+    members.into_incoming(fetched, route, mode)
 }
 
-/// Whether the bus takes data of this type for JSON.
+/// Whether the bus treats data of this content type as JSON.
 fn is_json(content_type: &str) -> bool {
     binding::data_member(Some(content_type), Some(b"0")).is_some_and(|(_, data)| data.as_str() == "0")
 }
 
-fn structured(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String> {
+fn from_structured(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String> {
     let members = serde_json::from_slice(fetched.record.value.as_deref().unwrap_or_default());
     // The error's own text could quote the record.
     let mut members =
         Members(members.map_err(|_| "its content-type is that of a CloudEvent, but it is no JSON object")?);
     for (name, text) in attributes(fetched, route, Mode::Structured) {
-        if !TRACE.contains(&name.as_str()) || members.text(&name).is_none() {
+        if !TRACE_ATTRIBUTES.contains(&name.as_str()) || members.text(&name).is_none() {
             members.set(&name, &text);
         }
     }
-    Ok(members.finish(fetched, route, Mode::Structured))
+    Ok(members.into_incoming(fetched, route, Mode::Structured))
 }
 
-/// A CloudEvent in structured mode.
+/// The members of the JSON object of a CloudEvent in structured mode.
 struct Members(BTreeMap<String, Data>);
 
 impl Members {
@@ -159,8 +160,8 @@ impl Members {
         self.0.insert(name.to_owned(), Data::of(text));
     }
 
-    /// What has become of the record since the last of the buses in `via` sent it.
-    fn change(&self, fetched: &FetchedRecord, via: &str, names_this_bus: bool) -> Change {
+    /// How the record has changed since the last of the buses in `via` sent it.
+    fn detect_change(&self, fetched: &FetchedRecord, via: &str, names_this_bus: bool) -> Change {
         let [seal, source, id, event_type] =
             [seal::ATTRIBUTE, "source", "id", "type"].map(|name| self.text(name).unwrap_or_default());
         let value = fetched.record.value.as_deref().unwrap_or_default();
@@ -168,25 +169,25 @@ impl Members {
         if let Some(change) = sealed.change_since(&seal) {
             return change;
         }
-        // Without a seal only the id tells. Such a record of another bus may be in the log already, so its result stays.
+        // Without a seal, only the id shows a change. Another bus's record may be in the log already, so its result must not change.
         match self.text("dacapoid") {
             Some(logged) if names_this_bus && !binding::is_logged_as(&source, &id, &logged) => Change::Renamed,
             _ => Change::Unchanged,
         }
     }
 
-    fn finish(mut self, fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
+    fn into_incoming(mut self, fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
         if let Some(via) = self.text(VIA) {
             if self.text("type").and_then(|name| EventType::new(name).ok()).as_ref().is_some_and(is_internal) {
                 return Incoming::Skipped("it is internal to a bus");
             }
             let names_this_bus = via.split(' ').any(|bus| bus == route.bus);
-            match self.change(fetched, &via, names_this_bus) {
-                Change::Renamed => self.0.retain(|name, _| !name.starts_with(OF_ONE_EVENT)),
+            match self.detect_change(fetched, &via, names_this_bus) {
+                Change::Renamed => self.0.retain(|name, _| !name.starts_with(PER_EVENT_PREFIX)),
                 _ if !names_this_bus => {}
-                // In structured mode, the same event has another value.
+                // In structured mode, the value differs even if the event is unchanged.
                 Change::Rewritten if mode != Mode::Structured => {
-                    return plain(fetched, route).unwrap_or_else(Incoming::Unreadable);
+                    return from_plain(fetched, route).unwrap_or_else(Incoming::Unreadable);
                 }
                 Change::Unchanged | Change::Rewritten => return Incoming::Skipped("this bus has sent it"),
             }
@@ -198,9 +199,9 @@ impl Members {
                 }
             }
         }
-        // The digest of a personal value would outlast its forgetting.
+        // The seal holds a digest of the value, which would remain after a personal value has been forgotten.
         self.0.remove(seal::ATTRIBUTE);
-        match (key(fetched), self.text("partitionkey")) {
+        match (key_text(fetched), self.text("partitionkey")) {
             (Some(key), None) => self.set("partitionkey", &key),
             (Some(key), Some(own)) if key != own => self.set(KEY, &key),
             _ => {}
@@ -214,8 +215,8 @@ impl Members {
     }
 }
 
-/// The record's key as a text that the log takes.
-fn key(fetched: &FetchedRecord) -> Option<String> {
+/// The record's key as a text that the log accepts, in Base64 if necessary.
+fn key_text(fetched: &FetchedRecord) -> Option<String> {
     const ENCODED: &str = "base64:";
     let bytes = fetched.record.key.as_ref().filter(|bytes| !bytes.is_empty())?;
     let is_plain =
@@ -224,27 +225,27 @@ fn key(fetched: &FetchedRecord) -> Option<String> {
     Some(text.map_or_else(|| [ENCODED, &STANDARD.encode(bytes)].concat(), str::to_owned))
 }
 
-/// The attributes that come of a record's headers and place.
+/// The attributes that derive from a record's headers, partition and offset.
 fn attributes(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> BTreeMap<String, String> {
     let (record, mut attributes, mut others) = (&fetched.record, BTreeMap::new(), Vec::new());
-    // Of several headers for one attribute, the last counts, and one with the prefix before one without.
+    // If several headers map to one attribute, the last wins, and a prefixed header wins over an unprefixed one.
     let (prefixed, bare): (Vec<_>, Vec<_>) =
         record.headers.iter().enumerate().rev().partition(|(_, header)| header.name.starts_with(PREFIX));
     for (index, header) in prefixed.into_iter().chain(bare) {
-        let is_taken = match (attribute_name(&header.name, mode), header.text()) {
+        let is_mapped = match (attribute_name(&header.name, mode), header.text()) {
             (Some(name), Some(text)) => attributes.entry(name.to_owned()).or_insert_with(|| text.to_owned()) == text,
             _ => {
                 [original::HEADER, seal::HEADER].contains(&header.name.as_str())
                     || (mode == Mode::Structured && header.name == CONTENT_TYPE)
             }
         };
-        if !is_taken {
+        if !is_mapped {
             others.push(index);
         }
     }
     if !others.is_empty() {
         others.sort_unstable();
-        attributes.insert(HEADERS.to_owned(), listed(others.iter().map(|index| &record.headers[*index])));
+        attributes.insert(HEADERS.to_owned(), to_json(others.iter().map(|index| &record.headers[*index])));
     }
     if record.value.is_none() {
         attributes.insert(TOMBSTONE.to_owned(), "true".to_owned());
@@ -260,12 +261,12 @@ fn attribute_name(header: &str, mode: Mode) -> Option<&str> {
         Some(DATA_CONTENT_TYPE) if mode == Mode::Mislabelled => None,
         Some(name) => (matches!(mode, Mode::Binary | Mode::Mislabelled) && is_name(name)).then_some(name),
         None if header == CONTENT_TYPE => matches!(mode, Mode::Plain | Mode::Binary).then_some(DATA_CONTENT_TYPE),
-        None => TRACE.contains(&header).then_some(header),
+        None => TRACE_ATTRIBUTES.contains(&header).then_some(header),
     }
 }
 
-/// Headers as a list of pairs, since names may repeat.
-fn listed<'a>(headers: impl Iterator<Item = &'a Header>) -> String {
+/// Encodes headers as a JSON list of pairs, since names may repeat.
+fn to_json<'a>(headers: impl Iterator<Item = &'a Header>) -> String {
     let pair = |header: &Header| match (header.text().filter(|text| !text.contains(char::is_control)), &header.value) {
         (None, Some(bytes)) => json!([header.name, { "base64": STANDARD.encode(bytes) }]),
         (text, _) => json!([header.name, text]),

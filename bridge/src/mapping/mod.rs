@@ -1,9 +1,9 @@
-//! Events as records, and records as events, by CloudEvents' binding for Kafka. Attributes and data are mapped as the bus
-//! maps them over HTTP.
+//! Converts events to Kafka records and back, following the Kafka binding of CloudEvents. Attributes and data are mapped
+//! as the bus maps them over HTTP.
 //!
 //! Two rules prevent loops. A record names each bus that has sent it, and does not enter one of them again. An event names
-//! the record that it came from, and is not sent to that topic. A record that was derived from one of ours is a new event,
-//! which no bus has sent (`seal`).
+//! the record that it came from, and is not sent to that topic. A record that another program derived from one of the
+//! bridge's records counts as a new event that no bus has sent (see `seal`).
 
 pub(crate) mod incoming;
 pub(crate) mod original;
@@ -21,7 +21,7 @@ use dacapo_core::{
 use self::seal::{Change, SealedFields};
 use crate::kafka::Record;
 
-/// How the header of an attribute begins.
+/// The prefix of a header that holds a CloudEvents attribute.
 const PREFIX: &str = "ce_";
 
 /// The header for the attribute [`DATA_CONTENT_TYPE`].
@@ -29,7 +29,7 @@ const CONTENT_TYPE: &str = "content-type";
 const DATA_CONTENT_TYPE: &str = "datacontenttype";
 
 /// Attributes that tracing libraries look for in headers without a prefix.
-const TRACE: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
+const TRACE_ATTRIBUTES: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
 
 /// The attribute with the names of the buses that have sent an event, in order, with spaces between them.
 const VIA: &str = "dacapovia";
@@ -44,7 +44,7 @@ pub(crate) fn is_internal(event_type: &EventType) -> bool {
 
 /// The name of the bus whose bridge has written this record.
 pub(crate) fn sender(record: &Record) -> Option<&str> {
-    match record.header(seal::HEADER).and_then(|seal| SealedFields::of(record).change_since(seal)) {
+    match record.header(seal::HEADER).and_then(|seal| SealedFields::from_record(record).change_since(seal)) {
         Some(Change::Renamed | Change::Rewritten) => None,
         Some(Change::Unchanged) | None => record.header(&[PREFIX, VIA].concat())?.rsplit(' ').next(),
     }

@@ -1,5 +1,5 @@
-//! The header from which a permanent copy gives back exactly the log's event. CloudEvents' attributes do not: they show what
-//! a publisher sent, and add defaults.
+//! The header from which the log's exact event can be rebuilt from a permanent copy. The CloudEvents attributes are not
+//! enough for that: they show what a publisher sent, and add defaults.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use dacapo_core::{Data, Event, WallTime};
@@ -11,9 +11,9 @@ pub(super) const HEADER: &str = "dacapo_event";
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Original {
-    /// The time of its log's first event. It tells logs apart, and a restore keeps it.
+    /// The time of the first event in the event's log. It identifies the log, even after a restore.
     pub(crate) log: WallTime,
-    /// How the record's value is the event's data. Without it, `event` has the data.
+    /// How the record's value encodes the event's data. If `None`, `event` holds the data.
     value: Option<Encoding>,
     pub(crate) event: Event,
 }
@@ -27,7 +27,7 @@ enum Encoding {
 }
 
 impl Encoding {
-    fn data(self, record: &Record) -> Option<Data> {
+    fn decode(self, record: &Record) -> Option<Data> {
         let value = record.value.as_ref()?;
         match self {
             Self::Json => Data::from_text(str::from_utf8(value).ok()?).ok(),
@@ -39,17 +39,17 @@ impl Encoding {
 
 /// Adds the header to the record of an event.
 pub(crate) fn add(record: &mut Record, event: &Event, log: WallTime) {
-    let fits = |encoding: &Encoding| encoding.data(record).is_some_and(|data| data.as_str() == event.data.as_str());
+    let fits = |encoding: &Encoding| encoding.decode(record).is_some_and(|data| data.as_str() == event.data.as_str());
     let value = [Encoding::Json, Encoding::Text, Encoding::Base64].into_iter().find(fits);
     let data = if value.is_some() { Data::null() } else { event.data.clone() };
     record.add_header(HEADER, Data::of(&Original { log, value, event: Event { data, ..event.clone() } }).as_str());
 }
 
-/// The event of a record that has the header.
+/// Rebuilds the event from a record, if the record has the header.
 pub(crate) fn read(record: &Record) -> Option<Original> {
     let mut original: Original = serde_json::from_str(record.header(HEADER)?).ok()?;
     if let Some(encoding) = original.value.take() {
-        original.event.data = encoding.data(record)?;
+        original.event.data = encoding.decode(record)?;
     }
     Some(original)
 }

@@ -1,9 +1,9 @@
-//! Tells a record that a bridge wrote from one that has only inherited its headers, as in Kafka Streams.
+//! Distinguishes a record that a bridge wrote from one that has only inherited its headers, as in Kafka Streams.
 //!
 //! * A record has a *seal*: one digest of its source and id, and one of its type and value. Topic, key and other headers do not
 //!   count, so a mirrored or repartitioned record is still the same event.
-//! * Bridges of 0.4.0 write no seal, and pass that of an earlier bus on. So a seal counts the buses in `dacapovia`, and is void
-//!   behind a further one.
+//! * Bridges of version 0.4.0 write no seal, and pass on the seal of an earlier bus. So a seal includes the number of buses
+//!   in `dacapovia`, and becomes void when another bus is added.
 
 use crate::kafka::{Record, digest};
 
@@ -11,7 +11,7 @@ use crate::kafka::{Record, digest};
 pub(super) const ATTRIBUTE: &str = "dacaposeal";
 pub(super) const HEADER: &str = "ce_dacaposeal";
 
-/// What has become of a record since it was sealed.
+/// How a record has changed since it was sealed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
     Unchanged,
@@ -32,21 +32,21 @@ pub(super) struct SealedFields<'a> {
 
 impl<'a> SealedFields<'a> {
     /// Reads a record in binary mode.
-    pub(super) fn of(record: &'a Record) -> Self {
+    pub(super) fn from_record(record: &'a Record) -> Self {
         let [via, source, id, event_type] =
             ["ce_dacapovia", "ce_source", "ce_id", "ce_type"].map(|name| record.header(name).unwrap_or_default());
         Self { via, source, id, event_type, value: record.value.as_deref().unwrap_or_default() }
     }
 
     pub(super) fn seal(&self) -> String {
-        format!("{}-{}-{}", self.buses(), self.name_digest(), self.content_digest())
+        format!("{}-{}-{}", self.bus_count(), self.name_digest(), self.content_digest())
     }
 
-    /// Returns none if the seal is void.
+    /// Compares these fields with `seal`. Returns `None` if the seal is void.
     pub(super) fn change_since(&self, seal: &str) -> Option<Change> {
         let mut parts = seal.split('-');
         let (buses, name, content) = (parts.next()?, parts.next()?, parts.next()?);
-        if buses.parse() != Ok(self.buses()) {
+        if buses.parse() != Ok(self.bus_count()) {
             None
         } else if name != self.name_digest() {
             Some(Change::Renamed)
@@ -57,7 +57,7 @@ impl<'a> SealedFields<'a> {
         }
     }
 
-    fn buses(&self) -> usize {
+    fn bus_count(&self) -> usize {
         self.via.split(' ').count()
     }
 

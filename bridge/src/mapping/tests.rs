@@ -12,7 +12,7 @@ use crate::kafka::{FetchedRecord, Header, Record};
 const ROUTE: Route<'_> = Route { bus: "west", topic: "orders", topic_id: Some("T1"), address: "C1/orders" };
 
 fn incoming(record: Record) -> Incoming {
-    Incoming::of(&FetchedRecord { partition: 2, offset: 17, timestamp: Some(1_700_000_000_000), record }, &ROUTE)
+    Incoming::convert(&FetchedRecord { partition: 2, offset: 17, timestamp: Some(1_700_000_000_000), record }, &ROUTE)
 }
 
 fn logged(record: Record) -> Event {
@@ -50,7 +50,7 @@ fn any_value_goes_out_as_it_came_in_and_is_exact_in_a_copy() {
     for value in values.map(|value| Some(value.to_vec())).into_iter().chain([None]) {
         let event = logged(Record { value: value.clone(), ..Record::default() });
         assert_eq!(event.attributes.get("kafkatombstone").is_some(), value.is_none());
-        let mut record = outgoing::record(&event, "west");
+        let mut record = outgoing::encode(&event, "west");
         assert_eq!(record.value, value);
         original::add(&mut record, &event, WallTime(1));
         assert_eq!(original::read(&record).unwrap().event, event);
@@ -68,7 +68,7 @@ fn headers_keep_their_order_their_repeats_and_their_bytes() {
 
 #[test]
 fn a_record_has_the_headers_of_the_binding() {
-    let record = outgoing::record(&event("é 1", "Paid", &json!({ "traceparent": "t" })), "east");
+    let record = outgoing::encode(&event("é 1", "Paid", &json!({ "traceparent": "t" })), "east");
     for (name, text) in [
         ("ce_specversion", "1.0"),
         ("ce_id", "é 1"),
@@ -88,7 +88,7 @@ fn a_record_has_the_headers_of_the_binding() {
 
 #[test]
 fn nothing_returns_to_a_bus_or_a_topic_that_it_has_passed() {
-    let passed_on = outgoing::record(&event("e", "Paid", &json!({ "dacapovia": "west" })), "east");
+    let passed_on = outgoing::encode(&event("e", "Paid", &json!({ "dacapovia": "west" })), "east");
     assert!(matches!(incoming(passed_on), Incoming::Skipped(_)));
     let event = logged(Record::default());
     assert_eq!(["C1/orders", "C1/order", "C2/orders"].map(|it| outgoing::came_from(&event, it)), [true, false, false]);
@@ -96,15 +96,15 @@ fn nothing_returns_to_a_bus_or_a_topic_that_it_has_passed() {
 
 #[test]
 fn the_event_of_another_buss_timer_comes_in_and_its_requests_and_calls_do_not() {
-    assert_eq!(cloud_event(outgoing::record(&event("$timer/1", "Due", &json!({})), "east"))["id"], "east/$timer/1");
+    assert_eq!(cloud_event(outgoing::encode(&event("$timer/1", "Due", &json!({})), "east"))["id"], "east/$timer/1");
     for internal in ["$TimerSet", "CallRequested.orders.payments", "RequestAnswered"] {
-        assert!(matches!(incoming(outgoing::record(&event("e", internal, &json!({})), "east")), Incoming::Skipped(_)));
+        assert!(matches!(incoming(outgoing::encode(&event("e", internal, &json!({})), "east")), Incoming::Skipped(_)));
     }
 }
 
 #[test]
 fn a_value_that_is_not_the_json_that_it_claims_keeps_its_bytes() {
-    let record = outgoing::record(&event("e", "Paid", &json!({})), "east");
+    let record = outgoing::encode(&event("e", "Paid", &json!({})), "east");
     let read = cloud_event(Record { value: Some(b"\0{}".into()), ..record });
     assert_eq!((read["data_base64"].as_str(), read.get("datacontenttype")), (Some("AHt9"), None));
     assert_eq!(read["kafkaheaders"], r#"[["content-type","application/json"]]"#);
@@ -112,7 +112,7 @@ fn a_value_that_is_not_the_json_that_it_claims_keeps_its_bytes() {
 
 #[test]
 fn no_record_gets_the_correlation_of_a_stranger_in_its_batch() {
-    let mut record = outgoing::record(&event("e", "Paid", &json!({})), "east");
+    let mut record = outgoing::encode(&event("e", "Paid", &json!({})), "east");
     let stranger = incoming(record.clone());
     record.headers.retain(|header| header.name != "ce_correlationid");
     assert!(!incoming(record.clone()).may_follow(&stranger));
@@ -131,7 +131,7 @@ fn derived(mut record: Record, headers: &[(&str, &str)]) -> Record {
 
 #[test]
 fn the_seal_of_a_record_never_changes() {
-    let record = outgoing::record(&event("e", "Paid", &json!({ "dacaposeal": "of an earlier bus" })), "west");
+    let record = outgoing::encode(&event("e", "Paid", &json!({ "dacaposeal": "of an earlier bus" })), "west");
     assert_eq!(record.header("ce_dacaposeal"), Some("1-479c35b11dbbe77d-7fb6a2c78690171d"));
 }
 
@@ -139,7 +139,7 @@ fn the_seal_of_a_record_never_changes() {
 fn a_derived_record_with_its_own_name_is_the_same_new_event_for_every_bus() {
     let parent = event("e", "Paid", &json!({ "dacapofact": "f", "dacapolineage": "l@e" }));
     for name in [("ce_id", "verdict-e"), ("ce_source", "/fraud")] {
-        let [ours, theirs] = ["west", "east"].map(|bus| derived(outgoing::record(&parent, bus), &[name]));
+        let [ours, theirs] = ["west", "east"].map(|bus| derived(outgoing::encode(&parent, bus), &[name]));
         assert_eq!(super::sender(&ours), None);
         let read = cloud_event(ours);
         assert!(!read.to_string().contains("dacapo"), "{read}");
@@ -149,7 +149,7 @@ fn a_derived_record_with_its_own_name_is_the_same_new_event_for_every_bus() {
 
 #[test]
 fn a_record_of_ours_with_another_value_or_type_is_plain_and_with_another_key_still_ours() {
-    let sent = outgoing::record(&event("e", "Paid", &json!({})), "west");
+    let sent = outgoing::encode(&event("e", "Paid", &json!({})), "west");
     let mapped = Record { value: Some(b"13".into()), ..sent.clone() };
     for record in [mapped, derived(sent.clone(), &[("ce_type", "Judged")])] {
         assert_eq!(super::sender(&record), None);
@@ -160,7 +160,7 @@ fn a_record_of_ours_with_another_value_or_type_is_plain_and_with_another_key_sti
 
 #[test]
 fn a_record_that_a_released_bridge_has_passed_on_is_known_by_its_id() {
-    let sent = outgoing::record(&event("$timer/1", "Due", &json!({})), "west");
+    let sent = outgoing::encode(&event("$timer/1", "Due", &json!({})), "west");
     let passed_on = derived(sent, &[("ce_dacapovia", "west east"), ("ce_source", "/sensors/b")]);
     for (id, id_in_log, is_ours) in [
         ("west/$timer/1", "west/$timer/1", true),

@@ -1,11 +1,12 @@
-//! Which event is sent next, and what the bus is told. No IO.
+//! Decides which event is sent to Kafka next, and which frames go to the bus. Does no IO.
 //!
-//! * **A key has one record under way.** The next follows its acknowledgement. So the first copies of a key's events are in
-//!   order, whatever times out, fails or is replaced. Idempotence cannot promise that: librdkafka goes on behind a failed
-//!   record, and another instance has another producer id.
+//! * **A key has one record in flight.** The next is sent after its acknowledgement. So the first copies of a key's events
+//!   are in order, whatever times out, fails or is replaced. Idempotence cannot promise that: librdkafka continues after a
+//!   failed record, and another instance has another producer id.
 //! * **An outage is not an event's failure.** Its delivery is extended, and its record sent again, for as long as it takes.
-//! * **A broker refuses whole batches.** So each refused record is sent again alone. Only if that is refused does the delivery fail.
-//! * **Memory is bounded** by the credit, which shrinks for large events. Records under way count also after their session.
+//! * **A broker refuses whole batches.** So each refused record is a *suspect*, and is sent again alone. Only if that is
+//!   refused does the delivery fail.
+//! * **Memory is bounded** by the credit, which shrinks for large events. In-flight records of ended sessions count too.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,117 +21,117 @@ use dacapo_core::{
 
 use crate::{bridge::RETRY_PAUSE, kafka::Outcome};
 
-/// Open deliveries, and also records under way.
+/// The limit on open deliveries, and also on records in flight.
 const OPEN_MAX: usize = 1_024;
 
-/// Their bytes, roughly. It is half of what a bus queues for one connection.
+/// The approximate limit on the bytes of open deliveries. It is half of what a bus queues for one connection.
 const OPEN_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// No queue is empty.
+    /// The open deliveries of each key, in order. No queue is empty.
     open: BTreeMap<Key, VecDeque<Deliver>>,
-    under_way: BTreeMap<Key, SentEvent>,
-    /// Keys whose first event may be due.
-    due: VecDeque<Key>,
+    in_flight: BTreeMap<Key, SentEvent>,
+    /// Keys whose first event may be ready to send.
+    ready: VecDeque<Key>,
     /// Keys whose first event was in a refused batch.
     suspects: VecDeque<Key>,
-    /// A suspect is under way.
-    is_testing: bool,
-    /// Failed deliveries. Until the bus has seen the `nack`, it may deliver the events behind them.
+    /// A suspect is in flight.
+    is_isolating: bool,
+    /// Failed deliveries. Until the bus has seen the `nack`, it may still deliver later events of their keys.
     failed: BTreeMap<Key, (Position, Token)>,
     paused_until: Timestamp,
     /// The size of the largest recent event.
     event_bytes: Option<usize>,
-    /// For the bus, in order.
+    /// The frames to send to the bus, in order.
     pub(super) frames: Vec<ToBus>,
 }
 
 struct SentEvent {
     event: Arc<Event>,
-    since: Timestamp,
+    sent_at: Timestamp,
 }
 
 impl Lanes {
-    /// The deliveries of the former session are void.
+    /// Drops the deliveries of the previous session, which are void.
     pub(super) fn begin_session(&mut self) {
         *self =
-            Self { under_way: std::mem::take(&mut self.under_way), event_bytes: self.event_bytes, ..Self::default() };
+            Self { in_flight: std::mem::take(&mut self.in_flight), event_bytes: self.event_bytes, ..Self::default() };
     }
 
-    pub(super) fn delivered(&mut self, delivery: Deliver) {
+    pub(super) fn on_delivery(&mut self, delivery: Deliver) {
         let Event { key, position, data, attributes, .. } = &*delivery.event;
         if self.failed.get(key).is_some_and(|(failed, _)| failed < position) {
             return;
         }
         self.failed.remove(key);
-        let faded = self.event_bytes.map_or(0, |bytes| bytes - bytes / 128);
-        self.event_bytes = Some(faded.max(data.as_str().len() + attributes.bytes()));
+        let decayed = self.event_bytes.map_or(0, |bytes| bytes - bytes / 128);
+        self.event_bytes = Some(decayed.max(data.as_str().len() + attributes.bytes()));
         let lane = self.open.entry(key.clone()).or_default();
         if lane.back().is_some_and(|last| last.event.position >= *position || last.token.epoch != delivery.token.epoch)
         {
-            // The lane begins again, and this has overtaken the `fenced`.
+            // The bus has restarted the lane, and this delivery has arrived before the `fenced` frame.
             lane.clear();
         }
         if lane.is_empty() {
-            self.due.push_back(key.clone());
+            self.ready.push_back(key.clone());
         }
         lane.push_back(delivery);
     }
 
-    /// The bus takes all open deliveries of a lane back together.
-    pub(super) fn fenced(&mut self, fenced: &Fenced) {
+    /// Drops the fenced lane, since the bus takes back all open deliveries of a lane together.
+    pub(super) fn on_fenced(&mut self, fenced: &Fenced) {
         let void = (fenced.position, fenced.token);
         self.failed.retain(|_, failed| *failed != void);
         self.open.retain(|_, lane| lane.iter().all(|open| (open.event.position, open.token) != void));
     }
 
-    /// An event to send now. Its outcome must be [reported](Self::reported), unless it is [held](Self::hold).
-    pub(super) fn take_due(&mut self, now: Timestamp) -> Option<Arc<Event>> {
-        while now >= self.paused_until && !self.is_testing && self.under_way.len() < self.credit() as usize {
+    /// Returns an event to send now. The caller must then call `on_outcome` or `hold`.
+    pub(super) fn take_ready(&mut self, now: Timestamp) -> Option<Arc<Event>> {
+        while now >= self.paused_until && !self.is_isolating && self.in_flight.len() < self.credit() as usize {
             let is_suspect = !self.suspects.is_empty();
-            if is_suspect && !self.under_way.is_empty() {
+            if is_suspect && !self.in_flight.is_empty() {
                 break;
             }
-            let key = self.suspects.pop_front().or_else(|| self.due.pop_front())?;
-            if let Some(lane) = self.open.get(&key).filter(|_| !self.under_way.contains_key(&key)) {
+            let key = self.suspects.pop_front().or_else(|| self.ready.pop_front())?;
+            if let Some(lane) = self.open.get(&key).filter(|_| !self.in_flight.contains_key(&key)) {
                 let event = Arc::clone(&lane[0].event);
-                self.under_way.insert(key, SentEvent { event: Arc::clone(&event), since: now });
-                self.is_testing = is_suspect;
+                self.in_flight.insert(key, SentEvent { event: Arc::clone(&event), sent_at: now });
+                self.is_isolating = is_suspect;
                 return Some(event);
             }
         }
         None
     }
 
-    /// Returns the reason if the delivery has failed by this.
-    pub(super) fn reported(&mut self, key: Key, outcome: &Outcome, now: Timestamp) -> Option<String> {
-        let sent = self.under_way.remove(&key)?.event;
-        let was_alone = std::mem::take(&mut self.is_testing);
+    /// Handles the outcome of a key's record. Returns the reason if that makes the delivery fail.
+    pub(super) fn on_outcome(&mut self, key: Key, outcome: &Outcome, now: Timestamp) -> Option<String> {
+        let sent = self.in_flight.remove(&key)?.event;
+        let was_alone = std::mem::take(&mut self.is_isolating);
         let lane = self.open.get_mut(&key)?;
         let (first, token) = (&lane[0].event, lane[0].token);
         let position = first.position;
         match outcome {
             // The record is from an earlier session, perhaps even of another log.
-            _ if (position, first.time, &first.id) != (sent.position, sent.time, &sent.id) => self.due.push_back(key),
+            _ if (position, first.time, &first.id) != (sent.position, sent.time, &sent.id) => self.ready.push_back(key),
             Outcome::Acknowledged => {
                 self.frames.push(Complete { position, token, events: Vec::new(), guards: Vec::new() }.into());
                 lane.pop_front();
                 if lane.is_empty() {
                     self.open.remove(&key);
                 } else {
-                    self.due.push_back(key);
+                    self.ready.push_back(key);
                 }
             }
             Outcome::Failed(_) => {
                 self.paused_until = now + RETRY_PAUSE;
-                self.due.push_back(key);
+                self.ready.push_back(key);
             }
             Outcome::Refused(_) if !was_alone => self.suspects.push_back(key),
-            Outcome::Refused(why) => {
-                let reason = format!("Kafka refuses version {} of {key}: {why}", sent.version);
+            Outcome::Refused(cause) => {
+                let reason = format!("Kafka refuses version {} of {key}: {cause}", sent.version);
                 let nack = Nack { position, token, reason: reason.clone() };
-                // A `nack` has no response, but its repetition gets `fenced`, behind all deliveries that it has voided.
+                // A `nack` has no response, but a repeated one is answered with `fenced`, after all deliveries that it has voided.
                 self.frames.extend([nack.clone().into(), nack.into()]);
                 self.open.remove(&key);
                 self.failed.insert(key, (position, token));
@@ -140,10 +141,10 @@ impl Lanes {
         None
     }
 
-    /// The due event of this key cannot be sent in this session. With a pause it goes back to the bus, and else it stays open.
+    /// This key's next event cannot be sent in this session. With a `pause` it returns to the bus; otherwise it stays open.
     pub(super) fn hold(&mut self, key: &Key, reason: String, pause: Option<Duration>) {
-        self.under_way.remove(key);
-        self.is_testing = false;
+        self.in_flight.remove(key);
+        self.is_isolating = false;
         if let Some(pause) = pause
             && let Some(lane) = self.open.remove(key)
         {
@@ -152,33 +153,33 @@ impl Lanes {
         }
     }
 
-    /// The producer was replaced, so the records under way get no report.
-    pub(super) fn send_again(&mut self, now: Timestamp) {
-        self.due.extend(std::mem::take(&mut self.under_way).into_keys());
-        (self.is_testing, self.paused_until) = (false, now + RETRY_PAUSE);
+    /// Queues the records in flight again. The producer was replaced, so they will get no report.
+    pub(super) fn requeue_in_flight(&mut self, now: Timestamp) {
+        self.ready.extend(std::mem::take(&mut self.in_flight).into_keys());
+        (self.is_isolating, self.paused_until) = (false, now + RETRY_PAUSE);
     }
 
-    /// Starts the deadlines again. Only the first delivery of a lane has one.
-    pub(super) fn extend(&mut self) {
+    /// Restarts the deadlines of open deliveries. Only the first delivery of a lane has one.
+    pub(super) fn extend_deadlines(&mut self) {
         for lane in self.open.values() {
             self.frames.push(Extend { position: lane[0].event.position, token: lane[0].token }.into());
         }
     }
 
-    /// It is a power of two, so that it rarely changes.
+    /// How many deliveries may be open. It is a power of two, so that it rarely changes.
     pub(super) fn credit(&self) -> u32 {
         let fitting = self.event_bytes.map_or(1, |bytes| OPEN_BYTES / bytes.next_power_of_two());
         fitting.clamp(1, OPEN_MAX) as u32
     }
 
     /// When the bus accepted the oldest event that is open.
-    pub(super) fn oldest_event(&self) -> Option<WallTime> {
+    pub(super) fn oldest_event_time(&self) -> Option<WallTime> {
         self.open.values().map(|lane| lane[0].event.time).min()
     }
 
-    /// When the oldest record under way was sent.
+    /// When the oldest record in flight was sent.
     pub(super) fn waiting_since(&self) -> Option<Timestamp> {
-        self.under_way.values().map(|sent| sent.since).min()
+        self.in_flight.values().map(|sent| sent.sent_at).min()
     }
 }
 
@@ -194,16 +195,16 @@ mod tests {
         for (key, position) in events {
             let event = NewEvent::new(EventId::of(position.to_string()), EventType::of("T"), Key::of(*key), &1);
             let event = Arc::new(event.accepted(Position(*position), Version(*position), WallTime(1)));
-            lanes.delivered(Deliver { token: TOKEN, previous: Version::ZERO, event });
+            lanes.on_delivery(Deliver { token: TOKEN, previous: Version::ZERO, event });
         }
     }
 
     fn sent(lanes: &mut Lanes) -> Vec<u64> {
-        std::iter::from_fn(|| lanes.take_due(Timestamp::ZERO + RETRY_PAUSE)).map(|event| event.position.0).collect()
+        std::iter::from_fn(|| lanes.take_ready(Timestamp::ZERO + RETRY_PAUSE)).map(|event| event.position.0).collect()
     }
 
     fn report(lanes: &mut Lanes, key: &str, outcome: &Outcome) -> String {
-        lanes.reported(Key::of(key), outcome, Timestamp::ZERO);
+        lanes.on_outcome(Key::of(key), outcome, Timestamp::ZERO);
         lanes.frames.drain(..).map(|frame| frame.kind()).collect::<Vec<_>>().join(" ")
     }
 
@@ -230,7 +231,7 @@ mod tests {
         assert_eq!(report(lanes, "b", &Outcome::Acknowledged), "complete");
         deliver(lanes, &[("a", 3)]);
         assert!(sent(lanes).is_empty(), "it has crossed the nack");
-        lanes.fenced(&Fenced { position: Position(1), token: TOKEN, reason: String::new() });
+        lanes.on_fenced(&Fenced { position: Position(1), token: TOKEN, reason: String::new() });
         deliver(lanes, &[("a", 3)]);
         assert_eq!(sent(lanes), [3], "the first was skipped");
     }

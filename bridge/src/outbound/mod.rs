@@ -1,14 +1,14 @@
-//! Out: a service that sends its deliveries to the topic, and completes each once the broker has acknowledged it.
+//! The outbound bridge: a service that sends its deliveries to the topic, and completes each when the broker acknowledges it.
 //!
-//! The keys of a partition without a leader pause at the bus, or they would use up the credit of all others. An instance that
-//! may pause gets only one delivery of a key at a time. So it asks for that only during such an outage, and connects anew
-//! whenever the usable partitions change.
+//! Keys whose partition has no leader are paused at the bus, or they would use up the credit of all other keys. An instance
+//! that may pause gets only one delivery of a key at a time. So the bridge asks for pauses only during such an outage, and
+//! reconnects whenever the set of usable partitions changes.
 //!
 //! | module | what lives there |
 //! |---|---|
 //! | `lanes` | which event is sent next, and what the bus is told |
 //! | `session` | one connection to the bus |
-//! | `selection` | which types and values leave |
+//! | `selection` | which event types and values are sent |
 //! | `restore` | versions in the topic that the log has lost |
 
 mod lanes;
@@ -32,14 +32,14 @@ use crate::{
     status::{Direction, Part},
 };
 
-/// What outlasts a connection to the bus.
+/// The state that outlasts a connection to the bus.
 struct Outbound<'a> {
     bridge: &'a Bridge,
     selection: Selection,
     /// The declarations of personal fields.
-    book: Book,
+    privacy: Book,
     /// The time of the log's first event. Only a copy needs it.
-    log_began: WallTime,
+    log_start: WallTime,
     lanes: Lanes,
     producer: Producer<Key>,
     /// Why the producer has failed since its last acknowledgement.
@@ -66,12 +66,12 @@ pub fn send_out(
 
     let hello = bridge.bus.hello(service, instance.name.clone(), selection.types()).with_early_deliveries(true);
     let mut link = Link::new(bridge.bus.connectors.clone());
-    let (book, log_began, lanes, restore, partitions) = Default::default();
+    let (privacy, log_start, lanes, restore, partitions) = Default::default();
     let mut outbound = Outbound {
         bridge,
         selection,
-        book,
-        log_began,
+        privacy,
+        log_start,
         lanes,
         producer,
         failure: None,
@@ -80,9 +80,9 @@ pub fn send_out(
         pauses_since: None,
     };
     loop {
-        match outbound.connect(&mut link, &hello) {
+        match outbound.run_connection(&mut link, &hello) {
             Ok(()) => {}
-            Err(Error::Unavailable(why)) => bridge.status.fail(Part::Bus, &why),
+            Err(Error::Unavailable(reason)) => bridge.status.fail(Part::Bus, &reason),
             Err(error) => return Err(error),
         }
         bridge.pause()?;
@@ -91,24 +91,24 @@ pub fn send_out(
 
 impl Outbound<'_> {
     /// Serves one connection, until the usable partitions change.
-    fn connect(&mut self, link: &mut Link<BusConnect>, hello: &Hello) -> Result<(), Error> {
+    fn run_connection(&mut self, link: &mut Link<BusConnect>, hello: &Hello) -> Result<(), Error> {
         let bridge = self.bridge;
         let partitions = bridge.topic.known_partitions();
         if !partitions.leaderless.is_subset(&self.partitions.leaderless) {
             // The records that wait in the producer for a leader would leave no room for others.
             self.producer = Producer::new(&bridge.settings, &bridge.topic.name)?;
-            self.lanes.send_again(bridge.now());
+            self.lanes.requeue_in_flight(bridge.now());
         }
         (self.partitions, self.pauses_since) = (partitions, None);
         self.restore.run(bridge, &self.partitions, self.selection.is_copy())?;
         let hello = hello.clone().with_pauses(!self.partitions.leaderless.is_empty());
-        let joined = bridge.ask(link.join(hello, bridge.now()))?;
+        let joined = bridge.wait_for(link.join(hello, bridge.now()))?;
         let (session, welcome) = joined.map_err(|failure| match failure.refusal {
             Some(refusal) => Error::Refused(refusal.to_string()),
             None => Error::Unavailable(format!("cannot connect to the bus: {}", failure.why)),
         })?;
         if self.selection.is_copy() {
-            self.log_began = bridge.log_began()?.unwrap_or_default();
+            self.log_start = bridge.log_start()?.unwrap_or_default();
         }
         bridge.status.recover(Part::Bus);
         self.lanes.begin_session();

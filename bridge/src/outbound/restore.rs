@@ -1,4 +1,4 @@
-//! Finds the versions that the topic has, and that a restore has taken out of the log.
+//! Finds event versions that are in the topic, but that a restore from a backup has removed from the log.
 //!
 //! The topic is the only memory of what was sent. So before a bridge sends anything, it compares the end of each partition
 //! with the log, and reads backwards for as long as it finds lost events. After a reconnect it does so only if the newest
@@ -19,17 +19,17 @@ use crate::{
     mapping::{self, original},
 };
 
-/// Offsets that are compared at once.
+/// How many offsets are compared at once.
 const WINDOW: i64 = 2_000;
 
-/// Keys that are gathered before they are logged. Beyond it, a key may get several lines.
+/// At most this many keys are gathered before they are logged. Beyond that, a key may get several log lines.
 const KEYS_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(super) struct RestoreCheck {
     /// The newest event that is known to be sent.
     newest: Option<TopicEvent>,
-    /// The partitions that had no leader when they were to be compared.
+    /// The partitions that could not be compared because they had no leader.
     postponed: Vec<i32>,
 }
 
@@ -45,7 +45,7 @@ struct TopicEvent {
 type LostVersions = BTreeMap<Key, RangeInclusive<u64>>;
 
 impl RestoreCheck {
-    pub(super) fn note(&mut self, event: &Event) {
+    pub(super) fn record_sent(&mut self, event: &Event) {
         if self.newest.as_ref().is_none_or(|newest| newest.position < event.position) {
             let (id, key) = (event.id.clone(), event.key.clone());
             self.newest =
@@ -62,13 +62,13 @@ impl RestoreCheck {
             return Ok(());
         }
         let usable = partitions.with_leader();
-        let (due, postponed): (Vec<i32>, Vec<i32>) = unchecked.into_iter().partition(|it| usable.contains(it));
-        let comparison = Comparison { bridge, is_copy, log_began: bridge.log_began()?, reader: Reader::new(bridge)? };
-        for (partition, offsets) in bridge.topic.ranges(&due)? {
+        let (to_check, postponed): (Vec<i32>, Vec<i32>) = unchecked.into_iter().partition(|it| usable.contains(it));
+        let comparison = Comparison { bridge, is_copy, log_began: bridge.log_start()?, reader: Reader::new(bridge)? };
+        for (partition, offsets) in bridge.topic.ranges(&to_check)? {
             match comparison.report_lost(partition, offsets) {
-                Ok(kept) => newest = newest.max(kept),
-                Err(Error::Failed(why)) if !is_copy => {
-                    tracing::warn!("{why}; versions that a restore took back are not named");
+                Ok(retained) => newest = newest.max(retained),
+                Err(Error::Failed(reason)) if !is_copy => {
+                    tracing::warn!("{reason}; versions that a restore took back are not named");
                 }
                 Err(error) => return Err(error),
             }
@@ -88,15 +88,15 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     /// Reports the lost events at the end of a partition. Returns the newest one that the log has.
     fn report_lost(&self, partition: i32, mut unread: Range<i64>) -> Result<Option<TopicEvent>, Error> {
-        let (mut lost, mut newest_kept, mut has_lost) = (LostVersions::new(), None, true);
+        let (mut lost, mut newest_found, mut has_lost) = (LostVersions::new(), None, true);
         // The first read goes beyond the end that the broker has named, which may be too early.
-        let mut beyond = WINDOW;
+        let mut extra = WINDOW;
         while std::mem::take(&mut has_lost) && !unread.is_empty() {
             let start = (unread.end - WINDOW).max(unread.start);
-            // A restore takes the newest events, so all before a kept one are kept.
-            for sent in self.window(partition, start..unread.end + std::mem::take(&mut beyond))?.into_iter().rev() {
-                if self.is_kept(&sent)? {
-                    newest_kept = newest_kept.max(Some(sent));
+            // A restore removes only the newest events, so all events before one that survived are in the log too.
+            for sent in self.window(partition, start..unread.end + std::mem::take(&mut extra))?.into_iter().rev() {
+                if self.has_survived(&sent)? {
+                    newest_found = newest_found.max(Some(sent));
                     break;
                 }
                 has_lost = true;
@@ -105,14 +105,14 @@ impl Comparison<'_> {
             }
             unread.end = start;
             if lost.len() >= KEYS_MAX {
-                report(self.bridge, std::mem::take(&mut lost));
+                warn_of_lost(self.bridge, std::mem::take(&mut lost));
             }
         }
-        report(self.bridge, lost);
-        Ok(newest_kept)
+        warn_of_lost(self.bridge, lost);
+        Ok(newest_found)
     }
 
-    /// The events of this bus at these offsets, oldest first.
+    /// Reads the events that this bus has sent to these offsets, oldest first.
     fn window(&self, partition: i32, offsets: Range<i64>) -> Result<BTreeSet<TopicEvent>, Error> {
         let (mut window, bus) = (BTreeSet::new(), self.bridge.bus.name.as_str());
         self.reader.read(partition, offsets, |FetchedRecord { record, .. }| {
@@ -126,22 +126,22 @@ impl Comparison<'_> {
                     self.bridge.topic.name
                 )));
             }
-            window.extend(TopicEvent::of(&record));
+            window.extend(TopicEvent::from_record(&record));
             Ok(())
         })?;
         Ok(window)
     }
 
-    fn is_kept(&self, sent: &TopicEvent) -> Result<bool, Error> {
+    fn has_survived(&self, sent: &TopicEvent) -> Result<bool, Error> {
         if self.log_began.is_some_and(|began| sent.time < began) {
             // A log that was filled from a copy has the same events with later times.
-            return Ok(self.bridge.find(&sent.id)?.is_some_and(|event| event.version.0 == sent.version));
+            return Ok(self.bridge.find_event(&sent.id)?.is_some_and(|event| event.version.0 == sent.version));
         }
         sent.is_in_log(self.bridge)
     }
 }
 
-fn report(bridge: &Bridge, lost: LostVersions) {
+fn warn_of_lost(bridge: &Bridge, lost: LostVersions) {
     for (key, versions) in lost {
         let (first, last) = versions.into_inner();
         bridge.status.figures().reused_versions += last - first + 1;
@@ -154,8 +154,8 @@ fn report(bridge: &Bridge, lost: LostVersions) {
 }
 
 impl TopicEvent {
-    /// None for the bus's own events.
-    fn of(record: &Record) -> Option<Self> {
+    /// Returns `None` for the bus's own events.
+    fn from_record(record: &Record) -> Option<Self> {
         Some(Self {
             time: calendar::parse(record.header("ce_dacapotime")?)?.time,
             position: Position(record.header("ce_dacapoposition")?.parse().ok()?),
@@ -167,7 +167,7 @@ impl TopicEvent {
 
     /// An event that `restore --lost` brings back may have another position, and be a microsecond later.
     fn is_in_log(&self, bridge: &Bridge) -> Result<bool, Error> {
-        let found = bridge.find(&self.id)?;
+        let found = bridge.find_event(&self.id)?;
         Ok(found.is_some_and(|event| event.version.0 == self.version && event.time.0.abs_diff(self.time.0) <= 1))
     }
 }

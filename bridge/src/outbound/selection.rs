@@ -1,4 +1,4 @@
-//! Which types and values leave the bus.
+//! Selects which event types and values are sent to Kafka.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// These types, or else all.
+    /// Selects these types, or all types if `None`.
     pub fn new(types: Option<Vec<EventType>>, has_personal_values: bool) -> Self {
         Self { types, has_personal_values }
     }
@@ -45,24 +45,24 @@ impl Selection {
         names.into_iter().map(EventType::of).collect()
     }
 
-    /// Whether a delivered event stays out of the topic at this address.
+    /// Whether a delivered event must not be sent to the topic at this address.
     pub(super) fn skips(&self, event: &Event, address: &str) -> bool {
-        let is_unasked = self.types.is_none() && is_internal(&event.event_type);
-        !self.is_copy() && (is_unasked || outgoing::came_from(event, address))
+        let is_unwanted = self.types.is_none() && is_internal(&event.event_type);
+        !self.is_copy() && (is_unwanted || outgoing::came_from(event, address))
     }
 
-    /// The record of an event, without what stays home. `log` is the time of the log's first event.
+    /// Builds an event's record, without the values that must not leave the bus. `log` is the time of the log's first event.
     pub(super) fn record(&self, event: &Arc<Event>, book: &Book, bus: &str, log: WallTime) -> Record {
         let reduced = if !self.has_personal_values {
             without_personal_values(event, book)
         } else if self.is_copy() && event.key.is_reserved() && event.key.as_str() != personal::KEY {
-            // These tell of tokens and failures. A copy needs only their places.
+            // The bus's own events describe tokens and failures. A copy needs only their positions.
             Some(Event { data: Data::null(), attributes: Attributes::default(), ..Event::clone(event) })
         } else {
             None
         };
         let event = reduced.as_ref().unwrap_or(event);
-        let mut record = outgoing::record(event, bus);
+        let mut record = outgoing::encode(event, bus);
         if self.is_copy() {
             original::add(&mut record, event, log);
         }
@@ -70,13 +70,13 @@ impl Selection {
     }
 }
 
-/// The event as if everybody were forgotten, also if it is older than its declaration. None if nothing is declared.
+/// The event as if every person were forgotten, even if it predates its declaration. `None` if no personal field is declared.
 fn without_personal_values(event: &Arc<Event>, book: &Book) -> Option<Event> {
     if book.is_empty() {
         return None;
     }
     let mut separated = [Arc::clone(event)];
-    // No hash leaves, so the salts need not be secret.
+    // No hash is sent to Kafka, so the salts need not be secret.
     book.separate_all(&mut separated, &mut Salts::default());
     let [separated] = separated;
     Some(personal::without(&separated, |_| true).unwrap_or_else(|| Arc::unwrap_or_clone(separated)))

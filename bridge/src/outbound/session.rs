@@ -1,4 +1,4 @@
-//! One connection to the bus: it carries frames and reports to the lanes, and does what they want.
+//! Serves one connection to the bus: passes frames and Kafka's reports to `Lanes`, and sends the resulting records and frames.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ use crate::{
     watch::NOT_SENT_AGAIN,
 };
 
-/// Frames that are taken before anything is sent.
+/// At most this many waiting frames are handled before anything is sent.
 const FRAMES_AT_ONCE: usize = 512;
 
 /// How long open deliveries may take once the bridge was asked to end.
-const DRAIN: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A record that waits longer for its acknowledgement makes the bridge unhealthy.
-const BROKER_IS_SLOW: Duration = Duration::from_secs(10);
+const SLOW_ACK_THRESHOLD: Duration = Duration::from_secs(10);
 
 /// Within these bounds, a key pauses for as long as its partition has had no leader.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ impl Outbound<'_> {
             }
             self.send_records();
             session.send(&std::mem::take(&mut self.lanes.frames)).await;
-            if ends_at.is_some_and(|end| bridge.now() >= end || self.lanes.oldest_event().is_none()) {
+            if ends_at.is_some_and(|end| bridge.now() >= end || self.lanes.oldest_event_time().is_none()) {
                 session.leave().await;
                 return Err(Error::Interrupted);
             }
@@ -60,27 +60,27 @@ impl Outbound<'_> {
                 biased;
                 _ = ticks.tick() => {
                     self.check_producer()?;
-                    if bridge.go_on().is_err() {
-                        ends_at.get_or_insert(bridge.now() + DRAIN);
+                    if bridge.check_running().is_err() {
+                        ends_at.get_or_insert(bridge.now() + DRAIN_TIMEOUT);
                     } else if bridge.topic.known_partitions() != self.partitions {
                         session.leave().await;
                         return Ok(());
                     }
                 }
                 _ = pings.tick() => self.lanes.frames.push(Ping { nonce: 0 }.into()),
-                _ = extensions.tick() => self.lanes.extend(),
-                report = self.producer.report() => self.take_report(report),
+                _ = extensions.tick() => self.lanes.extend_deadlines(),
+                report = self.producer.next_report() => self.handle_report(report),
                 frame = session.hear() => {
-                    self.take_frame(frame)?;
+                    self.handle_frame(frame)?;
                     last_read = bridge.now();
                 }
             }
             for frame in std::iter::from_fn(|| session.hear().now_or_never()).take(FRAMES_AT_ONCE) {
-                self.take_frame(frame)?;
+                self.handle_frame(frame)?;
                 last_read = bridge.now();
             }
-            while let Some(report) = self.producer.try_report() {
-                self.take_report(report);
+            while let Some(report) = self.producer.try_next_report() {
+                self.handle_report(report);
             }
             if bridge.now().since(last_read) > heartbeat {
                 return Err(disconnected("it is silent"));
@@ -88,13 +88,13 @@ impl Outbound<'_> {
         }
     }
 
-    fn take_frame(&mut self, frame: Result<FromBus, String>) -> Result<(), Error> {
+    fn handle_frame(&mut self, frame: Result<FromBus, String>) -> Result<(), Error> {
         match frame.map_err(|why| disconnected(&why))? {
-            FromBus::Deliver(delivery) => self.lanes.delivered(delivery),
-            FromBus::Fenced(fenced) => self.lanes.fenced(&fenced),
+            FromBus::Deliver(delivery) => self.lanes.on_delivery(delivery),
+            FromBus::Fenced(fenced) => self.lanes.on_fenced(&fenced),
             FromBus::Events(notice) if notice.request == personal::NOTICE => {
-                self.book = personal::Book::default();
-                self.book.extend(&notice.events);
+                self.privacy = personal::Book::default();
+                self.privacy.extend(&notice.events);
             }
             FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.pauses_since = Some(self.bridge.now()),
             FromBus::Error(error) => return Err(disconnected(&error.message)),
@@ -106,10 +106,10 @@ impl Outbound<'_> {
 
     fn send_records(&mut self) {
         let (bridge, now) = (self.bridge, self.bridge.now());
-        while let Some(event) = self.lanes.take_due(now) {
+        while let Some(event) = self.lanes.take_ready(now) {
             if self.selection.skips(&event, &bridge.topic.address) {
                 bridge.status.figures().skipped += 1;
-                self.lanes.reported(event.key.clone(), &Outcome::Acknowledged, now);
+                self.lanes.on_outcome(event.key.clone(), &Outcome::Acknowledged, now);
             } else if let Some(partition) =
                 self.partitions.leaderless_for(event.key.as_str().as_bytes(), &bridge.settings)
             {
@@ -117,19 +117,19 @@ impl Outbound<'_> {
                 let pause = self.pauses_since.map(|since| now.since(since).clamp(PAUSE_MIN, PAUSE_MAX));
                 self.lanes.hold(&event.key, reason, pause);
             } else {
-                self.restore.note(&event);
+                self.restore.record_sent(&event);
                 self.producer.send(
-                    &self.selection.record(&event, &self.book, &bridge.bus.name, self.log_began),
+                    &self.selection.record(&event, &self.privacy, &bridge.bus.name, self.log_start),
                     event.key.clone(),
                 );
             }
         }
     }
 
-    fn take_report(&mut self, Report { tag: key, outcome, place }: Report<Key>) {
+    fn handle_report(&mut self, Report { tag: key, outcome, location }: Report<Key>) {
         let status = &self.bridge.status;
-        if let Some((partition, offset)) = place {
-            let lost = status.figures().ends.acknowledged(partition, offset);
+        if let Some((partition, offset)) = location {
+            let lost = status.figures().ends.on_acknowledged(partition, offset);
             if let Some(lost) = lost {
                 status.report_truncated(&self.bridge.topic.name, partition, lost, NOT_SENT_AGAIN);
             }
@@ -142,7 +142,7 @@ impl Outbound<'_> {
             Outcome::Failed(why) => self.failure = Some(why.clone()),
             Outcome::Refused(_) => {}
         }
-        if let Some(reason) = self.lanes.reported(key, &outcome, self.bridge.now()) {
+        if let Some(reason) = self.lanes.on_outcome(key, &outcome, self.bridge.now()) {
             status.figures().refused += 1;
             tracing::error!("{reason}; the key's later events wait");
         }
@@ -151,13 +151,13 @@ impl Outbound<'_> {
     fn check_producer(&mut self) -> Result<(), Error> {
         let (status, now) = (&self.bridge.status, self.bridge.status.now());
         if let Some(why) = self.producer.renew_if_broken()? {
-            self.lanes.send_again(now.monotonic);
+            self.lanes.requeue_in_flight(now.monotonic);
             self.failure = Some(why);
         }
-        let oldest = self.lanes.oldest_event();
+        let oldest = self.lanes.oldest_event_time();
         status.figures().oldest_delivery =
             Duration::from_micros(now.wall.0.saturating_sub(oldest.unwrap_or(now.wall).0));
-        let is_slow = self.lanes.waiting_since().is_some_and(|since| now.monotonic.since(since) > BROKER_IS_SLOW);
+        let is_slow = self.lanes.waiting_since().is_some_and(|since| now.monotonic.since(since) > SLOW_ACK_THRESHOLD);
         let failure = self.failure.as_deref().filter(|_| oldest.is_some());
         match failure.or(is_slow.then_some("Kafka does not acknowledge records")) {
             Some(why) => status.fail(Part::Producer, &format!("cannot write to {}: {why}", self.bridge.topic.name)),
@@ -167,6 +167,6 @@ impl Outbound<'_> {
     }
 }
 
-fn disconnected(why: &str) -> Error {
-    Error::Unavailable(format!("the connection to the bus has ended: {why}"))
+fn disconnected(reason: &str) -> Error {
+    Error::Unavailable(format!("the connection to the bus has ended: {reason}"))
 }
