@@ -24,7 +24,7 @@ use crate::{
     verify::VerifyArguments,
 };
 
-/// What `--version` says behind the name.
+/// What `--version` prints after the name.
 pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("DACAPO_ORIGIN"), ")");
 
 /// Dacapo is an event bus for event-sourced services, with a deterministic simulator that finds their bugs before
@@ -138,7 +138,7 @@ pub(crate) enum Verb {
 }
 
 impl Verb {
-    /// Whether it may open a store itself, and starts no logging of its own.
+    /// Whether the verb may open a store itself, and starts no logging of its own.
     pub(crate) const fn opens_a_store_without_logging(&self) -> bool {
         matches!(
             self,
@@ -185,8 +185,8 @@ impl EngineName {
         }
     }
 
-    /// The one engine that is meant for this seed.
-    pub(crate) const fn of(self, seed: u64) -> Engine {
+    /// The engine that runs this seed.
+    pub(crate) const fn for_seed(self, seed: u64) -> Engine {
         self.engines().of(seed)
     }
 }
@@ -541,22 +541,21 @@ pub(crate) struct CompletionsArguments {
 }
 
 impl Arguments {
-    /// Parses the command line of this process. A negated term of a filter (`-key:acc-7`, `-"rent"`) begins like a
-    /// flag; its colon or quotation mark distinguishes it, and it is passed on in the filter's other spelling
-    /// (`!key:acc-7`).
+    /// Parses the command line of this process. A negated filter term (`-key:acc-7`, `-"rent"`) looks like a flag. It is
+    /// recognised by its colon or quotation mark, and rewritten to the filter's other spelling (`!key:acc-7`).
     pub(crate) fn read() -> Self {
         let respell = |argument: OsString| match argument.to_str().and_then(|text| text.strip_prefix('-')) {
-            Some(term) if is_term(term) => OsString::from(format!("!{term}")),
+            Some(term) if is_filter_term(term) => OsString::from(format!("!{term}")),
             _ => argument,
         };
         let words: Vec<OsString> = serviced::command_line().map(respell).collect();
-        let matches = help::as_asked_in(&words, Self::command()).try_get_matches_from(words);
+        let matches = help::with_layout(&words, Self::command()).try_get_matches_from(words);
         let matches = matches.unwrap_or_else(|error| crate::store::without_password(error).exit());
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 }
 
-fn is_term(text: &str) -> bool {
+fn is_filter_term(text: &str) -> bool {
     let field = text.split(':').next().unwrap_or_default();
     text.starts_with('"') || (text.len() > field.len() && field.bytes().all(|byte| byte.is_ascii_lowercase()))
 }
@@ -585,10 +584,10 @@ mod tests {
     #[test]
     fn a_negated_term_is_no_flag_and_a_flag_no_term() {
         for term in ["key:acc-7", "type:Pending*", "\"the rent\""] {
-            assert!(is_term(term), "{term}");
+            assert!(is_filter_term(term), "{term}");
         }
         for flag in ["-tree", "n", "-db", "-bus=http://127.0.0.1:7171", "-set", ""] {
-            assert!(!is_term(flag), "{flag}");
+            assert!(!is_filter_term(flag), "{flag}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! How a verb reaches a running bus: its address, whom to trust, and the token that it shows.
+//! How a verb reaches a running bus: its address, the certificates to trust, and the access token to send.
 
 use std::path::PathBuf;
 
@@ -25,21 +25,21 @@ pub(crate) struct ClientArguments {
 }
 
 impl ClientArguments {
-    /// The token to show, if there is one.
+    /// The access token, from `--token-file` or the environment, if there is one.
     pub(crate) fn secret(&self) -> anyhow::Result<Option<Secret>> {
-        let (text, place) = match &self.token_file {
+        let (text, origin) = match &self.token_file {
             Some(path) => (files::read(path, "a token")?, path.display().to_string()),
             None => match std::env::var(TOKEN_VARIABLE) {
                 Ok(text) if !text.trim().is_empty() => (text, TOKEN_VARIABLE.to_owned()),
                 _ => return Ok(None),
             },
         };
-        let secret = text.trim().parse().map_err(|error| Usage::error(format!("{place}: {error}")))?;
+        let secret = text.trim().parse().map_err(|error| Usage::error(format!("{origin}: {error}")))?;
         Ok(Some(secret))
     }
 
-    /// How to connect to the buses at these addresses, which have commas between them: `ws://`, `http://` or nothing
-    /// before `host:port` for plain text, `wss://` or `https://` for TLS.
+    /// Returns a connector for each of these comma-separated addresses. `ws://`, `http://` or a bare `host:port` means plain
+    /// text, and `wss://` or `https://` means TLS.
     pub(crate) fn connectors(&self, urls: &str) -> anyhow::Result<Vec<BusConnect>> {
         let roots = self.tls_ca.clone().map_or(TlsRoots::System, TlsRoots::File);
         BusAddress::list(urls).map_err(usage)?.iter().map(|at| BusConnect::at(at, &roots).map_err(usage)).collect()
@@ -50,14 +50,14 @@ impl ClientArguments {
         Ok(self.connectors(urls)?.iter().map(BusConnect::host).collect::<Vec<_>>().join(","))
     }
 
-    /// How to connect to the bus that leads now.
-    pub(crate) fn connector(&self, urls: &str) -> anyhow::Result<BusConnect> {
+    /// Returns the connector of the bus that is the leader now.
+    pub(crate) fn leader_connector(&self, urls: &str) -> anyhow::Result<BusConnect> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let leader = runtime.block_on(find_leader(self.connectors(urls)?));
         leader.with_context(|| format!("none of the buses at {urls} leads; check the addresses, and the buses' logs"))
     }
 
-    /// The bus at this address, asked over HTTP.
+    /// An HTTP client for the bus at this address.
     pub(crate) fn bus(&self, url: &str) -> anyhow::Result<Client> {
         let mut client = Client::builder(url);
         if let Some(secret) = self.secret()? {

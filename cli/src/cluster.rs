@@ -26,8 +26,8 @@ use crate::{
 
 /// How long the database may take to open a log, or to accept a loss.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// How often a bus that starts before its database tries again.
-pub(crate) const RETRY: Duration = Duration::from_millis(500);
+/// The pause between attempts of a bus that starts before its database.
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// `accept-loss`
 #[derive(Debug, Args)]
@@ -45,39 +45,39 @@ pub(crate) async fn join(
     address: &Address,
     settings: &ClusterSettings,
     no_create: bool,
-    demands_tokens: bool,
+    needs_tokens: bool,
     listening: SocketAddr,
     world: World,
 ) -> anyhow::Result<Member> {
     let shown = address.to_string();
-    if let Some(restore) = once_reachable(|| Postgres::unfinished_restore(address)).await? {
+    if let Some(restore) = when_reachable(|| Postgres::unfinished_restore(address)).await? {
         return Err(wrong_store::unfinished(restore, &shown));
     }
-    let is_missing = once_reachable(|| Postgres::is_missing(address)).await?;
+    let is_missing = when_reachable(|| Postgres::is_missing(address)).await?;
     if is_missing {
-        production::check_creation(&shown, no_create, demands_tokens)?;
+        production::check_creation(&shown, no_create, needs_tokens)?;
     }
-    let replication = once_reachable(|| Postgres::replication_at(address)).await?;
+    let replication = when_reachable(|| Postgres::replication_at(address)).await?;
     if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
         return Err(Usage::error(format!(
             "{risk}; see docs/guides/cluster.md for safe settings, or add --allow-asynchronous"
         )));
     }
-    let database = once_reachable(|| Postgres::open(address)).await?;
+    let database = when_reachable(|| Postgres::open(address)).await?;
     if is_missing {
         wrong_store::announce_new(&shown);
     }
     let mut config = Config::with_lease(settings.advertised(listening), settings.lease);
     config.allow_asynchronous = settings.allow_asynchronous;
     config.ignore_database_clock = settings.ignore_database_clock;
-    // Only the build of the tests has bugs to plant.
+    // Only test builds have bugs that can be planted.
     if let Some(bug) = std::env::var("DACAPO_PLANTED_BUG").ok().filter(|name| planted::BUILT_IN && !name.is_empty()) {
         config.planted = Planted::bug(bug.parse::<planted::Bug>().map_err(Usage::error)?);
     }
     Ok(Member::new(Arc::new(database), world, config))
 }
 
-/// Lets the buses of a halted log go on.
+/// Runs `dacapo accept-loss`, which lets the buses of a halted log continue.
 pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) -> anyhow::Result<Exit> {
     #[derive(Serialize)]
     struct LossLine {
@@ -85,9 +85,9 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
     }
     let address = Address::parse(&arguments.store).map_err(store::cli_error)?;
     let holder = production::world("operator").entropy.next_u64();
-    let accepting = in_time(async {
+    let accepting = with_deadline(async {
         let database = Postgres::open_existing(&address).await?;
-        // Buses that have run through a restore do not open the log again.
+        // Buses that kept running during a restore do not open the log again, so the restore is detected here.
         if database.row().await?.lost.is_some() {
             database.notice_restore().await?;
         }
@@ -111,23 +111,23 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
     Ok(Exit::Passed)
 }
 
-/// Repeats a call for as long as the database is away.
-async fn once_reachable<T, F: Future<Output = Result<T, StoreError>>>(call: impl Fn() -> F) -> anyhow::Result<T> {
+/// Repeats a call for as long as the database is unreachable.
+async fn when_reachable<T, F: Future<Output = Result<T, StoreError>>>(call: impl Fn() -> F) -> anyhow::Result<T> {
     let mut last_reason = String::new();
     loop {
-        let reason = match in_time(Box::pin(call())).await {
+        let reason = match with_deadline(Box::pin(call())).await {
             Err(StoreError::Io(reason)) => reason,
-            answer => return answer.map_err(store::cli_error),
+            result => return result.map_err(store::cli_error),
         };
         if reason != last_reason {
             tracing::warn!(reason, "the bus waits for its database");
             last_reason = reason;
         }
-        sleep(RETRY).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
-    let late = format!("the database did not respond within {DEADLINE:?}; a synchronous replica may be missing");
-    timeout(DEADLINE, work).await.unwrap_or(Err(StoreError::Io(late)))
+async fn with_deadline<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+    let message = format!("the database did not respond within {DEADLINE:?}; a synchronous replica may be missing");
+    timeout(DEADLINE, work).await.unwrap_or(Err(StoreError::Io(message)))
 }

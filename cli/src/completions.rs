@@ -1,4 +1,4 @@
-//! Completion scripts and the manual page, both made from the command line's own types.
+//! Completion scripts and the manual page, both generated from the types of the command line.
 
 use clap::CommandFactory as _;
 use clap_complete::generate;

@@ -1,4 +1,4 @@
-//! `dacapo copy`: a store into a new one, between files and databases in any direction.
+//! `dacapo copy`: copies a store into a new one. Each of the two may be a SQLite file or a PostgreSQL log.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -19,7 +19,7 @@ const HELP: &str = "\
 The copy contains the events, completions, services and lanes of one moment, and ends with the same head. No bus can use it before it is complete. To move a log, stop its buses first: what they accept later is not copied.";
 
 /// The time between two lines of progress.
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// `copy`
 #[derive(Debug, Args)]
@@ -33,7 +33,7 @@ pub(crate) struct CopyArguments {
     to: PathBuf,
 }
 
-/// For a program.
+/// The result, for `--json`.
 #[derive(Serialize)]
 struct CopyLine {
     from: String,
@@ -50,15 +50,15 @@ struct CopyLine {
 pub(crate) fn run(terminal: &Terminal, CopyArguments { from, to }: &CopyArguments) -> anyhow::Result<Exit> {
     crate::wrong_store::check_source(from)?;
     let interrupt = Interrupt::listen()?;
-    let mut silent = Stopwatch::start();
+    let mut since_progress = Stopwatch::start();
     let outcome = copy::copy(from, to, &mut |reached, end| {
-        if silent.elapsed() >= PROGRESS_EVERY {
+        if since_progress.elapsed() >= PROGRESS_INTERVAL {
             terminal.note(format_args!("{} of {} events", grouped(reached.0), grouped(end.0)));
-            silent = Stopwatch::start();
+            since_progress = Stopwatch::start();
         }
-        !interrupt.asked()
+        !interrupt.is_set()
     });
-    if outcome.is_err() && interrupt.asked() {
+    if outcome.is_err() && interrupt.is_set() {
         terminal.note("interrupted: there is no copy that a bus could use; the same command begins anew");
         return Ok(Exit::Interrupted);
     }

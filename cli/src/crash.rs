@@ -1,6 +1,6 @@
 //! `dacapo crash`: runs of the store on a simulated disk whose power fails.
 //!
-//! A run takes about a millisecond, so threads take them in blocks and only sums are printed. Failures are printed with
+//! A run takes about a millisecond, so threads take runs in blocks and only totals are printed. Failures are printed with
 //! their seed and the command that repeats them. The same seeds give the same sums and the same fingerprint, whatever
 //! the number of threads.
 
@@ -32,10 +32,10 @@ use crate::{
 /// The first seed unless `--seed` names one.
 const FIRST_SEED: Seed = Seed(1);
 
-/// Runs that a thread does before it reports and checks for Ctrl-C.
-const BLOCK: u64 = 64;
+/// How many runs a thread does before it reports and checks for Ctrl-C.
+const BLOCK_RUNS: u64 = 64;
 
-/// Failures that are printed one by one.
+/// At most this many failures are printed individually.
 const FAILURES_SHOWN: usize = 10;
 
 /// `crash`
@@ -64,7 +64,7 @@ pub(crate) struct CrashArguments {
     jobs: Option<u64>,
 }
 
-/// The sums over many runs.
+/// Totals over many runs. `kept`, `noticed` and `broken` count verdicts; the other counters sum fields of `CrashOutcome`.
 #[derive(Debug, Default, Serialize)]
 struct Sums {
     runs: u64,
@@ -82,7 +82,7 @@ struct Sums {
     beside_backups: u64,
     migrations: u64,
     harm: u64,
-    /// The broken promise by seed.
+    /// What each failing seed has broken.
     #[serde(skip)]
     failures: BTreeMap<u64, String>,
     #[serde(skip)]
@@ -92,8 +92,8 @@ struct Sums {
 }
 
 impl Sums {
-    /// Takes the run at this place of the order.
-    fn take(&mut self, place: u64, outcome: CrashOutcome) {
+    /// Adds the outcome of the run with this index.
+    fn add_run(&mut self, index: u64, outcome: CrashOutcome) {
         self.runs += 1;
         self.lives += u64::from(outcome.lives);
         self.power_cuts += u64::from(outcome.cuts);
@@ -106,8 +106,8 @@ impl Sums {
         self.beside_backups += u64::from(outcome.beside_backups);
         self.migrations += u64::from(outcome.migrations);
         self.harm += outcome.harm;
-        // A sum, so that it does not depend on which thread is first.
-        self.fingerprint = self.fingerprint.wrapping_add(digest_of(place, &outcome.fingerprint));
+        // Addition is commutative, so the result does not depend on which thread finishes first.
+        self.fingerprint = self.fingerprint.wrapping_add(digest_of(index, &outcome.fingerprint));
         match &outcome.verdict {
             Verdict::Kept => self.kept += 1,
             Verdict::Noticed(_) => self.noticed += 1,
@@ -119,7 +119,7 @@ impl Sums {
         self.last = Some((outcome.seed, outcome.verdict));
     }
 
-    fn add(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         self.runs += other.runs;
         self.kept += other.kept;
         self.noticed += other.noticed;
@@ -160,7 +160,7 @@ struct SummaryLine<'a> {
     runs_per_s: f64,
 }
 
-/// Runs them.
+/// Runs `dacapo crash`.
 pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Result<Exit> {
     let medium = medium(arguments.disk);
     if arguments.forget && matches!(medium, Medium::Lying | Medium::Rotting) {
@@ -171,7 +171,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
     if arguments.fork && matches!(medium, Medium::Lying | Medium::Rotting) {
         return Err(Usage::error("such a disk may lose any file; use --fork with --disk honest or --disk failing"));
     }
-    let carry_out = if arguments.fork {
+    let run_one = if arguments.fork {
         fork_run
     } else if arguments.follow {
         followed_forgetting_run
@@ -184,7 +184,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
     // One seed is one run, unless more are asked for.
     let runs = arguments.runs.unwrap_or(if arguments.seed.is_some() { 1 } else { 10_000 });
     let cores = thread::available_parallelism().map_or(1, usize::from) as u64;
-    let jobs = arguments.jobs.unwrap_or(cores).min(runs.div_ceil(BLOCK));
+    let jobs = arguments.jobs.unwrap_or(cores).min(runs.div_ceil(BLOCK_RUNS));
     let interrupt = Interrupt::listen()?;
     let watch = Stopwatch::start();
     terminal.note(format_args!(
@@ -193,7 +193,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
         arguments.disk.name(),
         count(runs, "run", "runs"),
     ));
-    let (sums, interrupted) = explore(terminal, &interrupt, (first, runs, jobs), |seed| carry_out(seed, medium));
+    let (sums, interrupted) = explore(terminal, &interrupt, (first, runs, jobs), |seed| run_one(seed, medium));
     let (exit, verdict) = match () {
         () if sums.broken > 0 => (Exit::Violated, bad("failed")),
         () if interrupted => (Exit::Interrupted, strong("interrupted")),
@@ -213,24 +213,24 @@ fn medium(disk: DiskName) -> Medium {
     }
 }
 
-/// All runs, on this many threads; and whether the user interrupted them.
+/// Does all runs on `jobs` threads. Returns their totals, and whether the user interrupted them.
 fn explore(
     terminal: &Terminal,
     interrupt: &Interrupt,
     (first, runs, jobs): (Seed, u64, u64),
-    carry_out: impl Fn(u64) -> CrashOutcome + Sync,
+    run_one: impl Fn(u64) -> CrashOutcome + Sync,
 ) -> (Sums, bool) {
     let (next, stop) = (AtomicU64::new(0), AtomicBool::new(false));
     let (sender, receiver) = mpsc::channel::<Sums>();
     let work = |sender: mpsc::Sender<Sums>| {
         while !stop.load(Ordering::Relaxed) {
-            let begin = next.fetch_add(BLOCK, Ordering::Relaxed);
+            let begin = next.fetch_add(BLOCK_RUNS, Ordering::Relaxed);
             if begin >= runs {
                 return;
             }
             let mut sums = Sums::default();
-            for place in begin..(begin + BLOCK).min(runs) {
-                sums.take(place, carry_out(first.plus(place).0));
+            for index in begin..(begin + BLOCK_RUNS).min(runs) {
+                sums.add_run(index, run_one(first.plus(index).0));
             }
             if sender.send(sums).is_err() {
                 return;
@@ -247,16 +247,16 @@ fn explore(
         drop(sender);
         loop {
             match receiver.recv_timeout(Duration::from_millis(100)) {
-                Ok(sums) => total.add(sums),
+                Ok(sums) => total.merge(sums),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            if interrupt.asked() {
+            if interrupt.is_set() {
                 stop.store(true, Ordering::Relaxed);
             }
-            let standing =
-                ProgressState { done: total.runs, of: Some(runs), failed: total.broken, ..ProgressState::default() };
-            progress.show(terminal, &standing);
+            let state =
+                ProgressState { done: total.runs, total: Some(runs), failed: total.broken, ..ProgressState::default() };
+            progress.show(terminal, &state);
         }
     });
     progress.finish();

@@ -21,7 +21,7 @@ pub(crate) enum Exit {
     Failed = 70,
     /// A bus's store is gone, or its restore is unfinished. A restart does not help.
     StoreGone = 72,
-    /// The bus refuses a service or a following backup, and only a person can help.
+    /// The bus refuses a service or a following backup, and an operator must act.
     Refused = 77,
     /// Ctrl-C.
     Interrupted = 130,
@@ -51,7 +51,7 @@ impl From<Exit> for ExitCode {
 
 impl Exit {
     /// The code for an error: a [`Usage`] anywhere in its chain is something that the user can correct.
-    pub(crate) fn of(error: &anyhow::Error) -> Self {
+    pub(crate) fn from_error(error: &anyhow::Error) -> Self {
         match error {
             _ if error.chain().any(<dyn std::error::Error>::is::<Usage>) => Self::Usage,
             _ if error.is::<StoreGone>() => Self::StoreGone,
@@ -116,8 +116,8 @@ mod tests {
 
     #[test]
     fn a_mistake_of_the_caller_is_distinguished_from_one_of_ours() {
-        assert_eq!(Exit::of(&Usage::error("give a seed")), Exit::Usage);
-        assert_eq!(Exit::of(&Usage::error("give a seed").context("reading the plan")), Exit::Usage);
-        assert_eq!(Exit::of(&anyhow::anyhow!("the port is taken")), Exit::Failed);
+        assert_eq!(Exit::from_error(&Usage::error("give a seed")), Exit::Usage);
+        assert_eq!(Exit::from_error(&Usage::error("give a seed").context("reading the plan")), Exit::Usage);
+        assert_eq!(Exit::from_error(&anyhow::anyhow!("the port is taken")), Exit::Failed);
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn read(path: &Path, what: &str) -> anyhow::Result<String> {
     text.map_err(|why| Usage::error(format!("cannot read {what} in {}: {why}", path.display())))
 }
 
-/// Writes what comes from a store, for nobody who may not read that store.
+/// Writes data that comes from `store` to a file that only those who may read the store can read.
 pub(crate) fn write_like(store: &Path, path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     dacapo_backends::location::create_like(store, path)?.write_all(content.as_ref())
 }

@@ -1,4 +1,4 @@
-//! `dacapo fork` and `dacapo join`: new stores from old ones.
+//! `dacapo fork` copies a store up to a moment into a new one. `dacapo join` merges two stores into a new one.
 
 use std::path::{Path, PathBuf};
 
@@ -61,13 +61,13 @@ pub(crate) struct JoinArguments {
 pub(crate) fn fork(terminal: &Terminal, arguments: ForkArguments) -> anyhow::Result<Exit> {
     let ForkArguments { store, to, at, redeliver, timers, keep_tokens, personal } = arguments;
     wrong_store::check_source(&store)?;
-    let how = ForkOptions { at, redeliver, timers, keep_tokens, personal };
-    let Some(made) = making(&to, |target| forks::fork(&mut Source::open(&store)?, target, &how))? else {
+    let options = ForkOptions { at, redeliver, timers, keep_tokens, personal };
+    let Some(fork) = write_store(&to, |target| forks::fork(&mut Source::open(&store)?, target, &options))? else {
         return Ok(Exit::Interrupted);
     };
-    // Otherwise nothing runs again that has led to the original's later calls.
-    let original = (redeliver || timers).then_some((store.as_path(), Position(made.events)));
-    print_summary(terminal, "forked", &to, &made, &OldCalls::of_store(&to, original)?);
+    // Without these flags, nothing that led to the original's later calls runs again.
+    let original = (redeliver || timers).then_some((store.as_path(), Position(fork.events)));
+    print_summary(terminal, "forked", &to, &fork, &OldCalls::in_store(&to, original)?);
     if personal {
         terminal.note("the original and its backups still hold the values in clear");
         if !(redeliver && keep_tokens) {
@@ -83,10 +83,10 @@ pub(crate) fn join(terminal: &Terminal, arguments: &JoinArguments) -> anyhow::Re
     wrong_store::check_source(first)?;
     wrong_store::check_source(second)?;
     let conflicts =
-        match making(output, |target| forks::join(&mut [Source::open(first)?, Source::open(second)?], target))? {
+        match write_store(output, |target| forks::join(&mut [Source::open(first)?, Source::open(second)?], target))? {
             None => return Ok(Exit::Interrupted),
             Some(Ok(made)) => {
-                print_summary(terminal, "joined", output, &made, &OldCalls::of_store(output, None)?);
+                print_summary(terminal, "joined", output, &made, &OldCalls::in_store(output, None)?);
                 return Ok(Exit::Passed);
             }
             Some(Err(conflicts)) => conflicts,
@@ -107,24 +107,24 @@ pub(crate) fn join(terminal: &Terminal, arguments: &JoinArguments) -> anyhow::Re
     Ok(Exit::Differ)
 }
 
-/// None after Ctrl-C.
-fn making<T>(path: &Path, make: impl FnOnce(&Target<'_>) -> Result<T, StoreError>) -> anyhow::Result<Option<T>> {
+/// Calls `make` to write a new store at `path`. Returns `None` if Ctrl-C interrupts it.
+fn write_store<T>(path: &Path, make: impl FnOnce(&Target<'_>) -> Result<T, StoreError>) -> anyhow::Result<Option<T>> {
     let (interrupt, now) = (Interrupt::listen()?, SystemClock::new().now().wall);
-    match make(&Target { path, options: Options::default(), now, go_on: &|| !interrupt.asked() }) {
-        Err(_) if interrupt.asked() => Ok(None),
+    match make(&Target { path, options: Options::default(), now, go_on: &|| !interrupt.is_set() }) {
+        Err(_) if interrupt.is_set() => Ok(None),
         made => made.map(Some).map_err(cli_error),
     }
 }
 
-fn print_summary(terminal: &Terminal, done: &str, path: &Path, made: &Made, old_calls: &OldCalls) {
-    let (Made { events, head, origin, completions, open, voided, .. }, path) = (made, path.display().to_string());
+fn print_summary(terminal: &Terminal, verb: &str, path: &Path, result: &Made, old_calls: &OldCalls) {
+    let (Made { events, head, origin, completions, open, voided, .. }, path) = (result, path.display().to_string());
     let object = json!({
         "path": path, "events": events, "completions": completions, "open": open, "voided": voided,
         "head": head.to_string(), "origin": origin, "old_calls": old_calls,
     });
-    terminal.object(done, &object);
+    terminal.object(verb, &object);
     let (events, completions) = (count(*events, "event", "events"), count(*completions, "completion", "completions"));
-    terminal.line(format_args!("{} {path} holds {events} and {completions}, and is checked", good(done)));
+    terminal.line(format_args!("{} {path} holds {events} and {completions}, and is checked", good(verb)));
     for parent in &origin.from {
         terminal.line(format_args!("  from {} up to {}", parent.store, parent.head));
     }

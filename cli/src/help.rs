@@ -1,7 +1,7 @@
-//! The layout of the help. The texts are the comments of the command line's types.
+//! The layout of the help. Its texts are the doc comments of the command line's types.
 //!
 //! * `--help` and `help COMMAND` show everything: verbs in groups, and the flags of a simulation by task.
-//! * `-h` fits a screen of 80 columns and 24 lines. `short` says what it keeps.
+//! * `-h` fits a screen of 80 columns and 24 lines. The module `short` chooses what it keeps.
 //! * `reference` writes the same definitions into the manual.
 //!
 //! Both layouts accept the same command lines.
@@ -16,7 +16,7 @@ use std::{ffi::OsString, fmt::Write as _};
 
 use clap::Command;
 
-/// The place of a flag that comes after all others but `--help`.
+/// The display order of a flag that comes after all others except `--help`.
 pub(crate) const LAST: usize = 998;
 
 /// The groups, each with its verbs. `serviced` is in none, since it is only for those who come from the old platform.
@@ -31,7 +31,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Set up", &["doctor", "token", "completions", "man"]),
 ];
 
-/// The flags of `sim` by task, each with its name in the code.
+/// The flags of `sim`, grouped by task. Each flag is given by its field name.
 const TASKS: &[(&str, &[&str])] = &[
     (
         "What to simulate",
@@ -79,27 +79,27 @@ const EXAMPLES: &str = r#"Examples:
 /// Wide enough for the longest verb.
 const VERB_WIDTH: usize = 11;
 
-const OPENING: &str = "{about-with-newline}\n{usage-heading} {usage}\n";
+const TEMPLATE_START: &str = "{about-with-newline}\n{usage-heading} {usage}\n";
 
-/// Gives the command the layout that these words ask for. Clap has only one template and one set of headings for both.
-pub(crate) fn as_asked_in(words: &[OsString], command: Command) -> Command {
+/// Applies the full or the short layout, as the arguments ask. Clap has only one template and one set of headings for both.
+pub(crate) fn with_layout(words: &[OsString], command: Command) -> Command {
     let asks_for_all = words.iter().any(|word| word == "--help" || word == "help");
-    if asks_for_all { in_full(command) } else { short::for_one_screen(command) }
+    if asks_for_all { full_layout(command) } else { short::short_layout(command) }
 }
 
-fn in_full(command: Command) -> Command {
+fn full_layout(command: Command) -> Command {
     let header = *command.get_styles().get_header();
-    let groups: String = GROUPS.iter().map(|(title, verbs)| described(&command, title, verbs)).collect();
-    let template = format!("{OPENING}{groups}\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    let groups: String = GROUPS.iter().map(|(title, verbs)| format_group(&command, title, verbs)).collect();
+    let template = format!("{TEMPLATE_START}{groups}\n{header}Options:{header:#}\n{{options}}{{after-help}}");
     command.help_template(template).mut_subcommands(|verb| match verb.get_name() {
-        "sim" => by_task(verb, &[]).after_help(EXAMPLES),
-        "replay" | "shrink" | "blame" => by_task(verb, &[CAMPAIGN, RESULTS]),
+        "sim" => group_by_task(verb, &[]).after_help(EXAMPLES),
+        "replay" | "shrink" | "blame" => group_by_task(verb, &[CAMPAIGN, RESULTS]),
         _ => verb,
     })
 }
 
-/// A group of verbs, each with its sentence.
-fn described(command: &Command, title: &str, verbs: &[&str]) -> String {
+/// Formats a group of verbs, each with its description.
+fn format_group(command: &Command, title: &str, verbs: &[&str]) -> String {
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
     let mut text = format!("\n{header}{title}:{header:#}\n");
     for verb in verbs {
@@ -111,10 +111,10 @@ fn described(command: &Command, title: &str, verbs: &[&str]) -> String {
 }
 
 /// Puts the flags of a verb under the headings of their tasks.
-fn by_task(mut verb: Command, left_out: &[&str]) -> Command {
+fn group_by_task(mut verb: Command, left_out: &[&str]) -> Command {
     for (task, flags) in TASKS.iter().filter(|(task, _)| !left_out.contains(task)) {
-        for (place, flag) in flags.iter().enumerate() {
-            verb = verb.mut_arg(flag, |flag| flag.help_heading(*task).display_order(place));
+        for (index, flag) in flags.iter().enumerate() {
+            verb = verb.mut_arg(flag, |flag| flag.help_heading(*task).display_order(index));
         }
     }
     verb

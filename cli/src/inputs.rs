@@ -1,4 +1,5 @@
-//! What a subject is run with besides its plan, and how that differs from what a failure was found with.
+//! Digests of what a simulation depends on besides its plan (files, programs, images, variables), to report what has
+//! changed since a failure was found.
 
 use std::{env, fmt, fs, path::Path};
 
@@ -8,51 +9,51 @@ use dacapo_harness::{
     plan::ImagePin,
 };
 
-use crate::{scenario_files, sim_command::some_of, subject::Subject};
+use crate::{scenario_files, sim_command::list_some, subject::Subject};
 
-/// The digests of its inputs, as they are now.
-pub(crate) fn of(subject: &Subject) -> Inputs {
+/// The digests of a subject's inputs, as they are now.
+pub(crate) fn digests(subject: &Subject) -> Inputs {
     let mut inputs = Inputs::default();
-    let mut files = scenario_files::named(subject);
+    let mut files = scenario_files::paths(subject);
     if let Subject::Programs(programs) = subject {
         let (surroundings, executables) = (programs.surroundings(), programs.executables());
         files.retain(|file| !executables.contains(file));
         files.extend(surroundings.sources);
-        let by_name = |file: &Path| (file.file_name().unwrap_or_default().display().to_string(), of_file(file));
+        let by_name = |file: &Path| (file.file_name().unwrap_or_default().display().to_string(), file_hash(file));
         inputs.executables = executables.iter().map(|file| by_name(file)).collect();
-        let of_image = |pin: ImagePin| Some(format!("{:08x}", digest_of(0, &(pin.layers, pin.settings)) >> 32));
-        inputs.images = programs.images().into_iter().map(|(service, pin)| (service, of_image(pin))).collect();
-        let of_link = |path: &Path| Some(format!("{:08x}", digest_of(0, &fs::read_link(path).ok()) >> 32));
-        inputs.files = programs.links_and_empty_folders().iter().map(|path| (name(path), of_link(path))).collect();
+        let image_hash = |pin: ImagePin| Some(format!("{:08x}", digest_of(0, &(pin.layers, pin.settings)) >> 32));
+        inputs.images = programs.images().into_iter().map(|(service, pin)| (service, image_hash(pin))).collect();
+        let link_hash = |path: &Path| Some(format!("{:08x}", digest_of(0, &fs::read_link(path).ok()) >> 32));
+        inputs.files = programs.links_and_empty_folders().iter().map(|path| (name(path), link_hash(path))).collect();
         // `PWD` only says where the project is.
         let variables = programs.compose_settings().variables.into_iter().filter(|name| name != "PWD");
-        inputs.variables = variables.map(|name| (name.clone(), of_variable(&name))).collect();
+        inputs.variables = variables.map(|name| (name.clone(), variable_hash(&name))).collect();
     }
-    inputs.files.extend(files.iter().map(|file| (name(file), of_file(file))));
+    inputs.files.extend(files.iter().map(|file| (name(file), file_hash(file))));
     inputs
 }
 
-/// How a file is called among the inputs.
+/// The name under which a file is listed among the inputs.
 pub(crate) fn name(file: &Path) -> String {
     file.strip_prefix(".").unwrap_or(file).display().to_string()
 }
 
-fn of_file(file: &Path) -> Option<String> {
-    let dropped_bits = if holds_variables(file) { 48 } else { 32 };
+fn file_hash(file: &Path) -> Option<String> {
+    let dropped_bits = if is_env_file(file) { 48 } else { 32 };
     fs::read(file).ok().map(|bytes| format!("{:08x}", digest_of(0, &bytes) >> dropped_bits))
 }
 
-/// Whether it is called as `.env`, `prod.env` or `.env.local` are.
-fn holds_variables(file: &Path) -> bool {
+/// Whether the file has a name like `.env`, `prod.env` or `.env.local`.
+fn is_env_file(file: &Path) -> bool {
     file.file_name().is_some_and(|name| name.to_string_lossy().split('.').skip(1).any(|part| part == "env"))
 }
 
-/// A value may be a password. So many values have the same 16 bits that a search cannot single it out.
-fn of_variable(name: &str) -> Option<String> {
+/// A value may be a password, so the digest has only 16 bits. Too many values share them for a search to find the right one.
+fn variable_hash(name: &str) -> Option<String> {
     env::var(name).ok().map(|value| format!("{:04x}", digest_of(0, &(name, value)) >> 48))
 }
 
-/// The inputs that differ, each in a few words.
+/// The inputs that have changed, each described in a few words.
 #[derive(Debug, Default)]
 pub(crate) struct Differences {
     pub(crate) variables: Vec<String>,
@@ -62,10 +63,10 @@ pub(crate) struct Differences {
 }
 
 impl Differences {
-    /// Compares the present inputs of a subject with former ones.
+    /// Compares the current inputs of a subject with earlier ones.
     pub(crate) fn since(then: &Inputs, subject: &Subject) -> Self {
-        let (now, mut all) = (of(subject), Self::default());
-        // A variable or program that is no longer named has gone with a change of the file that named it.
+        let (now, mut all) = (digests(subject), Self::default());
+        // A variable or program that is no longer named is not reported, since the file that named it has changed.
         let differing = |then: &Digests, now: &Digests, what: &str, [new, gone, other]: [&str; 3]| {
             let words = then.iter().filter_map(|(name, then)| {
                 let how = match (then, now.get(name).filter(|now| *now != then)?) {
@@ -90,14 +91,14 @@ impl Differences {
             match now.files.get(name) {
                 Some(now @ Some(_)) if now != then => all.edited.push(format!("{name} differs")),
                 _ if Path::new(name).symlink_metadata().is_ok() => {}
-                _ if holds_variables(name.as_ref()) => all.variables.push(format!("{name} is missing")),
+                _ if is_env_file(name.as_ref()) => all.variables.push(format!("{name} is missing")),
                 _ => all.missing.push(format!("{name} is missing")),
             }
         }
         all
     }
 
-    /// All of them.
+    /// All differences in one list.
     pub(crate) fn all(&self) -> Vec<String> {
         [&self.variables, &self.missing, &self.edited, &self.executables].into_iter().flatten().cloned().collect()
     }
@@ -109,6 +110,6 @@ impl Differences {
 
 impl fmt::Display for Differences {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&readable(&some_of(self.all().into_iter())))
+        f.write_str(&readable(&list_some(self.all().into_iter())))
     }
 }

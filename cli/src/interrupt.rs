@@ -1,7 +1,7 @@
-//! Ctrl-C, once for the whole process.
+//! Handles Ctrl-C, with one handler for the whole process.
 //!
-//! The first one asks for an orderly end: campaigns drop the seeds that are running, servers close their connections.
-//! The second one ends the process at once.
+//! The first Ctrl-C requests an orderly end: campaigns drop the seeds that are running, servers close their connections.
+//! The second ends the process at once.
 
 use std::{
     process,
@@ -23,7 +23,7 @@ use crate::exit::Exit;
 /// Whether the user has asked the process to end.
 #[derive(Clone, Default)]
 pub(crate) struct Interrupt {
-    asked: Arc<AtomicBool>,
+    requested: Arc<AtomicBool>,
     notify: Arc<Notify>,
 }
 
@@ -38,7 +38,7 @@ impl Interrupt {
         let interrupt = Self::default();
         let handle = interrupt.clone();
         ctrlc::set_handler(move || {
-            if handle.asked.swap(true, Ordering::SeqCst) {
+            if handle.requested.swap(true, Ordering::SeqCst) {
                 process::exit(Exit::Interrupted as i32);
             }
             // This stores a permit, so a task that begins to wait later is woken too.
@@ -47,24 +47,24 @@ impl Interrupt {
         Ok(listening.insert(interrupt).clone())
     }
 
-    /// Whether it was asked for.
-    pub(crate) fn asked(&self) -> bool {
-        self.asked.load(Ordering::SeqCst)
+    /// Whether the user has requested the end of the process.
+    pub(crate) fn is_set(&self) -> bool {
+        self.requested.load(Ordering::SeqCst)
     }
 
-    /// Waits until it is asked for. One task may wait.
+    /// Waits until the user requests the end. Only one task may wait.
     pub(crate) async fn wait(&self) {
-        if !self.asked() {
+        if !self.is_set() {
             self.notify.notified().await;
         }
     }
 }
 
-/// Tells which signal has interrupted the process.
+/// Finds out which signal has interrupted the process.
 pub(crate) struct Signals([Signal; 3]);
 
 impl Signals {
-    /// It must be called in a runtime, after [`Interrupt::listen`].
+    /// Must be called in a Tokio runtime, after [`Interrupt::listen`].
     pub(crate) fn listen() -> std::io::Result<Self> {
         Ok(Self([signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?, signal(SignalKind::hangup())?]))
     }
@@ -77,28 +77,28 @@ impl Signals {
             _ = terminate.recv() => "SIGTERM",
             _ = interrupt.recv() => "SIGINT",
             _ = hangup.recv() => "SIGHUP; its terminal was closed, or somebody meant to reload it, which it cannot",
-            // It came before these were listened for.
+            // The signal came before these streams were created.
             () = tokio::time::sleep(std::time::Duration::from_millis(100)) => "a signal",
         }
     }
 }
 
-/// The time that a search has. Ctrl-C ends it, and the search tells what it has found until then.
-pub(crate) struct SearchTime {
+/// The clock of a search. After Ctrl-C it jumps past every deadline, so the search ends and reports what it has found.
+pub(crate) struct SearchClock {
     system: SystemClock,
     interrupt: Interrupt,
 }
 
-impl SearchTime {
-    /// Listens, as [`Interrupt::listen`].
+impl SearchClock {
+    /// Creates the clock, and calls [`Interrupt::listen`].
     pub(crate) fn begin() -> anyhow::Result<Self> {
         Ok(Self { system: SystemClock::default(), interrupt: Interrupt::listen()? })
     }
 }
 
-impl Clock for SearchTime {
+impl Clock for SearchClock {
     fn now(&self) -> Now {
         let now = self.system.now();
-        if self.interrupt.asked() { Now { monotonic: Timestamp(u64::MAX), ..now } } else { now }
+        if self.interrupt.is_set() { Now { monotonic: Timestamp(u64::MAX), ..now } } else { now }
     }
 }

@@ -83,7 +83,7 @@ pub fn run() -> ExitCode {
     let terminal = Terminal::new(json).in_github_if(simulates && report::github::is_job());
     // The panic hook has printed where it happened. Scripts must be able to distinguish the exit code from a verdict.
     let exit = panic::catch_unwind(AssertUnwindSafe(|| run_verb(&terminal, verb))).unwrap_or(Exit::Failed);
-    // Who keeps the output in a file must not take a part of it for all.
+    // If the output was cut short, fail, so that a caller that saves it does not mistake a part for the whole.
     let exit = if exit == Exit::Passed && terminal.is_cut_short() { Exit::Failed } else { exit };
     exit.into()
 }
@@ -140,6 +140,6 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
     };
     result.unwrap_or_else(|error| {
         terminal.error(&error);
-        Exit::of(&error)
+        Exit::from_error(&error)
     })
 }

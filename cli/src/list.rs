@@ -17,13 +17,13 @@ pub(crate) struct Item {
     pub(crate) name: String,
     /// One line.
     pub(crate) sentence: String,
-    /// Of a kind of fault, who can meet it: `bus`, `programs`.
+    /// For a kind of fault, where it can occur: `bus`, `programs`.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(crate) applies_to: &'static [&'static str],
-    /// Of a property, the kind of campaign that judges it.
+    /// For a property, the kind of campaign that judges it.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub(crate) scope: &'static str,
-    /// Of a property, when it fails that campaign.
+    /// For a property, when it fails that campaign.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub(crate) fails: &'static str,
 }

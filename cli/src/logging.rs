@@ -1,4 +1,4 @@
-//! Logging of the long-running verbs, and warnings of those that open a store, on stderr. `RUST_LOG` selects what is logged.
+//! Logs to stderr: everything that `RUST_LOG` selects for long-running verbs, and only store warnings for other verbs.
 
 use std::io::IsTerminal as _;
 
@@ -10,7 +10,7 @@ use tracing_subscriber::{
 };
 
 /// Libraries whose debug logs contain what is sent and received, tokens included.
-const LOGS_PAYLOADS: &[&str] = &["tungstenite", "tokio_tungstenite", "hyper", "hyper_util", "rustls"];
+const PAYLOAD_LOGGERS: &[&str] = &["tungstenite", "tokio_tungstenite", "hyper", "hyper_util", "rustls"];
 
 /// The library that lays out graphs logs each of its steps as `info`, under these names.
 const LAYOUT_STEPS: &[&str] = &[
@@ -34,7 +34,7 @@ pub(crate) fn start() {
     start_at(None);
 }
 
-/// For a verb that opens a store: only warnings about that, as plain lines.
+/// Starts logging for a verb that opens a store: only the store's warnings, as plain lines.
 pub(crate) fn warn_of_stores() {
     let plain =
         tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).with_target(false).without_time();
@@ -43,10 +43,10 @@ pub(crate) fn warn_of_stores() {
 
 /// Starts logging like [`start`], or from this level on.
 pub(crate) fn start_at(level: Option<&str>) {
-    let asked = level.map(EnvFilter::new).or_else(|| EnvFilter::try_from_default_env().ok());
-    let asked = asked.unwrap_or_else(|| EnvFilter::new("info"));
-    let quiet = LOGS_PAYLOADS.iter().filter_map(|library| format!("{library}=info").parse::<Directive>().ok());
-    let filter = quiet.fold(asked, EnvFilter::add_directive);
+    let requested = level.map(EnvFilter::new).or_else(|| EnvFilter::try_from_default_env().ok());
+    let requested = requested.unwrap_or_else(|| EnvFilter::new("info"));
+    let quiet = PAYLOAD_LOGGERS.iter().filter_map(|library| format!("{library}=info").parse::<Directive>().ok());
+    let filter = quiet.fold(requested, EnvFilter::add_directive);
     let steps = LAYOUT_STEPS.iter().map(|step| (*step, LevelFilter::WARN));
     // With a finer level here, libraries would ask both filters about every message that they pass on.
     let finest = filter.max_level_hint().unwrap_or(LevelFilter::TRACE);

@@ -1,4 +1,4 @@
-//! Says how many old calls may be sent again, and how old they are. Commands that make a store do so before a bus can start on it.
+//! Reports how many old calls may be sent again, and their age. Commands that create a store do so before a bus can use it.
 //!
 //! A call is sent again if the log has it without its response. It may be asked for again if the log lacks it.
 
@@ -19,11 +19,11 @@ use crate::terminal::{Terminal, count};
 /// Ends each warning about calls that are sent again.
 pub(crate) const RISK: &str = "a provider that has forgotten their idempotency keys acts twice";
 
-/// Some calls.
+/// A number of calls, with the age of the oldest.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub(crate) struct Calls {
     pub(crate) count: u64,
-    /// There may be more.
+    /// Whether `count` is only a lower bound.
     pub(crate) capped: bool,
     /// When the oldest was asked for.
     pub(crate) since: Option<WallTime>,
@@ -48,20 +48,20 @@ impl fmt::Display for Calls {
 /// The calls that services on a store may send a second time.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub(crate) struct OldCalls {
-    /// The store has them without a response.
+    /// The calls that the store has without a response.
     pub(crate) open: Calls,
-    /// Only the former log has them.
+    /// The calls that only the previous log has.
     pub(crate) missing: Calls,
 }
 
 impl OldCalls {
-    /// `former` is a store that continues this one, and the position up to which both are the same.
-    pub(crate) fn of_store(path: &Path, former: Option<(&Path, Position)>) -> Result<Self, StoreError> {
+    /// `previous` is a store that continues this one, and the position up to which both are the same.
+    pub(crate) fn in_store(path: &Path, previous: Option<(&Path, Position)>) -> Result<Self, StoreError> {
         let mut log = StoreReader::open(path)?;
         let standing = log.standing()?;
         let mut calls = Self::open_in(&mut log, &standing.services, &standing.lanes, standing.end)?;
-        if let Some((former, common)) = former
-            && let Err(error) = calls.add_missing(&mut log, former, common)
+        if let Some((previous, common)) = previous
+            && let Err(error) = calls.add_missing(&mut log, previous, common)
         {
             // A store is often replaced because it is damaged.
             tracing::warn!("the calls of the former log are not all counted: {error}");
@@ -86,16 +86,16 @@ impl OldCalls {
         Ok(Self { open, missing: Calls::default() })
     }
 
-    fn add_missing(&mut self, log: &mut dyn Reader, former: &Path, common: Position) -> Result<(), StoreError> {
-        let mut former = StoreReader::open(former)?;
-        let taken = former.standing()?.services.into_iter().flat_map(|service| service.types);
+    fn add_missing(&mut self, log: &mut dyn Reader, previous: &Path, common: Position) -> Result<(), StoreError> {
+        let mut previous = StoreReader::open(previous)?;
+        let taken = previous.standing()?.services.into_iter().flat_map(|service| service.types);
         let types: Vec<_> = taken.map(|taken| taken.event_type).filter(is_call).collect();
         if types.is_empty() {
             return Ok(());
         }
         let mut query = Query { types, cursor: Some(common), ..Query::default() };
         while query.cursor.is_some() {
-            let page = former.query(&query)?;
+            let page = previous.query(&query)?;
             // After a repair or a join, the same call has another position.
             let ids = page.events.iter().map(|call| call.id.clone()).collect();
             let known = log.look_up(&LookUp { ids, ..LookUp::default() })?.ids;

@@ -38,13 +38,13 @@ use crate::{
     token, wrong_store,
 };
 
-/// Threads that read for the bus, and as many for HTTP queries: SQLite reads in parallel, and a laptop has four cores.
+/// The number of reader threads for the bus, and also for HTTP queries. SQLite reads in parallel, and a laptop has four cores.
 const READERS: usize = 2;
 
 /// What a bus writes to.
 pub(crate) enum Store {
     File(ThreadedStore),
-    /// It is reached once the bus runs, since the database may start later.
+    /// The bus connects only once it runs, since the database may start later.
     Postgres {
         db: PathBuf,
         settings: ClusterSettings,
@@ -52,22 +52,22 @@ pub(crate) enum Store {
     },
 }
 
-/// Opens the store, or creates it if the settings allow that. If tokens are required, there must be one that may administer.
-pub(crate) fn open(db: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::Result<Store> {
+/// Opens the store, or creates it if the settings allow that. If tokens are required, one of them must be an administrator's.
+pub(crate) fn open(db: &Path, needs_tokens: bool, settings: &Settings) -> anyhow::Result<Store> {
     Ok(if location::is_address(db) {
         Store::Postgres { db: db.to_owned(), settings: settings.cluster.clone(), no_create: settings.no_create }
     } else {
-        Store::File(open_file(db, demands_tokens, settings)?)
+        Store::File(open_file(db, needs_tokens, settings)?)
     })
 }
 
-fn open_file(path: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::Result<ThreadedStore> {
+fn open_file(path: &Path, needs_tokens: bool, settings: &Settings) -> anyhow::Result<ThreadedStore> {
     let shown = location::shown(path);
     if sqlite::is_being_replaced(path) {
         return Err(wrong_store::unfinished(UnfinishedRestore::Backup, &shown));
     }
     if wrong_store::is_missing(path) {
-        check_creation(&shown, settings.no_create, demands_tokens)?;
+        check_creation(&shown, settings.no_create, needs_tokens)?;
     }
     let cache_kib = settings.store_cache_kib;
     let options = Options { writer_cache_kib: cache_kib, reader_cache_kib: cache_kib, ..Options::default() };
@@ -78,14 +78,14 @@ fn open_file(path: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::
     if let Some(restore) = store.unfinished_restore()? {
         return Err(wrong_store::unfinished(restore, &shown));
     }
-    if demands_tokens {
+    if needs_tokens {
         check_tokens(&mut store, path)?;
     }
     Ok(ThreadedStore::start(store, READERS).context("cannot start the store's threads")?.at(path))
 }
 
 fn check_tokens(store: &mut impl Reader, db: &Path) -> anyhow::Result<()> {
-    if !token::somebody_administers(store, SystemClock::new().now().wall)? {
+    if !token::has_admin_token(store, SystemClock::new().now().wall)? {
         let shown = location::shown(db);
         return Err(no_administrator(&shown, &shown));
     }
@@ -93,11 +93,11 @@ fn check_tokens(store: &mut impl Reader, db: &Path) -> anyhow::Result<()> {
 }
 
 /// Refuses to create a store if that is forbidden, or if the bus would then refuse it for its lack of tokens.
-pub(crate) fn check_creation(store: &str, no_create: bool, demands_tokens: bool) -> anyhow::Result<()> {
+pub(crate) fn check_creation(store: &str, no_create: bool, needs_tokens: bool) -> anyhow::Result<()> {
     if no_create {
         return Err(wrong_store::missing(store));
     }
-    if demands_tokens {
+    if needs_tokens {
         return Err(no_administrator(&format!("{store}, which does not exist,"), store));
     }
     Ok(())
@@ -110,14 +110,14 @@ fn no_administrator(described: &str, store: &str) -> anyhow::Error {
     ))
 }
 
-/// Checks the tokens in a database, which may just be failing over.
+/// Checks the tokens in a database, and retries while it is unreachable, such as during a failover.
 async fn await_tokens(db: &Path) -> anyhow::Result<()> {
     let check = || check_tokens(&mut StoreReader::open(db)?, db);
     loop {
         match check() {
             Err(error) if matches!(error.downcast_ref(), Some(dacapo_core::store::StoreError::Io(_))) => {
                 tracing::warn!(%error, "the bus waits for its database");
-                tokio::time::sleep(cluster::RETRY).await;
+                tokio::time::sleep(cluster::RETRY_INTERVAL).await;
             }
             checked => return checked,
         }
@@ -150,10 +150,10 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
         Store::Postgres { db, settings, no_create } => {
             let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::cli_error)?;
             let joining = async {
-                let demands_tokens = config.tokens == Tokens::Demanded;
+                let needs_tokens = config.tokens == Tokens::Demanded;
                 let member =
-                    cluster::join(&address, &settings, no_create, demands_tokens, listening, world.clone()).await?;
-                if demands_tokens {
+                    cluster::join(&address, &settings, no_create, needs_tokens, listening, world.clone()).await?;
+                if needs_tokens {
                     await_tokens(&db).await?;
                 }
                 anyhow::Ok(member)
@@ -174,9 +174,8 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     Ok(())
 }
 
-/// The runtime of a bus: its machine is one task, its connections are many. The store's threads do the rest, so that
-/// where there are two cores, one thread is enough: handing each frame from thread to thread costs more there than it
-/// gains.
+/// The runtime of a bus: one task for its state machine, and one for each connection. The store has threads of its own.
+/// So on two cores a single thread is enough: passing each frame between threads would cost more than it gains.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     let mut builder = if cores <= 2 { Builder::new_current_thread() } else { Builder::new_multi_thread() };

@@ -10,7 +10,7 @@ use serde::Serialize;
 /// The commit of a directory that is in no repository.
 const UNKNOWN: &str = "unknown";
 
-/// Where a run comes from.
+/// The git commit that a run was made with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Provenance {
     /// The commit's hash, or `unknown`.
@@ -31,7 +31,7 @@ impl Provenance {
         }
     }
 
-    /// This provenance with as much of the commit's hash as people use.
+    /// This provenance with the commit's hash abbreviated.
     pub(crate) fn short(&self) -> Self {
         Self { commit: self.commit.chars().take(12).collect(), clean: self.clean }
     }

@@ -9,8 +9,8 @@ use dacapo_sim::lua::LuaScenario;
 /// Its name on the command line.
 pub(crate) const NAME: &str = "renewals";
 
-/// Seeds take these in turn. `Inputs` has two turns, since only there do handlers derive the keys of their calls again.
-const WAYS: [BringsBack; 6] = [
+/// Seeds use these in turn. `Inputs` is listed twice, since only there do handlers derive the keys of their calls again.
+const RECOVERY_MODES: [BringsBack; 6] = [
     BringsBack::Store,
     BringsBack::Inputs,
     BringsBack::Export,
@@ -25,7 +25,7 @@ pub(crate) fn scenario() -> LuaScenario {
     LuaScenario::of(NAME, vec![service], &workload).expect("the built-in scripts load")
 }
 
-/// If the profile has restores at all, every plan gets one. Its store is then in memory, where the former one can be kept.
+/// If the profile allows restores, every plan gets one. Its store is then in memory, where the replaced store can be kept.
 pub(crate) fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Plan, String> {
     if !profile.families.contains_key(&Family::Restore) {
         return Plan::try_draw(scenario, seed, profile);
@@ -37,7 +37,7 @@ pub(crate) fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Res
         plan.mask.extend(mask);
     }
     let mut details = plan.details();
-    details.brings_back = Some(WAYS[(seed % WAYS.len() as u64) as usize]);
+    details.brings_back = Some(RECOVERY_MODES[(seed % RECOVERY_MODES.len() as u64) as usize]);
     plan.set_details(&details);
     Ok(plan)
 }

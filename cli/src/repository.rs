@@ -1,11 +1,11 @@
-//! Paths as CI servers want them: from the root of the repository, wherever in it Dacapo runs.
+//! Converts paths to the form that CI servers expect: relative to the repository's root, wherever in it Dacapo runs.
 
 use std::{
     env,
     path::{Component, Path, PathBuf},
 };
 
-/// The path of a file that is named from the working directory. None if it lies outside of the repository.
+/// Makes a path that is relative to the working directory relative to the root. `None` if it is outside the repository.
 pub(crate) fn path_of(file: &str) -> Option<String> {
     let here = env::current_dir().ok()?;
     // A job whose container has no git gets its checkout as an archive.

@@ -1,4 +1,4 @@
-//! The scenario `rolling-update`: two releases of a service that take other types. The bank has only one.
+//! The scenario `rolling-update`: two releases of a service that take different event types. The bank has only one release.
 
 use dacapo_service::lua::Script;
 use dacapo_sim::lua::LuaScenario;

@@ -8,7 +8,7 @@ use crate::{
     arguments::SearchArguments,
     exit::{Exit, Usage},
     interrupt::Interrupt,
-    sim_command::planted,
+    sim_command::planted_bug,
     stopwatch::Stopwatch,
     terminal::{Terminal, bad, count, faint, good, grouped, span, strong},
 };
@@ -22,26 +22,26 @@ With --bug and no other option, the bounds are chosen so that the bug is found.
 It exits with 0 if every property holds in every state, with 1 at the first violation (and prints a shortest way to it), and with 3 if it gave up.";
 
 /// Seconds between two lines of progress.
-const SAY_EVERY_S: f64 = 10.0;
+const PROGRESS_INTERVAL_S: f64 = 10.0;
 
-/// Runs it.
+/// Runs `dacapo search`.
 pub(crate) fn run(terminal: &Terminal, arguments: &SearchArguments) -> anyhow::Result<Exit> {
     let scope = scope(arguments)?;
     let interrupt = Interrupt::listen()?;
     terminal.line(format_args!("{} {}", strong("searching"), describe(&scope)));
     let watch = Stopwatch::start();
-    let mut said_at = 0.0;
+    let mut reported_at = 0.0;
     let report = search(scope, &mut |standing: &Standing| {
         let seconds = watch.elapsed().as_secs_f64();
-        if seconds - said_at >= SAY_EVERY_S {
-            said_at = seconds;
-            terminal.note(faint(so_far(standing, seconds)));
+        if seconds - reported_at >= PROGRESS_INTERVAL_S {
+            reported_at = seconds;
+            terminal.note(faint(format_progress(standing, seconds)));
         }
-        !interrupt.asked()
+        !interrupt.is_set()
     });
     let seconds = watch.elapsed().as_secs_f64();
     let standing = &report.standing;
-    terminal.status("searched", so_far(standing, seconds));
+    terminal.status("searched", format_progress(standing, seconds));
     terminal.status(
         "",
         format_args!(
@@ -73,16 +73,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SearchArguments) -> anyhow::R
             Exit::Violated
         }
     };
-    terminal.object("search", &object(&report.ended, standing, seconds, exit));
+    terminal.object("search", &to_json(&report.ended, standing, seconds, exit));
     Ok(exit)
 }
 
 fn scope(arguments: &SearchArguments) -> anyhow::Result<Scope> {
-    let bug = arguments.bug.as_deref().map(planted).transpose()?;
-    let real = arguments.requests > 0;
+    let bug = arguments.bug.as_deref().map(planted_bug).transpose()?;
+    let real_service = arguments.requests > 0;
     let budget = Budget {
         crashes: arguments.crashes,
-        nacks: if real { 0 } else { arguments.nacks },
+        nacks: if real_service { 0 } else { arguments.nacks },
         timeouts: arguments.timeouts,
         drops: arguments.drops,
         repeats: arguments.repeats,
@@ -92,7 +92,7 @@ fn scope(arguments: &SearchArguments) -> anyhow::Result<Scope> {
         rebuilds: arguments.rebuilds,
     };
     let scope = Scope {
-        events: if real { 0 } else { usize::from(arguments.events) },
+        events: if real_service { 0 } else { usize::from(arguments.events) },
         requests: usize::from(arguments.requests),
         keys: usize::from(arguments.keys),
         instances: usize::from(arguments.instances),
@@ -101,6 +101,7 @@ fn scope(arguments: &SearchArguments) -> anyhow::Result<Scope> {
         states_max: arguments.states_max,
         planted: bug.map_or(Planted::NONE, Planted::bug),
     };
+    // With `--bug` and the default bounds, use the bounds within which that bug is found.
     match bug {
         Some(bug)
             if (Scope { planted: Planted::NONE, states_max: Scope::default().states_max, ..scope.clone() })
@@ -139,7 +140,7 @@ fn describe(scope: &Scope) -> String {
     scope.planted.get().map_or(limits.clone(), |bug| format!("{limits}; planted: {bug}"))
 }
 
-fn so_far(standing: &Standing, seconds: f64) -> String {
+fn format_progress(standing: &Standing, seconds: f64) -> String {
     format!(
         "{}, {} in {} ({} states/s)",
         count(standing.states, "state", "states"),
@@ -164,7 +165,7 @@ fn print_finding(terminal: &Terminal, finding: &Finding) {
     }
 }
 
-fn object(ended: &SearchEnd, standing: &Standing, seconds: f64, exit: Exit) -> serde_json::Value {
+fn to_json(ended: &SearchEnd, standing: &Standing, seconds: f64, exit: Exit) -> serde_json::Value {
     let (word, finding) = match ended {
         SearchEnd::Complete => ("complete", None),
         SearchEnd::Bounded(_) => ("bounded", None),

@@ -1,4 +1,4 @@
-//! Keeps the secrets of plans out of `--json`, and says so where a plan has to leave with them.
+//! Keeps the secrets of plans out of `--json`, and warns where a plan must be written out with its secrets.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,14 @@ use dacapo_harness::secrets::{self, PlanSecrets};
 use dacapo_sim::Plan;
 use serde_json::Value;
 
-use crate::{sim_command::word, terminal::count};
+use crate::{sim_command::quote, terminal::count};
 
-/// How the scenario of programs begins, as a text of JSON. No other scenario has secrets.
-const OF_PROGRAMS: &str = "\"programs --";
+/// The start of a scenario of programs, as a JSON string. No other scenario has secrets.
+const PROGRAMS_PREFIX: &str = "\"programs --";
 
-/// A line of `--json` without secrets outside its plan, and a warning if that plan has some.
+/// Masks the secrets in a line of `--json`, except inside its plan. Also returns a warning if that plan has secrets.
 pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
-    let Some(Ok(mut object)) = line.contains(OF_PROGRAMS).then(|| serde_json::from_str::<Value>(&line)) else {
+    let Some(Ok(mut object)) = line.contains(PROGRAMS_PREFIX).then(|| serde_json::from_str::<Value>(&line)) else {
         return (line, None);
     };
     let plan = match object.get("plan").or_else(|| object.pointer("/violation/plan")) {
@@ -23,23 +23,23 @@ pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
         None if object.get("scenario").is_some() => None,
         None => return (line, None),
     };
-    let held = plan.as_ref().map(PlanSecrets::of).unwrap_or_default();
-    let warning = (!held.places.is_empty())
-        .then(|| format!("a plan in this output holds {}, since its replay needs them", held.places.join(", and ")));
+    let found = plan.as_ref().map(PlanSecrets::of).unwrap_or_default();
+    let warning = (!found.places.is_empty())
+        .then(|| format!("a plan in this output holds {}, since its replay needs them", found.places.join(", and ")));
     let original = object.clone();
-    mask("", &mut object, &held.values);
+    mask("", &mut object, &found.values);
     (if object == original { line } else { object.to_string() }, warning)
 }
 
 /// An error with its causes, without control characters and without the secrets of this command line.
 pub(crate) fn masked_error(error: &anyhow::Error) -> String {
-    let command: Vec<String> = std::env::args_os().map(|it| word(it.display())).collect();
+    let command: Vec<String> = std::env::args_os().map(|it| quote(it.display())).collect();
     let text = secrets::without(&format!("{error:#}"), &secrets::of_flags(&command.join(" ")));
     text.lines().map(readable).collect::<Vec<_>>().join("\n")
 }
 
-/// What somebody publishes who commits this plan of programs.
-pub(crate) fn what_is_committed(plan: &Plan) -> String {
+/// Describes what a user would publish by committing this plan of programs.
+pub(crate) fn commit_notice(plan: &Plan) -> String {
     let requests = plan.trial_outline().map_or(plan.operation_count(), |trial| trial.requests.len() as u64);
     let content = format!(
         "this file would commit the flags of your programs, and {} with headers and bodies",

@@ -39,7 +39,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         Some((chain, key)) => Some(Certificate::read(chain, key).map_err(|error| Usage::error(error.to_string()))?),
         None => None,
     };
-    let collector = settings.otlp.as_deref().map(collector).transpose()?;
+    let collector = settings.otlp.as_deref().map(parse_collector).transpose()?;
     let tokens = if settings.auth { Tokens::Demanded } else { Tokens::Kept };
     let (shown, is_file) = (location::shown(&db), !location::is_address(&db));
     logging::start();
@@ -115,8 +115,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     })
 }
 
-/// An OpenTelemetry collector's address.
-pub(crate) fn collector(url: &str) -> anyhow::Result<Collector> {
+/// Parses the address of an OpenTelemetry collector.
+pub(crate) fn parse_collector(url: &str) -> anyhow::Result<Collector> {
     Collector::of(url).ok_or_else(|| {
         Usage::error(format!(
             "{url:?} is not the address of a collector; use OTLP over plain HTTP, such as http://127.0.0.1:4318"
@@ -135,7 +135,7 @@ pub(crate) fn check_names(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A public address needs tokens, and TLS or a proxy that does it.
+/// Checks the settings. A public address needs tokens, and either TLS or a proxy that terminates TLS.
 pub(crate) fn check(settings: &Settings) -> anyhow::Result<()> {
     check_names(settings)?;
     let address = settings.listen;

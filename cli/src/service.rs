@@ -32,10 +32,10 @@ use crate::{
 };
 
 /// How often the script is checked for changes.
-const CHECK_SCRIPT_EVERY: Duration = Duration::from_millis(500);
+const SCRIPT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How many times in a row the script cannot be read until the log says so: while it is saved there may be no file.
-const UNREADABLE_UNTIL_LOGGED: u32 = 4;
+/// An unreadable script is logged only after this many failures in a row, since the file may be missing while it is saved.
+const READ_FAILURES_TO_LOG: u32 = 4;
 
 /// The longest that one call of a handler may take: a third of the bus's default deadline of a delivery.
 const CALL_MAX: Duration = Duration::from_secs(5);
@@ -61,7 +61,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServiceArguments) -> anyhow::
     run_script(terminal, arguments, listener.as_ref(), &ScriptFile { path: arguments.script.clone(), meaning })
 }
 
-/// Where a script is, and the meaning that the command line gives it.
+/// The path of a script, and its semantics (`Meaning`: the old platform's or the current ones) if the command line sets them.
 #[derive(Clone)]
 struct ScriptFile {
     path: PathBuf,
@@ -83,19 +83,19 @@ fn run_script(
     let bus = arguments.client.hosts(&arguments.bus)?;
     let interrupt = Interrupt::listen()?;
     let mut script = file.read().map_err(usage)?;
-    let mut former = None;
+    let mut previous = None;
     loop {
-        let instance = ScriptInstance::of(arguments, &script, &bus)?;
+        let instance = ScriptInstance::load(arguments, &script, &bus)?;
         let name = instance.service.name();
         match instance.service.meaning() {
             old if old.is_old() => tracing::info!("{}: {old}", script.file()),
-            of_today => tracing::debug!("{}: {of_today}", script.file()),
+            current => tracing::debug!("{}: {current}", script.file()),
         }
-        match former.replace(name.clone()) {
+        match previous.replace(name.clone()) {
             None => instance.announce(terminal, listener)?,
-            Some(former) if former != name => tracing::warn!(
-                "the script registers as {name} now, and no longer as {former}; to the bus {name} is another service, so \
-                 its listeners are called for every event of the log, also for those that {former} has handled"
+            Some(previous) if previous != name => tracing::warn!(
+                "the script registers as {name} now, and no longer as {previous}; to the bus {name} is another service, so \
+                 its listeners are called for every event of the log, also for those that {previous} has handled"
             ),
             Some(_) => {}
         }
@@ -117,8 +117,8 @@ fn bind(address: std::net::SocketAddr) -> anyhow::Result<TcpListener> {
     Ok(listener)
 }
 
-/// Runs an instance as the command line says.
-fn runner(
+/// Builds the runner of an instance from the command line's settings.
+fn build_runner(
     arguments: &ServiceArguments,
     service: ServiceName,
     instance: &InstanceName,
@@ -158,12 +158,12 @@ struct ScriptInstance {
 }
 
 impl ScriptInstance {
-    fn of(arguments: &ServiceArguments, script: &Script, bus: &str) -> anyhow::Result<Self> {
+    fn load(arguments: &ServiceArguments, script: &Script, bus: &str) -> anyhow::Result<Self> {
         let world = production::world("service");
         let limits = LuaLimits { time: Some((Arc::clone(&world.clock), CALL_MAX)), ..LuaLimits::default() };
         let settings = LuaSettings { limits, ..LuaSettings::default() };
         let service = LuaService::load(script, &settings).map_err(usage)?;
-        arguments.outsides.cover(&service)?;
+        arguments.outsides.check_addresses(&service)?;
         let name = arguments.instance.clone().unwrap_or_else(|| format!("{}-1", service.name()));
         let name = InstanceName::new(name).map_err(|error| Usage::error(format!("--instance: {error}")))?;
         let state = arguments.state.clone().unwrap_or_else(|| {
@@ -213,21 +213,21 @@ impl ScriptInstance {
         let read_failure = service.read_failure();
         let service_name = service.name();
         let make = move |config| -> Box<dyn Machine> { Box::new(LuaMachine::new(service, config)) };
-        let runner = runner(arguments, service_name, &name, make, listener)?;
-        let (found, mut changed_script) = oneshot::channel();
+        let runner = build_runner(arguments, service_name, &name, make, listener)?;
+        let (sender, mut changed_script) = oneshot::channel();
         let (interrupt, file) = (interrupt.clone(), file.clone());
         let outsides = arguments.outsides.clone();
-        let asked = async move {
+        let stop = async move {
             tokio::select! {
                 biased;
                 () = interrupt.wait() => {}
-                // Whoever started this waits for it.
-                script = changed(&file, code, is_old, &outsides) => drop(found.send(script)),
+                // The receiver is read after the runner has stopped.
+                script = wait_for_change(&file, code, is_old, &outsides) => drop(sender.send(script)),
             }
         };
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
-        runtime.block_on(runner.shutdown(asked).run())?;
+        runtime.block_on(runner.shutdown(stop).run())?;
         if let Some(error) = read_failure.get() {
             anyhow::bail!("{state}: {error}");
         }
@@ -235,7 +235,7 @@ impl ScriptInstance {
     }
 }
 
-/// SQLite does not say why it cannot open a file, and it needs the folder too.
+/// Checks that the file and its folder are writable. SQLite needs both, and does not say why it cannot open a file.
 fn check_writable(file: &Path) -> anyhow::Result<()> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     for path in [folder].into_iter().chain(file.exists().then_some(file)) {
@@ -252,26 +252,26 @@ fn check_writable(file: &Path) -> anyhow::Result<()> {
 }
 
 /// Waits for a new version of the script that loads.
-async fn changed(file: &ScriptFile, code: u32, is_old: bool, outsides: &outsides::OutsideArguments) -> Script {
-    let (mut refused, mut unreadable) = (code, 0);
+async fn wait_for_change(file: &ScriptFile, code: u32, is_old: bool, outsides: &outsides::OutsideArguments) -> Script {
+    let (mut refused, mut read_failures) = (code, 0);
     loop {
-        sleep(CHECK_SCRIPT_EVERY).await;
+        sleep(SCRIPT_POLL_INTERVAL).await;
         let script = match file.read() {
             Ok(script) => script,
             Err(error) => {
-                unreadable += 1;
-                if unreadable == UNREADABLE_UNTIL_LOGGED {
+                read_failures += 1;
+                if read_failures == READ_FAILURES_TO_LOG {
                     tracing::error!(%error, "the script cannot be read any more; the old version continues");
                 }
                 continue;
             }
         };
-        unreadable = 0;
+        read_failures = 0;
         if script.code() == code || script.code() == refused {
             continue;
         }
         let loaded = LuaService::load(&script, &LuaSettings::default()).map_err(usage);
-        match loaded.and_then(|service| outsides.cover(&service).map(|()| service)) {
+        match loaded.and_then(|service| outsides.check_addresses(&service).map(|()| service)) {
             Ok(service) if service.meaning().is_old() != is_old => {
                 refused = script.code();
                 tracing::error!(

@@ -8,19 +8,19 @@ use dacapo_core::{Timestamp, hooks::Clock as _};
 /// A running stopwatch.
 pub(crate) struct Stopwatch {
     clock: SystemClock,
-    begun: Timestamp,
+    started_at: Timestamp,
 }
 
 impl Stopwatch {
-    /// Starts one.
+    /// Starts a stopwatch.
     pub(crate) fn start() -> Self {
         let clock = SystemClock::default();
-        let begun = clock.now().monotonic;
-        Self { clock, begun }
+        let started_at = clock.now().monotonic;
+        Self { clock, started_at }
     }
 
-    /// The time since.
+    /// The time since the start.
     pub(crate) fn elapsed(&self) -> Duration {
-        self.clock.now().monotonic.since(self.begun)
+        self.clock.now().monotonic.since(self.started_at)
     }
 }

@@ -1,4 +1,4 @@
-//! What the verbs share that work on a store directly, be it a file or a database.
+//! Helpers for the verbs that work on a store directly, whether it is a file or a database.
 
 use std::path::Path;
 
@@ -8,16 +8,16 @@ use dacapo_core::store::StoreError;
 
 use crate::exit::Usage;
 
-/// An error of a store as a verb reports it: the user can correct a wrong store, and no bus is here to recover.
+/// Converts a store's error for a verb. A wrong store is a usage error, and an IO error omits how a bus would recover.
 pub(crate) fn cli_error(error: StoreError) -> anyhow::Error {
     match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
-        StoreError::Io(why) => anyhow::anyhow!("the store failed: {why}"),
+        StoreError::Io(reason) => anyhow::anyhow!("the store failed: {reason}"),
         error => anyhow::Error::new(error),
     }
 }
 
-/// An error of the command line quotes what it did not expect, which may be an address whose flag was forgotten.
+/// Hides passwords in a clap error. It quotes the unexpected argument, which may be a database URL whose flag was forgotten.
 pub(crate) fn without_password(mut error: clap::Error) -> clap::Error {
     for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand] {
         if let Some(ContextValue::String(text)) = error.get(kind) {
@@ -28,7 +28,7 @@ pub(crate) fn without_password(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// For `backup` and `restore`.
+/// Refuses a database address, since `backup` and `restore` work only on files.
 pub(crate) fn must_be_file(store: &Path) -> anyhow::Result<()> {
     if !location::is_address(store) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `dacapo readers` and `dacapo retire`: who still needs a public stream, and its end.
+//! `dacapo readers` lists who still uses some event types, and `dacapo retire` sets the date on which they end.
 
 use clap::Args;
 use dacapo_core::{EventType, WallTime, access::Glob, calendar::rfc3339_micros, moment::Moment, streams::Retirement};
@@ -38,7 +38,7 @@ The timers that wait with these types are named. To move those of a whole versio
   dacapo retire 'orders.v1.*' --on 2027-03-01 --move-timers 'orders.v2.*'")]
 pub(crate) struct RetireArguments {
     /// The date from which they cannot be read, such as 2027-03-01 (UTC) or 2027-03-01T12:00+01:00
-    #[arg(long, value_name = "DATE", value_parser = date, required_unless_present = "cancel")]
+    #[arg(long, value_name = "DATE", value_parser = parse_date, required_unless_present = "cancel")]
     on: Option<WallTime>,
     /// A page that tells consumers what to do
     #[arg(long, value_name = "URL")]
@@ -80,10 +80,10 @@ struct Consumer {
 
 /// Lists who takes, reads and emits the types.
 pub(crate) fn readers(terminal: &Terminal, arguments: &ReadersArguments) -> anyhow::Result<Exit> {
-    let answer = arguments.call(Method::Get, "readers", &Value::Null)?;
-    terminal.object("readers", &answer);
+    let response = arguments.call(Method::Get, "readers", &Value::Null)?;
+    terminal.object("readers", &response);
     let Readers { types, takers, reads, unused_tokens, emitters, retirements, capped } =
-        serde_json::from_value(answer)?;
+        serde_json::from_value(response)?;
     for Retirement { types, on, .. } in &retirements {
         terminal.line(format_args!("{types} is deprecated, and ends on {}", calendar::show(*on)));
     }
@@ -113,7 +113,7 @@ pub(crate) fn readers(terminal: &Terminal, arguments: &ReadersArguments) -> anyh
     Ok(Exit::Passed)
 }
 
-/// Retires the types, or takes that back.
+/// Retires the types, or cancels their retirement.
 pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow::Result<Exit> {
     let RetireArguments { on, migration, force, cancel, timers, stream } = arguments;
     if *cancel {
@@ -122,13 +122,13 @@ pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow
         return Ok(Exit::Passed);
     }
     let on = on.ok_or_else(|| Usage::error("--on is missing"))?;
-    let asked = json!({ "on": rfc3339_micros(on), "migration": migration, "force": force });
+    let request = json!({ "on": rfc3339_micros(on), "migration": migration, "force": force });
     let (runtime, bus) = (production::runtime()?, stream.client.bus(&stream.bus)?);
     let affected =
         runtime.block_on(AffectedTimers::find(terminal, &bus, Types::Matching(&stream.types), None, timers))?;
-    terminal.object("retired", &stream.call(Method::Put, "retirements", &asked)?);
+    terminal.object("retired", &stream.call(Method::Put, "retirements", &request)?);
     readers(terminal, stream)?;
-    let exit = runtime.block_on(affected.settle(terminal))?;
+    let exit = runtime.block_on(affected.apply(terminal))?;
     terminal.note("events of these types are still accepted; stop their emitters when nobody needs them");
     Ok(exit)
 }
@@ -142,7 +142,7 @@ impl ReadersArguments {
     }
 }
 
-fn date(text: &str) -> Result<WallTime, &'static str> {
+fn parse_date(text: &str) -> Result<WallTime, &'static str> {
     match text.parse() {
         Ok(Moment::Time(time)) => Ok(time),
         _ => Err("write a day such as 2027-03-01, or a time with its zone such as 2027-03-01T12:00Z"),

@@ -1,6 +1,6 @@
-//! What is simulated, and who carries out its plans. The simulator itself knows no scenario; this binary passes them in.
+//! The *subject* is what is simulated. It provides the scenario and the runner, since the simulator itself knows no scenario.
 //!
-//! Plans and saved bugs hold the name of a scenario. It is read once, into a [`Subject`].
+//! Plans and saved bugs hold the name of a scenario, which is parsed once into a [`Subject`].
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -21,7 +21,7 @@ use crate::{
     past::recorded,
     programs::{self, ComposeSettings, ImageChoice, Pins, ProgramArguments, Programs},
     renewals, rolling_update,
-    sim_command::word,
+    sim_command::quote,
     subscriptions,
     terminal::{Terminal, count},
 };
@@ -29,7 +29,7 @@ use crate::{
 /// The scenario that runs where nothing else is named or found.
 const EXAMPLE: &str = "bank";
 
-/// How the name of a scenario with recorded requests begins.
+/// The prefix of the name of a scenario with recorded requests.
 const RECORDED: &str = "from:";
 
 /// The system under test. It is displayed and stored as the name of its scenario.
@@ -44,18 +44,18 @@ pub(crate) enum Subject {
     Scripts { services: PathBuf, workload: Option<PathBuf> },
     /// Another subject, with the requests of an excerpt of a log.
     Recorded { excerpt: PathBuf, of: Box<Subject> },
-    /// Finished programs.
+    /// Unmodified Linux programs.
     Programs(Box<Programs>),
 }
 
 impl Subject {
-    /// Reads the name of a scenario. No file is opened yet.
-    pub(crate) fn named(name: &str) -> anyhow::Result<Self> {
-        if let Some(programs) = Programs::named(name)? {
+    /// Parses the name of a scenario. No file is opened yet.
+    pub(crate) fn parse(name: &str) -> anyhow::Result<Self> {
+        if let Some(programs) = Programs::from_name(name)? {
             return Ok(programs.into());
         }
         if let Some((excerpt, of)) = name.strip_prefix(RECORDED).and_then(|rest| rest.split_once(':')) {
-            return Ok(Self::Recorded { excerpt: excerpt.into(), of: Box::new(Self::named(of)?) });
+            return Ok(Self::Recorded { excerpt: excerpt.into(), of: Box::new(Self::parse(of)?) });
         }
         if let Some(paths) = name.strip_prefix(lua::PREFIX) {
             let (services, workload) =
@@ -71,25 +71,25 @@ impl Subject {
         Self::BuiltIn(EXAMPLE.to_owned())
     }
 
-    /// Services in Lua, if their paths fit into a name.
+    /// Services in Lua. Fails if their paths cannot be written in a scenario's name.
     pub(crate) fn scripts(services: &Path, workload: Option<&Path>) -> anyhow::Result<Self> {
         lua::name_of(services, workload.unwrap_or(Path::new(""))).map_err(usage)?;
         Ok(Self::Scripts { services: services.to_owned(), workload: workload.map(Path::to_owned) })
     }
 
-    /// This subject with flags for programs that a project or a saved plan names.
-    pub(crate) fn with(self, added: &ProgramArguments) -> anyhow::Result<Self> {
+    /// Adds flags from the command line to the programs that a project or a saved plan names.
+    pub(crate) fn with_flags(self, added: &ProgramArguments) -> anyhow::Result<Self> {
         match self {
             _ if !added.are_additions() => Ok(self),
-            Self::Programs(programs) => Ok(programs.with(added)?.into()),
+            Self::Programs(programs) => Ok(programs.with_flags(added)?.into()),
             _ => Err(Usage::error(format!(
                 "{} is for programs, and none is named; add --program <NAME=COMMAND> or --compose <FILE>",
-                added.written().trim_start()
+                added.to_flags().trim_start()
             ))),
         }
     }
 
-    /// This subject under a name that fits any checkout.
+    /// This subject under a name that is valid in any checkout.
     pub(crate) fn portable(&self) -> Self {
         if let Self::Programs(programs) = self { programs.portable().into() } else { self.clone() }
     }
@@ -104,23 +104,23 @@ impl Subject {
         if let Self::Programs(programs) = self { programs.images() } else { Pins::new() }
     }
 
-    /// What runs in the place of images that failed to come, in sentences.
+    /// Sentences that say what runs in place of images that could not be fetched.
     pub(crate) fn substitutes(&self) -> &[String] {
         if let Self::Programs(programs) = self { programs.substitutes() } else { &[] }
     }
 
-    /// Gets its images, and says what each service of its compose files runs.
-    pub(crate) fn introduce(&self, terminal: &Terminal) -> anyhow::Result<()> {
+    /// Fetches its images, and prints what each service of its compose files runs.
+    pub(crate) fn print_intro(&self, terminal: &Terminal) -> anyhow::Result<()> {
         if let Self::Programs(programs) = self {
             programs.first_lines()?.iter().for_each(|line| terminal.aside(readable(line)));
         }
         Ok(())
     }
 
-    /// Says which values of its compose files are not passed on as they are written. An earlier version may have saved a plan
-    /// with the written ones.
+    /// Prints which values of its compose files are not passed on as written. An earlier version of Dacapo may have saved a
+    /// plan with the values as written.
     pub(crate) fn print_value_notes(&self, terminal: &Terminal) {
-        for note in self.compose_settings().values {
+        for note in self.compose_settings().value_notes {
             terminal.aside(format_args!("note: {}", readable(&note)));
         }
     }
@@ -130,7 +130,7 @@ impl Subject {
         matches!(self, Self::BuiltIn(name) if name == EXAMPLE)
     }
 
-    /// Whether it is made of finished programs.
+    /// Whether it consists of unmodified programs.
     pub(crate) fn is_programs(&self) -> bool {
         matches!(self, Self::Programs(_))
     }
@@ -145,7 +145,7 @@ impl Subject {
         if self.has_test() { "trial" } else { "seed" }
     }
 
-    /// `1 seed`, or `26 trials`.
+    /// Formats a number of runs, such as `1 seed` or `26 trials`.
     pub(crate) fn runs(&self, number: u64) -> String {
         let run = self.run_noun();
         count(number, run, &format!("{run}s"))
@@ -161,7 +161,7 @@ impl Subject {
         matches!(self, Self::Scripts { .. }) || (self.is_programs_on_bus() && !self.has_test())
     }
 
-    /// What is judged once in every run besides the properties of its scenario: names and sentences.
+    /// The names and descriptions of the properties that every run checks, besides those of its scenario.
     pub(crate) fn built_in_properties(&self) -> &'static [(&'static str, &'static str)] {
         if self.is_programs() { programs::properties() } else { &[] }
     }
@@ -181,20 +181,20 @@ impl Subject {
         }
     }
 
-    /// Makes its scenario from its files.
+    /// Builds its scenario from its files.
     pub(crate) fn scenario(&self) -> anyhow::Result<Box<dyn Scenario>> {
         match self {
             Self::BuiltIn(name) => built_in(name),
             Self::BankScripts(folder) => Ok(Box::new(dacapo_bank::lua::bank_in(folder).map_err(usage)?)),
             Self::Scripts { services, workload } => {
-                Ok(Box::new(read_once(services, &workload.clone().unwrap_or_default())?))
+                Ok(Box::new(load_cached(services, &workload.clone().unwrap_or_default())?))
             }
             Self::Recorded { excerpt, of } => recorded::scenario(&self.to_string(), excerpt, of),
             Self::Programs(programs) => programs::scenario(programs),
         }
     }
 
-    /// Carries out its plans.
+    /// The runner that executes its plans.
     pub(crate) fn runner(&self) -> anyhow::Result<Box<dyn Runner>> {
         match self {
             Self::Programs(programs) => programs::runner(programs),
@@ -218,22 +218,22 @@ impl Subject {
         }
     }
 
-    /// Gives a plan the name of its scenario, and what its flags say of plans.
+    /// Writes the scenario's name into a plan, and for programs also their waiting times and pinned images.
     pub(crate) fn adopt(&self, mut plan: Plan) -> anyhow::Result<Plan> {
         plan.scenario = self.to_string();
         if let Self::Programs(programs) = self {
-            programs.arguments.set_waiting(&mut plan)?;
+            programs.arguments.set_timing(&mut plan)?;
             plan.pin_images(&programs.images());
         }
         Ok(plan)
     }
 
-    /// The engine for its plans, if this one was asked for. Programs are run in one way only.
-    pub(crate) fn engine(&self, asked: Engine) -> Engine {
-        if self.is_programs() { Engine::Event } else { asked }
+    /// The engine to use when `requested` was asked for. Programs always use the same engine.
+    pub(crate) fn engine(&self, requested: Engine) -> Engine {
+        if self.is_programs() { Engine::Event } else { requested }
     }
 
-    /// What carries out its plans, for people.
+    /// Describes the engine for people.
     pub(crate) fn engine_words(&self, engine: Engine) -> String {
         if self.is_programs() { "real processes".to_owned() } else { format!("{engine} engine") }
     }
@@ -242,15 +242,15 @@ impl Subject {
     pub(crate) fn scenario_flag(&self) -> String {
         match self {
             Self::Programs(programs) => format!(" {}", programs.flags()),
-            _ => format!(" --scenario {}", word(self)),
+            _ => format!(" --scenario {}", quote(self)),
         }
     }
 
-    /// The flags `--services` or `--program` that it was made of, with a space before each.
+    /// The flags `--services` or `--program` that this subject was built from, with a space before each.
     pub(crate) fn own_flags(&self) -> String {
         let Self::Scripts { services, workload } = self else { return self.scenario_flag() };
-        let workload = workload.as_ref().map(|workload| format!(" --workload {}", word(workload.display())));
-        format!(" --services {}{}", word(services.display()), workload.unwrap_or_default())
+        let workload = workload.as_ref().map(|workload| format!(" --workload {}", quote(workload.display())));
+        format!(" --services {}{}", quote(services.display()), workload.unwrap_or_default())
     }
 }
 
@@ -284,7 +284,7 @@ impl TryFrom<String> for Subject {
     type Error = anyhow::Error;
 
     fn try_from(name: String) -> anyhow::Result<Self> {
-        Self::named(&name)
+        Self::parse(&name)
     }
 }
 
@@ -320,12 +320,12 @@ fn built_in(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     )))
 }
 
-/// Loading scripts tries out each of their handlers, and one command needs its scenario a dozen times.
-fn read_once(services: &Path, workload: &Path) -> anyhow::Result<LuaScenario> {
-    static READ: Mutex<BTreeMap<[PathBuf; 3], LuaScenario>> = Mutex::new(BTreeMap::new());
-    let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
+/// Caches loaded scripts: loading tries out each handler, and one command needs its scenario a dozen times.
+fn load_cached(services: &Path, workload: &Path) -> anyhow::Result<LuaScenario> {
+    static CACHE: Mutex<BTreeMap<[PathBuf; 3], LuaScenario>> = Mutex::new(BTreeMap::new());
+    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     let scenario =
-        match read.entry([std::env::current_dir().unwrap_or_default(), services.to_owned(), workload.to_owned()]) {
+        match cache.entry([std::env::current_dir().unwrap_or_default(), services.to_owned(), workload.to_owned()]) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(LuaScenario::read(services, workload).map_err(usage)?),
         };
@@ -362,14 +362,14 @@ mod tests {
             "from:e.json:lua:a:",
             "programs --workload w  --program 'a=b'",
         ] {
-            assert_eq!(Subject::named(name).unwrap().to_string(), name);
+            assert_eq!(Subject::parse(name).unwrap().to_string(), name);
         }
     }
 
     #[test]
     fn flags_of_programs_are_refused_for_other_subjects() {
         let added = ProgramArguments { settling: Some("9s".to_owned()), ..ProgramArguments::default() };
-        assert!(Subject::example().with(&added).unwrap_err().to_string().contains("add --program"));
-        assert!(Subject::example().with(&ProgramArguments::default()).unwrap().is_example());
+        assert!(Subject::example().with_flags(&added).unwrap_err().to_string().contains("add --program"));
+        assert!(Subject::example().with_flags(&ProgramArguments::default()).unwrap().is_example());
     }
 }

@@ -19,7 +19,7 @@ use std::{
 
 use anstyle::{AnsiColor, Style};
 use dacapo_core::{duration, json, readable::readable};
-pub(crate) use progress::{Activity, Log, Progress, ProgressState, roughly};
+pub(crate) use progress::{Activity, Progress, ProgressState, Throttle, roughly};
 use serde::Serialize;
 
 use crate::report::github::commands;
@@ -32,10 +32,10 @@ const BAD: Style = AnsiColor::Red.on_default().bold();
 const STRONG: Style = Style::new().bold();
 const FAINT: Style = Style::new().dimmed();
 
-/// The column of labels in [`Terminal::status`].
+/// The width of the label column in [`Terminal::status`].
 const STATUS_WIDTH: usize = 11;
 
-/// How far further lines of an item are set in, at least and at most.
+/// The least and the greatest indentation of an item's continuation lines.
 const ITEM_INDENT: usize = 4;
 const ITEM_INDENT_MAX: usize = 16;
 
@@ -43,17 +43,17 @@ const ITEM_INDENT_MAX: usize = 16;
 #[derive(Debug)]
 pub(crate) struct Terminal {
     json: bool,
-    /// The lines for people are progress, and no result.
-    is_aside: bool,
-    /// GitHub's runner reads the output, and carries out the commands in it.
+    /// Whether the lines for people go to stderr, because they are progress and not a result.
+    to_stderr: bool,
+    /// Whether GitHub's runner reads the output, and executes the workflow commands in it.
     is_in_github: bool,
     /// Nothing more is written to stdout: its reader has closed it, as `| head` does, or it cannot take more.
     closed: AtomicBool,
-    /// It could not take all, as on a full disk.
+    /// Whether a write to stdout failed for a reason other than a closed pipe, such as a full disk.
     cut_short: AtomicBool,
-    /// The labels and texts of [`Terminal::learned`].
+    /// The labels and texts that were recorded by `record_learned`.
     learned: Mutex<Vec<(String, String)>>,
-    /// A plan with secrets was printed, and stderr has said so.
+    /// Whether stderr has already warned that a plan with secrets was printed.
     has_warned: AtomicBool,
 }
 
@@ -70,7 +70,7 @@ impl Terminal {
     pub(crate) fn new(json: bool) -> Self {
         Self {
             json,
-            is_aside: false,
+            to_stderr: false,
             is_in_github: false,
             closed: AtomicBool::new(false),
             cut_short: AtomicBool::new(false),
@@ -79,14 +79,14 @@ impl Terminal {
         }
     }
 
-    /// For a job of GitHub Actions, in which no text may pass for a workflow command.
+    /// Marks the output as that of a GitHub Actions job, where no text may be mistaken for a workflow command.
     pub(crate) fn in_github_if(self, is_in_github: bool) -> Self {
         Self { is_in_github, ..self }
     }
 
-    /// One that prints its lines for people on stderr.
+    /// A terminal that prints its lines for people on stderr.
     pub(crate) fn on_stderr(&self) -> Self {
-        Self { is_aside: true, is_in_github: self.is_in_github, ..Self::new(self.json) }
+        Self { to_stderr: true, is_in_github: self.is_in_github, ..Self::new(self.json) }
     }
 
     pub(crate) fn is_in_github(&self) -> bool {
@@ -98,7 +98,7 @@ impl Terminal {
         if self.json {
             let _ = writeln!(anstream::stderr().lock(), "{command}");
         } else {
-            self.out(|out| writeln!(out, "{command}"));
+            self.write_stdout(|out| writeln!(out, "{command}"));
         }
     }
 
@@ -122,10 +122,10 @@ impl Terminal {
         if self.json {
             return;
         }
-        if self.is_aside {
+        if self.to_stderr {
             self.note(text);
         } else {
-            self.out(|out| writeln!(out, "{}", self.defused(text)));
+            self.write_stdout(|out| writeln!(out, "{}", self.escaped(text)));
         }
     }
 
@@ -134,7 +134,7 @@ impl Terminal {
         self.line(width::wrapped(&text.to_string(), 0, width::columns()));
     }
 
-    /// Prints an item of a list, or a record: where it goes on in another line, it is set in further.
+    /// Prints a list item or a record, with its continuation lines indented.
     pub(crate) fn item(&self, text: impl Display) {
         let text = text.to_string();
         let own_indent = text.len() - text.trim_start_matches(' ').len();
@@ -152,32 +152,32 @@ impl Terminal {
         self.line(format_args!("{} {text}", label(name, STATUS_WIDTH)));
     }
 
-    /// What was learned of a test, for people and for programs. It is kept for the page of the campaign.
-    pub(crate) fn learned(&self, name: &str, text: &str) {
+    /// Prints what was learned about a test, for people and as JSON, and stores it for the campaign's report page.
+    pub(crate) fn print_learned(&self, name: &str, text: &str) {
         self.status_lines(name, text);
-        self.keep_learned(name, text);
+        self.record_learned(name, text);
     }
 
     /// Prints several lines after one label.
     pub(crate) fn status_lines(&self, name: &str, text: &str) {
-        for (place, line) in text.split('\n').enumerate() {
-            self.status(if place == 0 { name } else { "" }, readable(line));
+        for (index, line) in text.split('\n').enumerate() {
+            self.status(if index == 0 { name } else { "" }, readable(line));
         }
     }
 
-    /// Gives what was learned only to programs and to the page.
-    pub(crate) fn keep_learned(&self, name: &str, text: &str) {
+    /// Like `print_learned`, but prints no lines for people.
+    pub(crate) fn record_learned(&self, name: &str, text: &str) {
         let lines: Vec<_> = text.split('\n').map(readable).collect();
         self.object("learned", &serde_json::json!({ "about": name, "text": text }));
         self.learned.lock().unwrap_or_else(PoisonError::into_inner).push((name.to_owned(), lines.join("\n")));
     }
 
-    /// All such lines so far.
+    /// The labels and texts of everything that was learned so far.
     pub(crate) fn learned_lines(&self) -> Vec<(String, String)> {
         self.learned.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// A command after such a label, in one line, so that it can be copied.
+    /// Prints a command after a label, without wrapping it, so that it can be copied.
     pub(crate) fn command(&self, name: &str, command: impl Display) {
         self.line(format_args!("{} {command}", label(name, STATUS_WIDTH)));
     }
@@ -185,13 +185,13 @@ impl Terminal {
     /// An object for programs, on stdout.
     pub(crate) fn object<T: Serialize>(&self, kind: &str, body: &T) {
         if self.json {
-            self.out(|out| {
+            self.write_stdout(|out| {
                 let line = serde_json::to_string(&JsonLine { v: JSON_VERSION, kind, body })?;
                 let (line, warning) = crate::secrets::masked_line(line);
                 if let Some(warning) = warning.filter(|_| !self.has_warned.swap(true, Ordering::Relaxed)) {
                     self.note(format_args!("warning: {warning}"));
                 }
-                let line = if self.is_in_github { commands::defused_json(&line) } else { line };
+                let line = if self.is_in_github { commands::escape_json_commands(&line) } else { line };
                 writeln!(out, "{}", json::one_line(line))
             });
         }
@@ -199,13 +199,13 @@ impl Terminal {
 
     /// A completion script or a manual page: printed as it is, in both modes.
     pub(crate) fn raw(&self, bytes: &[u8]) {
-        self.out(|out| out.write_all(bytes));
+        self.write_stdout(|out| out.write_all(bytes));
     }
 
     /// A line about progress, on stderr.
     pub(crate) fn note(&self, text: impl Display) {
         // A closed stderr is no reason to stop.
-        let _ = writeln!(anstream::stderr().lock(), "{}", self.defused(text));
+        let _ = writeln!(anstream::stderr().lock(), "{}", self.escaped(text));
     }
 
     /// Prints a note on stderr, in lines that fit the terminal.
@@ -215,16 +215,17 @@ impl Terminal {
 
     /// An error, on stderr; with `--json` on stdout as well.
     pub(crate) fn error(&self, error: &anyhow::Error) {
-        let sentence = dacapo_backends::location::without_passwords(&sentence(error));
+        let sentence = dacapo_backends::location::without_passwords(&error_chain(error));
         self.note(format_args!("{} {sentence}", bad("error:")));
         self.object("error", &serde_json::json!({ "message": sentence }));
     }
 
-    fn defused(&self, text: impl Display) -> String {
-        if self.is_in_github { commands::defused(text.to_string()) } else { text.to_string() }
+    /// In a GitHub job, escapes text that the runner would take for a workflow command.
+    fn escaped(&self, text: impl Display) -> String {
+        if self.is_in_github { commands::escape_commands(text.to_string()) } else { text.to_string() }
     }
 
-    fn out(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
+    fn write_stdout(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
         if self.is_closed() {
             return;
         }
@@ -240,8 +241,8 @@ impl Terminal {
     }
 }
 
-/// An error with its causes. Many name their cause in their own words, and it is not said again.
-fn sentence(error: &anyhow::Error) -> String {
+/// An error with its causes. A cause that the text already contains is not repeated.
+fn error_chain(error: &anyhow::Error) -> String {
     let mut sentence = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {
         if !sentence.contains(&cause) {
@@ -301,8 +302,8 @@ mod tests {
     #[test]
     fn a_cause_is_said_once() {
         let full = || anyhow::anyhow!("the disk is full");
-        assert_eq!(sentence(&full().context("cannot write a.json")), "cannot write a.json: the disk is full");
+        assert_eq!(error_chain(&full().context("cannot write a.json")), "cannot write a.json: the disk is full");
         let error = full().context("cannot write a.json: the disk is full; free some space");
-        assert_eq!(sentence(&error), "cannot write a.json: the disk is full; free some space");
+        assert_eq!(error_chain(&error), "cannot write a.json: the disk is full; free some space");
     }
 }

@@ -47,15 +47,15 @@ pub(crate) fn run(terminal: &Terminal, arguments: &VerifyArguments) -> anyhow::R
     let mut reader = StoreReader::open(&arguments.db).map_err(store::cli_error)?;
     let report = reader.verify_chain(arguments.expect).map_err(store::cli_error)?;
     // What the chain does not cover: indices, heads, completions, lanes.
-    let whole = reader.check();
-    let (altered_at, why) = match (&report.altered, &whole) {
+    let integrity = reader.check();
+    let (altered_at, why) = match (&report.altered, &integrity) {
         (Some(altered), _) => (Some(altered.position.0), Some(altered.why.clone())),
         (None, Err(error @ StoreError::Io(_))) => return Err(store::cli_error(error.clone())),
         (None, Err(error)) => (None, Some(error.to_string())),
         (None, Ok(())) => (None, None),
     };
     let head = report.head.to_string();
-    let is_whole = why.is_none();
+    let is_intact = why.is_none();
     match (altered_at, &why) {
         (Some(position), Some(why)) => terminal.line(format_args!("{} at position {position}: {why}", bad("altered"))),
         (None, Some(why)) => terminal.line(format_args!("{}: {why}", bad("damaged"))),
@@ -84,5 +84,5 @@ pub(crate) fn run(terminal: &Terminal, arguments: &VerifyArguments) -> anyhow::R
         "verified",
         &VerifyLine { head, position: report.head.position.0, covered_as_a_whole, altered_at, why },
     );
-    Ok(if is_whole { Exit::Passed } else { Exit::Violated })
+    Ok(if is_intact { Exit::Passed } else { Exit::Violated })
 }

@@ -1,13 +1,13 @@
 //! `.dacapo/` in the working directory: the files that outlive a run.
 //!
 //! * `seeds.jsonl`: a line for each seed, written before its run starts, so that a run that takes the machine down with it
-//!   can be repeated. Older lines go when the file grows beyond [`SEEDS_BYTES_MAX`].
+//!   can be repeated. Older lines are dropped when the file grows beyond [`SEEDS_BYTES_MAX`].
 //! * `failed-seeds.json`: the flags of seeds that have failed; see [`crate::sim_command::failed_seeds`].
 //! * `routes.json`: what the last campaign of a test knew of each route.
 //! * `bugs/`: the saved failures, unless `--bugs` names another directory.
 //! * `.gitignore`: it keeps all that may hold secrets out of git.
 //!
-//! Where it cannot be written, a campaign does without it if its failures are saved elsewhere.
+//! If the directory cannot be written, a campaign runs without it, provided that its failures are saved elsewhere.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -28,12 +28,12 @@ const SEEDS_BYTES_MAX: u64 = 1 << 20;
 
 /// The directory, open for writing.
 pub(crate) struct WorkDirectory {
-    /// None if it is read-only.
+    /// The open `seeds.jsonl`. `None` if the directory is read-only.
     seeds: Option<File>,
 }
 
-/// Where the runs of failures are recorded: in the report, if the work directory is read-only.
-pub(crate) fn runs(report: Option<&Path>) -> &Path {
+/// The directory for recorded runs of failures. It is the report's directory if the work directory is read-only.
+pub(crate) fn runs_dir(report: Option<&Path>) -> &Path {
     report.filter(|_| is_read_only()).unwrap_or(Path::new(record::DIRECTORY))
 }
 
@@ -66,7 +66,7 @@ impl WorkDirectory {
         Ok(Self { seeds: Some(seeds) })
     }
 
-    /// Records that a run is about to start. The line is with the operating system when this returns.
+    /// Records that a run is about to start. The line has been passed to the operating system when this returns.
     pub(crate) fn record_start<T: Serialize>(&mut self, run: &T) -> anyhow::Result<()> {
         let Some(seeds) = &mut self.seeds else { return Ok(()) };
         let mut line = serde_json::to_vec(run)?;

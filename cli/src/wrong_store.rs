@@ -2,7 +2,7 @@
 //!
 //! * A missing store may be a first start, or a lost disk. With `no_create` it is refused; otherwise the new one is announced.
 //! * A store whose restore is unfinished is always refused. So is a copy or a fork of it, which would lose the mark.
-//! * A bus exits with the code after which the systemd unit does not restart. So it does not start between two steps of a restore.
+//! * A refused bus exits with a code for which the systemd unit does not restart it, so it cannot start in mid-restore.
 
 use std::{fs, path::Path};
 
@@ -38,7 +38,7 @@ pub(crate) fn announce_new(store: &str) {
     );
 }
 
-/// Refuses to make another store from one that is not restored yet. Other errors are left to the verb that opens it.
+/// Refuses to create a store from one whose restore is unfinished. Other errors are left to the verb that opens it.
 pub(crate) fn check_source(store: &Path) -> anyhow::Result<()> {
     match UnfinishedRestore::of(store) {
         Ok(None) | Err(_) => Ok(()),

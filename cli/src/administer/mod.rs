@@ -43,15 +43,15 @@ struct TargetArguments {
 #[derive(Debug, Args)]
 pub(crate) struct TypesArguments {
     /// Stop taking this type: its events are passed over, and instances that take it are refused; repeatable
-    #[arg(long, value_name = "TYPE", value_parser = event_type)]
+    #[arg(long, value_name = "TYPE", value_parser = parse_type)]
     give_up: Vec<EventType>,
     #[command(flatten)]
     timers: TimerArguments,
     /// Deliver all events of this type in the log, except those that the service has completed or skipped; repeatable
-    #[arg(long, value_name = "TYPE", value_parser = event_type)]
+    #[arg(long, value_name = "TYPE", value_parser = parse_type)]
     from_beginning: Vec<EventType>,
     /// Take a type that was given up, or one that only the service's next release handles; repeatable
-    #[arg(long, value_name = "TYPE", value_parser = event_type)]
+    #[arg(long, value_name = "TYPE", value_parser = parse_type)]
     add: Vec<EventType>,
     #[command(flatten)]
     target: TargetArguments,
@@ -63,7 +63,7 @@ pub(crate) struct RetryArguments {
     #[command(flatten)]
     target: TargetArguments,
     /// The parked keys
-    #[arg(value_name = "KEY", value_parser = key, required_unless_present = "all")]
+    #[arg(value_name = "KEY", value_parser = parse_key, required_unless_present = "all")]
     keys: Vec<Key>,
     /// All parked keys of the service
     #[arg(long, conflicts_with = "keys")]
@@ -82,7 +82,7 @@ pub(crate) struct SkipArguments {
     #[command(flatten)]
     target: TargetArguments,
     /// The parked keys, or the keys of calls
-    #[arg(value_name = "KEY", value_parser = key, required = true)]
+    #[arg(value_name = "KEY", value_parser = parse_key, required = true)]
     keys: Vec<Key>,
     /// Skip the key's event at this position instead, which the service cannot read; the key need not be parked
     #[arg(long, value_name = "POSITION")]
@@ -92,19 +92,19 @@ pub(crate) struct SkipArguments {
     call: Option<u64>,
 }
 
-/// Changes the types as it is asked for, or else lists them.
+/// Changes the types that a service takes, or lists them if no change is requested.
 pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::Result<Exit> {
     let TypesArguments { give_up, timers, from_beginning, add, target } = arguments;
-    let (bus, edit) = (Target::of(&target)?, TypesEdit { add, give_up, from_beginning });
+    let (bus, edit) = (Target::new(&target)?, TypesEdit { add, give_up, from_beginning });
     let service = &target.service;
     if timers.are_given() && edit.give_up.is_empty() {
         return Err(Usage::error("name the type of the timers with --give-up, also if it is given up already"));
     }
     if edit == TypesEdit::default() {
         let status = bus.call(Method::Get, &["types"], &Value::Null)?;
-        list(terminal, &status);
+        print_types(terminal, &status);
         match bus.runtime.block_on(overview_of_bus(&bus.client)) {
-            Ok(overview) => list_timers(terminal, &status, &overview),
+            Ok(overview) => print_timers(terminal, &status, &overview),
             Err(error) => terminal.note(format_args!("timers are not listed: {error}")),
         }
         return Ok(Exit::Passed);
@@ -128,12 +128,12 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
         terminal
             .line(format_args!("{service} gets every {event_type} of the log that it has not completed or skipped"));
     }
-    affected.map_or(Ok(Exit::Passed), |timers| bus.runtime.block_on(timers.settle(terminal)))
+    affected.map_or(Ok(Exit::Passed), |timers| bus.runtime.block_on(timers.apply(terminal)))
 }
 
 /// Delivers parked keys again.
 pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::Result<Exit> {
-    let bus = Target::of(&arguments.target)?;
+    let bus = Target::new(&arguments.target)?;
     let keys = if arguments.all {
         bus.runtime.block_on(bus.client.parked(bus.service)).map_err(cli_error)?
     } else {
@@ -145,9 +145,9 @@ pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::R
     bus.unpark(terminal, &keys, "retry", "is delivered again")
 }
 
-/// Passes over the first event of parked keys, or gives up calls.
+/// Skips the first event of parked keys, or gives up calls.
 pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
-    let bus = Target::of(&arguments.target)?;
+    let bus = Target::new(&arguments.target)?;
     let Some(unreadable) = arguments.unreadable else {
         if bus.is_courier()? {
             return bus.give_up_calls(terminal, &arguments.keys, arguments.call);
@@ -171,7 +171,7 @@ pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Re
     Ok(Exit::Passed)
 }
 
-fn list(terminal: &Terminal, status: &TypesStatus) {
+fn print_types(terminal: &Terminal, status: &TypesStatus) {
     terminal.object("types", status);
     let names = status.types.iter().map(|taken| &taken.event_type).chain(&status.given_up);
     let Some(width) = names.map(|name| name.as_str().chars().count()).max() else {
@@ -195,7 +195,7 @@ fn list(terminal: &Terminal, status: &TypesStatus) {
     }
 }
 
-fn list_timers(terminal: &Terminal, status: &TypesStatus, overview: &Overview) {
+fn print_timers(terminal: &Terminal, status: &TypesStatus, overview: &Overview) {
     for event_type in status.types.iter().map(|taken| &taken.event_type).chain(&status.given_up) {
         let waiting = overview.waiting_timers().filter(|timer| timer.event_type == *event_type).count();
         if waiting > 0 {
@@ -243,17 +243,17 @@ struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    fn of(arguments: &'a TargetArguments) -> anyhow::Result<Self> {
+    fn new(arguments: &'a TargetArguments) -> anyhow::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         Ok(Self { service: &arguments.service, client: arguments.client.bus(&arguments.bus)?, runtime })
     }
 
-    fn call<T: DeserializeOwned>(&self, method: Method, below: &[&str], body: &Value) -> anyhow::Result<T> {
-        let path = [&["v1", "services", self.service.as_str()], below].concat();
+    fn call<T: DeserializeOwned>(&self, method: Method, subpath: &[&str], body: &Value) -> anyhow::Result<T> {
+        let path = [&["v1", "services", self.service.as_str()], subpath].concat();
         self.runtime.block_on(self.client.call(method, &path, body)).map_err(cli_error)
     }
 
-    /// None if the bus does not tell, as one of 0.6.0. That must not keep a type from being given up.
+    /// Returns `None` if the bus does not report it, as version 0.6.0 does not. That must not prevent giving up a type.
     fn backlog_of(&self, event_type: &EventType) -> Option<Backlog> {
         self.call(Method::Get, &["backlog", event_type.as_str()], &Value::Null).ok()
     }
@@ -267,18 +267,18 @@ impl<'a> Target<'a> {
         Ok(status.types.iter().any(|taken| taken.event_type.as_str() == calls))
     }
 
-    fn give_up_calls(&self, terminal: &Terminal, keys: &[Key], named: Option<u64>) -> anyhow::Result<Exit> {
-        if named.is_some() && keys.len() > 1 {
+    fn give_up_calls(&self, terminal: &Terminal, keys: &[Key], call_position: Option<u64>) -> anyhow::Result<Exit> {
+        if call_position.is_some() && keys.len() > 1 {
             return Err(Usage::error("--call names one call; name its key, and no other"));
         }
         let (service, mut exit) = (self.service, Exit::Passed);
-        let named = named.map(|call| call.to_string());
+        let call_position = call_position.map(|call| call.to_string());
         for key in keys {
             let mut path = vec!["v1", "services", service.as_str(), "lanes", key.as_str()];
-            path.extend(named.iter().flat_map(|call| ["calls", call.as_str()]).chain(["skip"]));
-            let answer = self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null));
-            let GivenUp { position, no_response_because } = match answer {
-                // An interrupted command has given up the calls of its first keys, and its repeat must reach the others.
+            path.extend(call_position.iter().flat_map(|call| ["calls", call.as_str()]).chain(["skip"]));
+            let response = self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null));
+            let GivenUp { position, no_response_because } = match response {
+                // An interrupted command has given up the calls of its first keys. Running it again must still reach the others.
                 Err(error @ ClientError::Answered { status: 409, .. }) if keys.len() > 1 => {
                     terminal.error(&cli_error(error));
                     if exit == Exit::Passed {
@@ -286,9 +286,9 @@ impl<'a> Target<'a> {
                     }
                     continue;
                 }
-                answer => answer.map_err(cli_error)?,
+                response => response.map_err(cli_error)?,
             };
-            let call = self.skipped_by(position);
+            let call = self.skipped_position(position);
             let object = json!({
                 "service": service, "key": key, "position": position, "call": call, "no_response_because": no_response_because,
             });
@@ -303,8 +303,8 @@ impl<'a> Target<'a> {
         Ok(exit)
     }
 
-    /// The position of the event that the `$Skipped` at this one names. The skip is done even if that cannot be read.
-    fn skipped_by(&self, audit: Position) -> Option<u64> {
+    /// The position that the `$Skipped` event at `audit` names. The skip has succeeded even if that event cannot be read.
+    fn skipped_position(&self, audit: Position) -> Option<u64> {
         let query = Query { cursor: Some(Position(audit.0.saturating_sub(1))), limit: 1, ..Query::default() };
         let page = self.runtime.block_on(self.client.query(&query)).ok()?;
         page.events.first()?.data.to::<Value>().ok()?["position"].as_u64()
@@ -315,13 +315,13 @@ impl<'a> Target<'a> {
             let path = ["v1", "services", self.service.as_str(), "lanes", key.as_str(), verb];
             let PositionReply { position } =
                 match self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null)) {
-                    // The bus's own advice names a route.
+                    // The bus's own advice names an HTTP route, so it is replaced with a command.
                     Err(ClientError::Answered { status: 404, detail, .. }) => {
                         return Err(Usage::error(format!(
                             "{detail}; `dacapo why` lists the services and their parked keys"
                         )));
                     }
-                    answer => answer.map_err(cli_error)?,
+                    response => response.map_err(cli_error)?,
                 };
             terminal.object(verb, &json!({ "service": self.service, "key": key, "position": position }));
             terminal.line(format_args!("the key {key} of {} {outcome}", self.service));
@@ -337,10 +337,10 @@ pub(crate) fn cli_error(error: ClientError) -> anyhow::Error {
     }
 }
 
-fn event_type(name: &str) -> Result<EventType, NameError> {
+fn parse_type(name: &str) -> Result<EventType, NameError> {
     EventType::new(name)
 }
 
-fn key(name: &str) -> Result<Key, NameError> {
+fn parse_key(name: &str) -> Result<Key, NameError> {
     Key::new(name)
 }

@@ -1,6 +1,6 @@
 //! `dacapo pause`: stops the deliveries of a service, or resumes them.
 //!
-//! The command ends when the open deliveries have ended too. So after it, a courier makes no call.
+//! The command returns only when the open deliveries have ended. So after that, a paused courier makes no call.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use crate::{
     why::overview_of_bus,
 };
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A little more than a delivery's deadline and an attempt's timeout are by default.
-const LOOKS_MAX: u32 = 350;
+/// These polls take a little longer than the defaults of a delivery's deadline and of an attempt's timeout.
+const POLLS_MAX: u32 = 350;
 
 /// `pause`
 #[derive(Debug, Args)]
@@ -38,7 +38,7 @@ pub(crate) struct PauseArguments {
 }
 
 pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Result<Exit> {
-    let bus = Target::of(&arguments.target)?;
+    let bus = Target::new(&arguments.target)?;
     let (service, verb) = (bus.service, if arguments.resume { "resume" } else { "pause" });
     let path = ["v1", "services", service.as_str(), verb];
     let PositionReply { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
@@ -48,7 +48,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
         Err(ClientError::Answered { status: 404, .. }) => {
             return Err(Usage::error(format!("there is no service {service}; `dacapo why` lists the services")));
         }
-        answer => answer.map_err(cli_error)?,
+        response => response.map_err(cli_error)?,
     };
     terminal.object(verb, &json!({ "service": service, "position": position }));
     if arguments.resume {
@@ -58,12 +58,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
     terminal.line(format_args!("{service} is paused until `dacapo pause --resume {service}`"));
     let exit = await_open_deliveries(terminal, &bus)?;
     if !bus.is_courier()? {
-        print_what_goes_on(terminal, service, &bus.runtime.block_on(overview_of_bus(&bus.client))?);
+        print_unpaused(terminal, service, &bus.runtime.block_on(overview_of_bus(&bus.client))?);
     }
     Ok(exit)
 }
 
-/// None if there is no such service.
+/// The number of the service's open deliveries, or `None` if there is no such service.
 fn open_deliveries(bus: &Target<'_>) -> anyhow::Result<Option<u64>> {
     #[derive(Deserialize)]
     struct ServiceList {
@@ -81,29 +81,29 @@ fn open_deliveries(bus: &Target<'_>) -> anyhow::Result<Option<u64>> {
 
 fn await_open_deliveries(terminal: &Terminal, bus: &Target<'_>) -> anyhow::Result<Exit> {
     let deliveries = |open| count(open, "open delivery", "open deliveries");
-    let mut looks = 0;
+    let mut polls = 0;
     while let Some(open @ 1..) = open_deliveries(bus)? {
-        looks += 1;
-        if looks == 10 {
+        polls += 1;
+        if polls == 10 {
             terminal.aside(format_args!("waiting for {}", deliveries(open)));
-        } else if looks == LOOKS_MAX {
+        } else if polls == POLLS_MAX {
             terminal.note(format_args!(
                 "error: after {}, it still works on {}; the pause holds, and repeating this command waits again",
-                duration::show(LOOK_EVERY * LOOKS_MAX),
+                duration::show(POLL_INTERVAL * POLLS_MAX),
                 deliveries(open)
             ));
             return Ok(Exit::Failed);
         }
-        bus.runtime.block_on(async { tokio::time::sleep(LOOK_EVERY).await });
+        bus.runtime.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
     }
     Ok(Exit::Passed)
 }
 
-fn print_what_goes_on(terminal: &Terminal, service: &ServiceName, overview: &Overview) {
+fn print_unpaused(terminal: &Terminal, service: &ServiceName, overview: &Overview) {
     terminal.line("its routes and timers go on, and their events wait");
     let prefix = format!("{service}.");
-    let runs = |other: &&ServiceOverview| other.name.as_str().starts_with(&prefix) && other.paused.is_none();
-    for courier in overview.services.iter().filter(runs) {
+    let is_running = |other: &&ServiceOverview| other.name.as_str().starts_with(&prefix) && other.paused.is_none();
+    for courier in overview.services.iter().filter(is_running) {
         terminal.line(format_args!("so do the calls of {0}; `dacapo pause {0}` stops them", courier.name));
     }
 }

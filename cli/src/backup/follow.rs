@@ -1,6 +1,6 @@
-//! `dacapo backup --follow`: gives a follower its network and its clock.
+//! `dacapo backup --follow`: drives a `Follower`, which keeps a backup current, with a real network and clock.
 //!
-//! A bus that is away is waited for, also at the start. What only a person can repair ends the command.
+//! If the bus is unreachable, the command waits for it, also at the start. A problem that needs an operator ends the command.
 
 use std::{path::Path, time::Duration};
 
@@ -21,13 +21,13 @@ use crate::{
     terminal::{Terminal, strong},
 };
 
-/// From the start of one step to that of the next. Shorter steps would write the same pages more often.
-const STEP: Duration = Duration::from_millis(300);
+/// The time from the start of one step to the start of the next. Shorter steps would write the same pages more often.
+const STEP_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How often the progress of catching up is printed. A shorter delay is not mentioned.
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The check in the background pauses for so many times as long as its last slice took, within these limits.
+/// The background check (*scrub*) pauses for this many times as long as its last slice took, within the limits below.
 const SCRUB_PAUSE_FACTOR: u32 = 60;
 const SCRUB_PAUSE_MIN: Duration = Duration::from_secs(3);
 const SCRUB_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -66,7 +66,7 @@ pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64
     Ok(Exit::Passed)
 }
 
-/// What was printed last.
+/// The state of the backup, as last printed.
 #[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 enum State {
@@ -80,7 +80,7 @@ struct Driver<'a> {
     terminal: &'a Terminal,
     bus: &'a Client,
     to: &'a Path,
-    /// In bytes a second.
+    /// The write limit, in bytes per second.
     rate: Option<u64>,
     follower: Follower,
     clock: SystemClock,
@@ -94,23 +94,23 @@ struct Driver<'a> {
 }
 
 impl Driver<'_> {
-    /// Returns why the bus cannot be followed.
+    /// Follows the bus until that is impossible, and returns the reason.
     async fn follow(&mut self) -> anyhow::Result<String> {
         let name = std::path::absolute(self.to)?.display().to_string();
         if !self.follower.take_clean_stop().map_err(|error| cli_error(self.to, error))? {
             if self.to.exists() {
                 self.terminal.line(format_args!("{} {}: checking its files", strong("backup"), self.to.display()));
             }
-            self.check()?;
+            self.check_files()?;
         }
-        let mut due = self.now();
+        let mut next_step = self.now();
         loop {
-            tokio::time::sleep(due.since(self.now())).await;
-            due = self.now() + STEP;
+            tokio::time::sleep(next_step.since(self.now())).await;
+            next_step = self.now() + STEP_INTERVAL;
             let mut request = match self.next_request() {
                 Ok(Some(request)) => request,
                 Ok(None) => {
-                    self.progress("waits for a program that reads an earlier state of it");
+                    self.report_progress("waits for a program that reads an earlier state of it");
                     continue;
                 }
                 Err(error) => {
@@ -118,35 +118,36 @@ impl Driver<'_> {
                     continue;
                 }
             };
-            let asked = self.now();
+            let sent = self.now();
             request.name.clone_from(&name);
-            request.lag_ms = self.current_at.map(|at| asked.since(at).as_millis() as u64);
+            request.lag_ms = self.current_at.map(|at| sent.since(at).as_millis() as u64);
             let reply = match self.bus.backup_changes(request.to_json()).await {
                 Ok(reply) => reply,
                 Err(error @ ClientError::Answered { status: 401 | 403, .. }) => return Ok(error.to_string()),
                 Err(error) => {
-                    self.wait_for_bus(&error)?;
+                    self.handle_bus_error(&error)?;
                     continue;
                 }
             };
-            let paced = asked + Duration::from_millis(self.rate.map_or(0, |rate| reply.len() as u64 * 1_000 / rate));
+            // The earliest time for the next step that keeps within the rate limit.
+            let paced = sent + Duration::from_millis(self.rate.map_or(0, |rate| reply.len() as u64 * 1_000 / rate));
             match self.follower.receive(&request, reply) {
                 Ok(Step::Current(position)) => {
-                    (self.current_at, self.quiet_since) = (Some(asked), self.now());
+                    (self.current_at, self.quiet_since) = (Some(sent), self.now());
                     if self.state != Some(State::Current) {
                         self.print(State::Current, &format!("current at position {position}, and following"));
                     }
-                    due = due.max(paced);
+                    next_step = next_step.max(paced);
                 }
                 Ok(Step::Behind { position, end }) => {
                     self.report_kept_file();
-                    self.progress(&format!("catching up, at position {position} of {end}"));
-                    due = paced;
+                    self.report_progress(&format!("catching up, at position {position} of {end}"));
+                    next_step = paced;
                 }
-                Ok(Step::Stopped(why)) => {
+                Ok(Step::Stopped(reason)) => {
                     // A damaged backup can look like one of another log.
-                    if !self.check()? {
-                        return Ok(why);
+                    if !self.check_files()? {
+                        return Ok(reason);
                     }
                 }
                 Err(error) => self.repair(error)?,
@@ -154,7 +155,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Also checks a slice of the files, if that is due.
+    /// Builds the next request to the bus. Also checks a slice of the files, if that is due.
     fn next_request(&mut self) -> Result<Option<Request>, StoreError> {
         let Some(request) = self.follower.request()? else { return Ok(None) };
         let began = self.now();
@@ -166,22 +167,22 @@ impl Driver<'_> {
         Ok(Some(request))
     }
 
-    /// Fails with the error, unless a damaged file explains it.
+    /// Repairs damaged files, which may explain `error`. Fails with `error` if none was damaged.
     fn repair(&mut self, error: StoreError) -> anyhow::Result<()> {
-        if !matches!(error, StoreError::Full(_)) && self.check()? {
+        if !matches!(error, StoreError::Full(_)) && self.check_files()? {
             return Ok(());
         }
         Err(cli_error(self.to, error))
     }
 
     /// Checks and repairs all files. Returns whether one was damaged.
-    fn check(&mut self) -> anyhow::Result<bool> {
-        let found = self.follower.check().map_err(|error| cli_error(self.to, error))?;
-        if !found.is_empty() {
+    fn check_files(&mut self) -> anyhow::Result<bool> {
+        let damage = self.follower.check().map_err(|error| cli_error(self.to, error))?;
+        if !damage.is_empty() {
             self.current_at = None;
-            self.print(State::Damaged, &format!("{}; check this disk", found.join("; ")));
+            self.print(State::Damaged, &format!("{}; check this disk", damage.join("; ")));
         }
-        Ok(!found.is_empty())
+        Ok(!damage.is_empty())
     }
 
     fn report_kept_file(&mut self) {
@@ -194,8 +195,8 @@ impl Driver<'_> {
         self.print(State::Damaged, &message);
     }
 
-    /// Fails if waiting cannot help.
-    fn wait_for_bus(&mut self, error: &ClientError) -> anyhow::Result<()> {
+    /// Reports that the bus is unreachable, or fails if waiting cannot help.
+    fn handle_bus_error(&mut self, error: &ClientError) -> anyhow::Result<()> {
         match error {
             // A proxy may answer 404 while the bus is away, but it does not list the routes of a bus.
             ClientError::Answered { server, status: 404, help, .. } if help.contains("/v1/events") => {
@@ -211,8 +212,8 @@ impl Driver<'_> {
         Ok(())
     }
 
-    fn progress(&mut self, message: &str) {
-        if self.now().since(self.quiet_since) >= PROGRESS_EVERY {
+    fn report_progress(&mut self, message: &str) {
+        if self.now().since(self.quiet_since) >= PROGRESS_INTERVAL {
             self.quiet_since = self.now();
             self.print(State::Behind, message);
         }
@@ -230,17 +231,17 @@ impl Driver<'_> {
     }
 }
 
-/// The store's own sentences would speak of a bus.
+/// Converts a store's error, whose own text would speak of a bus instead of a backup.
 fn cli_error(to: &Path, error: StoreError) -> anyhow::Error {
-    let why = match error {
+    let reason = match error {
         StoreError::NotAStore(sentence) => return Usage::error(sentence),
-        StoreError::Io(why) => why,
-        StoreError::Damaged(why) | StoreError::Violation(why) => {
+        StoreError::Io(reason) => reason,
+        StoreError::Damaged(reason) | StoreError::Violation(reason) => {
             format!(
-                "a copy is damaged ({why}); run `dacapo verify` on the bus's store, check the disks, and follow into a new file"
+                "a copy is damaged ({reason}); run `dacapo verify` on the bus's store, check the disks, and follow into a new file"
             )
         }
         error => error.to_string(),
     };
-    anyhow::anyhow!("the backup {} cannot be kept current: {why}", to.display())
+    anyhow::anyhow!("the backup {} cannot be kept current: {reason}", to.display())
 }

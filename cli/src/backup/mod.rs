@@ -30,7 +30,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
     let rate = Some(arguments.rate << 20).filter(|rate| *rate > 0);
     let backed_up = match (&arguments.bus, &arguments.db) {
         (Some(url), _) if arguments.follow => return follow::run(terminal, &arguments.client.bus(url)?, to, rate),
-        (Some(url), _) => of_bus(&arguments.client.bus(url)?, to, rate)?,
+        (Some(url), _) => download(&arguments.client.bus(url)?, to, rate)?,
         (None, Some(db)) => {
             let mut reader = SqliteReader::open_read_only(db).map_err(store::cli_error)?;
             reader.back_up(Some(to), rate).map_err(store::cli_error)?
@@ -59,12 +59,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
     Ok(Exit::Passed)
 }
 
-/// Lets the bus make it, downloads and checks it.
-fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp> {
+/// Has a running bus make the backup, then downloads and checks it.
+fn download(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp> {
     check_backup_name(to).map_err(store::cli_error)?;
-    let partial = Partial::of(to);
+    let partial = PartialFile::beside(to);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    // Who may read the store is not known here.
+    // It is not known here who may read the store, so only the owner may read the backup.
     let file = File::options().write(true).create_new(true).mode(0o600).open(&partial.0);
     let mut file = file.with_context(|| format!("cannot write {}", partial.0.display()))?;
     let sent = runtime.block_on(bus.back_up(rate, &mut file))?;
@@ -82,7 +82,7 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
     move_values_out(&partial.0, to, &Options::default()).map_err(store::cli_error)?;
     // Unlike a rename, a link never overwrites an existing file.
     fs::hard_link(&partial.0, to).map_err(|error| match error.kind() {
-        std::io::ErrorKind::AlreadyExists => taken(to),
+        std::io::ErrorKind::AlreadyExists => exists_error(to),
         _ => anyhow::Error::new(error).context(format!("cannot write {}", to.display())),
     })?;
     drop(partial);
@@ -93,22 +93,22 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
     Ok(BackedUp { path: to.to_owned(), ..sent })
 }
 
-fn taken(to: &Path) -> anyhow::Error {
+fn exists_error(to: &Path) -> anyhow::Error {
     Usage::error(format!("{} exists already, and a backup overwrites nothing; use another name", to.display()))
 }
 
 /// An unfinished file; it is removed when this is dropped.
-struct Partial(PathBuf);
+struct PartialFile(PathBuf);
 
-impl Partial {
-    fn of(to: &Path) -> Self {
+impl PartialFile {
+    fn beside(to: &Path) -> Self {
         let mut name = to.as_os_str().to_owned();
         name.push(format!(".{}.partial", std::process::id()));
         Self(name.into())
     }
 }
 
-impl Drop for Partial {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         // After success, this removes only the second name of the backup.
         let _ = fs::remove_file(&self.0);

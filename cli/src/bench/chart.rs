@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::{
     Report,
-    figures::{Latency, shown},
+    figures::{Latency, format_us},
 };
 
 const WIDTH: f64 = 900.0;
@@ -12,10 +12,10 @@ const HEIGHT: f64 = 520.0;
 const LEFT: f64 = 90.0;
 const RIGHT: f64 = 870.0;
 
-/// A line of the upper picture: its name, how it is drawn, its values.
+/// A line of the upper chart: its name, its CSS class, and its values.
 type Series<'a> = (&'static str, &'static str, &'a [u64]);
 
-/// One SVG, readable in light and dark.
+/// Draws one SVG that is readable in light and dark themes.
 pub(super) fn draw(report: &Report<'_>) -> String {
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" \
@@ -31,8 +31,8 @@ pub(super) fn draw(report: &Report<'_>) -> String {
     let whole = |seconds: &'_ [u64]| seconds.len().min(report.seconds as usize);
     let accepted = &figures.accepted_by_second[..whole(&figures.accepted_by_second)];
     let completed = &figures.completed_by_second[..whole(&figures.completed_by_second)];
-    throughput(&mut svg, &[("accepted per second", "a", accepted), ("completed per second", "c", completed)]);
-    latencies(
+    draw_throughput(&mut svg, &[("accepted per second", "a", accepted), ("completed per second", "c", completed)]);
+    draw_latencies(
         &mut svg,
         &[
             ("publish to receipt", "ra", &report.publish_to_receipt),
@@ -47,17 +47,17 @@ fn text(svg: &mut String, x: f64, y: f64, anchor: &str, text: &str) {
     let _ = writeln!(svg, "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{text}</text>");
 }
 
-fn throughput(svg: &mut String, series: &[Series<'_>]) {
+fn draw_throughput(svg: &mut String, series: &[Series<'_>]) {
     let (top, bottom) = (40.0, 240.0);
-    let most = series.iter().flat_map(|(.., values)| *values).copied().max().unwrap_or(0).max(1) as f64;
+    let max = series.iter().flat_map(|(.., values)| *values).copied().max().unwrap_or(0).max(1) as f64;
     let _ = writeln!(svg, "<path class=\"axis\" fill=\"none\" d=\"M{LEFT} {top}V{bottom}H{RIGHT}\"/>");
-    text(svg, LEFT - 8.0, top + 5.0, "end", &crate::terminal::grouped(most as u64));
+    text(svg, LEFT - 8.0, top + 5.0, "end", &crate::terminal::grouped(max as u64));
     text(svg, LEFT - 8.0, bottom, "end", "0");
     for (n, (name, class, values)) in series.iter().enumerate() {
         let x = |second: usize| LEFT + (RIGHT - LEFT) * second as f64 / (values.len().max(2) - 1) as f64;
         let mut points = String::new();
         for (second, value) in values.iter().enumerate() {
-            let y = bottom - (bottom - top) * *value as f64 / most;
+            let y = bottom - (bottom - top) * *value as f64 / max;
             let _ = write!(points, "{:.1},{y:.1} ", x(second));
         }
         let _ = writeln!(svg, "<polyline class=\"{class}\" stroke-width=\"2\" points=\"{}\"/>", points.trim_end());
@@ -69,7 +69,7 @@ fn throughput(svg: &mut String, series: &[Series<'_>]) {
 }
 
 /// Bars on a logarithmic scale from 10 µs to a minute.
-fn latencies(svg: &mut String, rows: &[(&str, &str, &Latency)]) {
+fn draw_latencies(svg: &mut String, rows: &[(&str, &str, &Latency)]) {
     const DECADES: f64 = 7.0;
     let (top, height) = (300.0, 16.0);
     let width = |us: u64| (RIGHT - LEFT - 190.0) * ((us.max(10) as f64 / 10.0).log10() / DECADES).clamp(0.005, 1.0);
@@ -89,7 +89,7 @@ fn latencies(svg: &mut String, rows: &[(&str, &str, &Latency)]) {
                 y - 13.0,
                 width(us)
             );
-            text(svg, LEFT + 68.0 + width(us), y, "start", &shown(us));
+            text(svg, LEFT + 68.0 + width(us), y, "start", &format_us(us));
         }
         y += 34.0;
     }

@@ -1,4 +1,4 @@
-//! A connection to the bus: frames in and out, batched both ways.
+//! A WebSocket connection of the load test to the bus. Frames are batched in both directions.
 
 use anyhow::{Context as _, anyhow, bail};
 use dacapo_core::{
@@ -21,10 +21,9 @@ use tokio_tungstenite::{
     },
 };
 
-/// A connection.
 pub(super) struct Connection {
     socket: WebSocketStream<BusStream>,
-    /// Frames that go out together.
+    /// The queued frames, as an unfinished JSON array.
     batch: Vec<u8>,
     frames: usize,
 }
@@ -52,14 +51,14 @@ impl Connection {
         Ok(Self { socket, batch: Vec::new(), frames: 0 })
     }
 
-    /// Puts a frame to those that go out together.
-    pub(super) fn put(&mut self, frame: impl Into<ToBus>) {
+    /// Queues a frame for the next `send`.
+    pub(super) fn queue(&mut self, frame: impl Into<ToBus>) {
         self.batch.push(if self.frames == 0 { b'[' } else { b',' });
         frame.into().encode_to(&mut self.batch);
         self.frames += 1;
     }
 
-    /// Sends what was put.
+    /// Sends the queued frames.
     pub(super) async fn send(&mut self) -> anyhow::Result<()> {
         if self.frames == 0 {
             return Ok(());
@@ -70,7 +69,7 @@ impl Connection {
         self.socket.send(Message::text(text)).await.context("the bus closed the connection")
     }
 
-    /// The next frames; mistakes that the bus tells of are this program's.
+    /// Receives the next frames. An error frame from the bus means a mistake of this program, and fails the call.
     pub(super) async fn receive(&mut self) -> anyhow::Result<Vec<FromBus>> {
         loop {
             match self.socket.next().await {
@@ -78,7 +77,7 @@ impl Connection {
                     let frames = FromBus::decode(&text)?;
                     for frame in &frames {
                         match frame {
-                            // Credit that was on its way when the stream ended is answered with an error.
+                            // Credit that was in flight when the rebuild ended gets an error, which is ignored.
                             FromBus::Rebuilt(_) => break,
                             FromBus::Error(error) => bail!("the bus says: {}; {}", error.message, error.help),
                             FromBus::Closing(closing) => bail!("the bus ends the connection: {}", closing.reason),

@@ -8,7 +8,7 @@ use serde::Serialize;
 /// A minute; longer latencies are recorded as this.
 const LONGEST_US: u64 = 60_000_000;
 
-/// Of microseconds, to three digits.
+/// A histogram of microseconds, with three significant digits.
 pub(super) fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds are constants that fit together")
 }
@@ -61,8 +61,8 @@ impl Figures {
     }
 }
 
-/// Adds to the second in which something was.
-pub(super) fn count_in(seconds: &mut Vec<u64>, at: Duration, n: u64) {
+/// Adds `n` to the counter of the second that contains `at`.
+pub(super) fn add_to_second(seconds: &mut Vec<u64>, at: Duration, n: u64) {
     let second = at.as_secs() as usize;
     if seconds.len() <= second {
         seconds.resize(second + 1, 0);
@@ -83,7 +83,7 @@ pub(super) struct Latency {
 }
 
 impl Latency {
-    pub(super) fn of(histogram: &Histogram<u64>) -> Self {
+    pub(super) fn new(histogram: &Histogram<u64>) -> Self {
         let at = |quantile| histogram.value_at_quantile(quantile);
         Self {
             count: histogram.len(),
@@ -97,8 +97,8 @@ impl Latency {
     }
 }
 
-/// For people.
-pub(super) fn shown(us: u64) -> String {
+/// Formats microseconds for people.
+pub(super) fn format_us(us: u64) -> String {
     match us {
         0..=999 => format!("{us} µs"),
         1_000..=99_999 => format!("{:.2} ms", us as f64 / 1_000.0),
@@ -111,7 +111,7 @@ impl fmt::Display for Latency {
         if self.count == 0 {
             return f.write_str("no measurements");
         }
-        let [p50, p99, p999, max] = [self.p50_us, self.p99_us, self.p999_us, self.max_us].map(shown);
+        let [p50, p99, p999, max] = [self.p50_us, self.p99_us, self.p999_us, self.max_us].map(format_us);
         write!(f, "median {p50}, p99 {p99}, p99.9 {p999}, max {max}")
     }
 }

@@ -11,18 +11,18 @@ use dacapo_core::{
 use super::{arguments::BenchArguments, connection::Connection, ledger::Ledger, publisher::EVENT_TYPE};
 use dacapo_service::driver::BusConnect;
 
-/// Shorter than any deadline of a heartbeat that makes sense.
+/// Shorter than any sensible heartbeat deadline.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
 struct Instance {
     connection: Connection,
     ledger: Rc<Ledger>,
     service: u32,
-    /// Deliveries whose completion is under way.
+    /// The deliveries whose completion is in flight.
     open: BTreeMap<Position, Deliver>,
 }
 
-/// Connects and registers; what is returned completes events until nobody waits for anything any more.
+/// Connects and registers. The returned future completes events until the ledger is closed.
 pub(super) async fn start(
     bus: &BusConnect,
     arguments: &BenchArguments,
@@ -40,8 +40,8 @@ pub(super) async fn start(
         credit: arguments.credit,
         bearer: None,
     };
-    connection.put(hello.with_early_deliveries(true));
-    connection.put(Ready {});
+    connection.queue(hello.with_early_deliveries(true));
+    connection.queue(Ready {});
     connection.send().await?;
     let welcome = connection.receive().await?;
     if !matches!(welcome.first(), Some(FromBus::Welcome(_))) {
@@ -54,17 +54,17 @@ pub(super) async fn start(
 impl Instance {
     async fn run(mut self) -> anyhow::Result<()> {
         let ledger = Rc::clone(&self.ledger);
-        let mut closed = std::pin::pin!(ledger.closed());
+        let mut closed = std::pin::pin!(ledger.wait_closed());
         loop {
             let frames = tokio::select! {
                 biased;
                 () = &mut closed => {
-                    self.connection.put(Bye {});
+                    self.connection.queue(Bye {});
                     return self.connection.send().await;
                 }
                 frames = self.connection.receive() => frames?,
                 () = tokio::time::sleep(HEARTBEAT) => {
-                    self.connection.put(Ping { nonce: 0 });
+                    self.connection.queue(Ping { nonce: 0 });
                     Vec::new()
                 }
             };
@@ -79,10 +79,10 @@ impl Instance {
         match frame {
             FromBus::Deliver(deliver) => {
                 if deliver.token.attempt > 1 || self.open.contains_key(&deliver.event.position) {
-                    self.ledger.delivered_again();
+                    self.ledger.record_redelivery();
                 }
                 let position = deliver.event.position;
-                self.connection.put(Complete {
+                self.connection.queue(Complete {
                     position,
                     token: deliver.token,
                     events: Vec::new(),
@@ -97,7 +97,7 @@ impl Instance {
                 }
                 let event = &deliver.event;
                 let sent_us = serde_json::from_str(event.data.as_str()).map_or(0, |(sent, _): (u64, String)| sent);
-                self.ledger.completed(self.service, &event.key, event.version, sent_us);
+                self.ledger.on_completed(self.service, &event.key, event.version, sent_us);
             }
             FromBus::Fenced(fenced) => drop(self.open.remove(&fenced.position)),
             FromBus::Conflict(conflict) => {

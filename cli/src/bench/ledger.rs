@@ -1,5 +1,4 @@
-//! What publishers and services were told: the source of the measurements, and of the check that the bus keeps its
-//! promises.
+//! Records the bus's receipts and completions in a load test, to measure the bus and to check that it keeps its promises.
 //!
 //! All connections of the load test share it in one thread.
 
@@ -14,14 +13,14 @@ use tokio::sync::Notify;
 
 use super::{
     arguments::BenchArguments,
-    figures::{Figures, count_in},
+    figures::{Figures, add_to_second},
 };
 use crate::stopwatch::Stopwatch;
 
-/// How many violated promises are listed one by one.
+/// At most this many violated promises are listed individually.
 const LISTED_MAX: usize = 10;
 
-/// What publishers and services were told.
+/// The record of everything that the bus has reported to publishers and services.
 pub(super) struct Ledger {
     watch: Stopwatch,
     services: u64,
@@ -32,11 +31,11 @@ pub(super) struct Ledger {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// It is measured from this time on.
+    /// Publishers are running. Measuring starts at `from`.
     Loading {
         from: Duration,
     },
-    /// Publishers have stopped, instances go on.
+    /// Publishers have stopped, and instances continue.
     Draining,
     Closed,
 }
@@ -69,17 +68,17 @@ impl Ledger {
         }
     }
 
-    /// Microseconds since the beginning: what stands in the events.
+    /// The microseconds since the start. Events carry this as their send time.
     pub(super) fn now_us(&self) -> u64 {
         self.watch.elapsed().as_micros() as u64
     }
 
-    /// The load begins; measuring does after the warm-up.
+    /// Starts the load. Measuring starts after the warm-up.
     pub(super) fn begin(&self, warm_up: Duration) {
         self.stage.set(Stage::Loading { from: self.watch.elapsed() + warm_up });
     }
 
-    /// The load ends.
+    /// Ends the load.
     pub(super) fn end(&self) {
         if let Stage::Loading { from } = self.stage.get() {
             self.stage.set(Stage::Draining);
@@ -91,9 +90,9 @@ impl Ledger {
     pub(super) fn close(&self) {
         self.stage.set(Stage::Closed);
         let mut state = self.state.borrow_mut();
-        let (due, done) = (state.accepted * self.services, state.completed);
-        if done < due {
-            state.fault(format!("{} accepted events were not completed", due - done));
+        let (expected, done) = (state.accepted * self.services, state.completed);
+        if done < expected {
+            state.fault(format!("{} accepted events were not completed", expected - done));
         }
         self.changed.notify_waiters();
     }
@@ -102,8 +101,8 @@ impl Ledger {
         matches!(self.stage.get(), Stage::Loading { .. })
     }
 
-    /// How far into what is measured it is now, if it is measured.
-    fn measured(&self) -> Option<Duration> {
+    /// The time since measuring started, or `None` during the warm-up and after the load.
+    fn measured_time(&self) -> Option<Duration> {
         let now = self.watch.elapsed();
         match self.stage.get() {
             Stage::Loading { from } => now.checked_sub(from),
@@ -111,37 +110,37 @@ impl Ledger {
         }
     }
 
-    /// Events were accepted that were sent then.
-    pub(super) fn accepted(&self, sent_us: u64, events: u64) {
+    /// Records the acceptance of events that were sent at `sent_us`.
+    pub(super) fn record_accepted(&self, sent_us: u64, events: u64) {
         let mut state = self.state.borrow_mut();
         state.accepted += events;
-        if let Some(at) = self.measured() {
+        if let Some(at) = self.measured_time() {
             state.figures.accepted += events;
-            count_in(&mut state.figures.accepted_by_second, at, events);
+            add_to_second(&mut state.figures.accepted_by_second, at, events);
             state.figures.receipt.saturating_record(self.now_us().saturating_sub(sent_us));
         }
     }
 
-    pub(super) fn stale(&self, events: u64) {
-        if self.measured().is_some() {
+    pub(super) fn record_stale(&self, events: u64) {
+        if self.measured_time().is_some() {
             self.state.borrow_mut().figures.stale += events;
         }
     }
 
-    pub(super) fn throttled(&self) {
-        if self.measured().is_some() {
+    pub(super) fn record_throttled(&self) {
+        if self.measured_time().is_some() {
             self.state.borrow_mut().figures.throttled += 1;
         }
     }
 
-    pub(super) fn delivered_again(&self) {
-        if self.measured().is_some() {
+    pub(super) fn record_redelivery(&self) {
+        if self.measured_time().is_some() {
             self.state.borrow_mut().figures.delivered_again += 1;
         }
     }
 
-    /// A service was told that it has completed this event, which was sent then.
-    pub(super) fn completed(&self, service: u32, key: &Key, version: Version, sent_us: u64) {
+    /// Records the bus's confirmation that a service has completed an event, which was sent at `sent_us`.
+    pub(super) fn on_completed(&self, service: u32, key: &Key, version: Version, sent_us: u64) {
         let mut state = self.state.borrow_mut();
         let lane = state.lanes.entry((service, key.clone())).or_default();
         let last = std::mem::replace(lane, version.max(*lane));
@@ -153,9 +152,9 @@ impl Ledger {
                 state.fault(format!("service {service} completed version {version} of {key} right after {last}"));
             }
         }
-        if let Some(at) = self.measured() {
+        if let Some(at) = self.measured_time() {
             state.figures.completed += 1;
-            count_in(&mut state.figures.completed_by_second, at, 1);
+            add_to_second(&mut state.figures.completed_by_second, at, 1);
             state.figures.publish_to_completed.saturating_record(self.now_us().saturating_sub(sent_us));
         }
         drop(state);
@@ -170,28 +169,27 @@ impl Ledger {
         self.changed.notify_waiters();
     }
 
-    /// Waits until a service has completed something; whether everything that was accepted is completed by every
-    /// service, or something is wrong.
-    pub(super) async fn drained(&self) -> bool {
+    /// Waits for the next completion or fault. Returns whether every service has completed everything, or there is a fault.
+    pub(super) async fn wait_drained(&self) -> bool {
         let is_done = |state: &State| state.faults_count > 0 || state.completed >= state.accepted * self.services;
         let before = self.state.borrow().completed;
-        self.until(|state| is_done(state) || state.completed > before).await;
+        self.wait_until(|state| is_done(state) || state.completed > before).await;
         is_done(&self.state.borrow())
     }
 
     /// Waits until something is wrong.
-    pub(super) async fn failed(&self) {
-        self.until(|state| state.faults_count > 0).await;
+    pub(super) async fn wait_failed(&self) {
+        self.wait_until(|state| state.faults_count > 0).await;
     }
 
     /// Waits until the instances are to end.
-    pub(super) async fn closed(&self) {
-        self.until(|_| self.stage.get() == Stage::Closed).await;
+    pub(super) async fn wait_closed(&self) {
+        self.wait_until(|_| self.stage.get() == Stage::Closed).await;
     }
 
-    async fn until(&self, condition: impl Fn(&State) -> bool) {
+    async fn wait_until(&self, condition: impl Fn(&State) -> bool) {
         loop {
-            // One thread: nothing changes between the question and the waiting.
+            // There is only one thread, so nothing changes between the check and the wait.
             if condition(&self.state.borrow()) {
                 return;
             }
@@ -203,7 +201,7 @@ impl Ledger {
         self.state.borrow().figures.clone()
     }
 
-    /// What was wrong, in sentences.
+    /// The violated promises, as sentences.
     pub(super) fn faults(&self) -> Vec<String> {
         let state = self.state.borrow();
         let mut lines = state.faults.clone();
@@ -241,9 +239,9 @@ mod tests {
     #[test]
     fn a_lane_in_order_is_no_fault() {
         let ledger = ledger();
-        ledger.accepted(0, 2);
-        ledger.completed(0, &Key::of("a"), Version(1), 0);
-        ledger.completed(0, &Key::of("a"), Version(2), 0);
+        ledger.record_accepted(0, 2);
+        ledger.on_completed(0, &Key::of("a"), Version(1), 0);
+        ledger.on_completed(0, &Key::of("a"), Version(2), 0);
         ledger.end();
         ledger.close();
         assert_eq!(ledger.faults(), Vec::<String>::new());
@@ -253,9 +251,9 @@ mod tests {
     #[test]
     fn what_is_passed_over_done_twice_or_missing_is_reported() {
         let ledger = ledger();
-        ledger.accepted(0, 4);
+        ledger.record_accepted(0, 4);
         for version in [1, 3, 3] {
-            ledger.completed(0, &Key::of("a"), Version(version), 0);
+            ledger.on_completed(0, &Key::of("a"), Version(version), 0);
         }
         ledger.end();
         ledger.close();

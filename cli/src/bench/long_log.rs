@@ -1,4 +1,4 @@
-//! `--events`: a store with a long past, and how long a recovery and a rebuild take on it.
+//! `--events`: fills a store with a long history, and measures how long a recovery and a rebuild take on it.
 
 use std::{path::Path, sync::Arc};
 
@@ -19,12 +19,12 @@ const EVENT_TYPE: &str = "BenchPast";
 const SERVICE: &str = "bench-past";
 const COMMIT_EVENTS: u64 = 10_000;
 const COMMIT_BYTES: u64 = 8 << 20;
-/// Each key of the past has so many events, far apart in the log.
+/// Each key of the history has this many events, far apart in the log.
 const EVENTS_PER_KEY: u64 = 100;
-/// So many keys take turns; when they have their events, the next ones follow.
+/// This many keys take turns. When they have all their events, the next keys follow.
 const KEYS_AT_A_TIME: u64 = 10_000;
 
-/// Pages that a rebuild has under way.
+/// How many pages a rebuild has in flight.
 const CREDIT: u32 = 4;
 
 /// What was measured after the load.
@@ -36,11 +36,11 @@ pub(super) struct Restart {
     pub(super) rebuild_seconds: f64,
 }
 
-/// Makes the store, with the events that were asked for; a service has completed them. Ctrl-C ends it early.
+/// Creates the store with the requested number of events, all completed by one service. Ctrl-C ends it early.
 pub(super) fn fill(store: &Path, arguments: &BenchArguments, interrupt: &Interrupt) -> Result<(), StoreError> {
     let mut target = Target::create(store, Term::ZERO)?;
-    let (all, payload) = (arguments.events.unwrap_or(0), "x".repeat(arguments.payload as usize));
-    let keys = all.div_ceil(EVENTS_PER_KEY).min(KEYS_AT_A_TIME);
+    let (total, payload) = (arguments.events.unwrap_or(0), "x".repeat(arguments.payload as usize));
+    let keys = total.div_ceil(EVENTS_PER_KEY).min(KEYS_AT_A_TIME);
     let step = (COMMIT_BYTES / (payload.len() as u64 + 1)).min(COMMIT_EVENTS);
     let (event_type, service) = (EventType::of(EVENT_TYPE), ServiceName::of(SERVICE));
     let event = |index: u64| {
@@ -62,8 +62,8 @@ pub(super) fn fill(store: &Path, arguments: &BenchArguments, interrupt: &Interru
         time: event.time,
         produced: Vec::new(),
     };
-    for first in (0..all).step_by(step as usize).take_while(|_| !interrupt.asked()) {
-        let end = all.min(first + step);
+    for first in (0..total).step_by(step as usize).take_while(|_| !interrupt.is_set()) {
+        let end = total.min(first + step);
         let events: Vec<_> = (first..end).map(event).collect();
         let types = vec![Taken { event_type: event_type.clone(), since: Position::ZERO }];
         let services = vec![ServiceRecord { name: service.clone(), types, frontier: Position(end) }];
@@ -73,10 +73,10 @@ pub(super) fn fill(store: &Path, arguments: &BenchArguments, interrupt: &Interru
     target.finish()
 }
 
-/// Has the whole log sent, as an instance does that rebuilds; how many events came.
+/// Reads the whole log, as an instance does that rebuilds its state. Returns the number of events.
 pub(super) async fn rebuild(bus: &BusConnect) -> anyhow::Result<u64> {
     let mut connection = Connection::open(bus, None).await?;
-    connection.put(Rebuild { request: 1, after: Position::ZERO, types: Vec::new(), follow: false, credit: CREDIT });
+    connection.queue(Rebuild { request: 1, after: Position::ZERO, types: Vec::new(), follow: false, credit: CREDIT });
     let mut events = 0;
     loop {
         connection.send().await?;
@@ -84,7 +84,7 @@ pub(super) async fn rebuild(bus: &BusConnect) -> anyhow::Result<u64> {
             match frame {
                 FromBus::Events(page) => {
                     events += page.events.len() as u64;
-                    connection.put(Credit { request: Some(1), credit: 1 });
+                    connection.queue(Credit { request: Some(1), credit: 1 });
                 }
                 FromBus::Rebuilt(rebuilt) => {
                     ensure!(

@@ -29,7 +29,7 @@ use self::{
     figures::{Figures, Latency},
     ledger::Ledger,
     long_log::Restart,
-    target::{BusProcess, Temporary},
+    target::{BusProcess, TempStore},
 };
 use crate::{
     exit::Exit,
@@ -39,8 +39,8 @@ use crate::{
     terminal::{Terminal, bad, good, grouped, span, strong},
 };
 
-/// After the load has ended everything that was accepted must be completed; so long nothing may happen on the way.
-const STANDSTILL: Duration = Duration::from_secs(10);
+/// After the load, every accepted event must be completed. The wait for that is given up after this long without progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result, for `--json`.
 #[derive(Serialize)]
@@ -72,43 +72,43 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BenchArguments) -> anyhow::Re
     if arguments.bus.is_some() {
         return Ok(measure(terminal, arguments, None, &interrupt)?.0);
     }
-    let log = arguments.store.as_deref().map(|database| Temporary::log(database, terminal)).transpose()?;
-    let (exit, of_file) = measure(terminal, arguments, Some(&Temporary::file(arguments)?), &interrupt)?;
+    let log = arguments.store.as_deref().map(|database| TempStore::log(database, terminal)).transpose()?;
+    let (exit, file_rate) = measure(terminal, arguments, Some(&TempStore::file(arguments)?), &interrupt)?;
     let Some(log) = log.filter(|_| exit == Exit::Passed) else { return Ok(exit) };
-    let (exit, of_log) = measure(terminal, arguments, Some(&log), &interrupt)?;
+    let (exit, log_rate) = measure(terminal, arguments, Some(&log), &interrupt)?;
     if exit == Exit::Passed {
-        let [of_file, of_log] = [of_file, of_log].map(|rate| strong(grouped(rate as u64)));
-        terminal.status("compared", format!("accepted on SQLite {of_file}/s, on PostgreSQL {of_log}/s"));
+        let [file_rate, log_rate] = [file_rate, log_rate].map(|rate| strong(grouped(rate as u64)));
+        terminal.status("compared", format!("accepted on SQLite {file_rate}/s, on PostgreSQL {log_rate}/s"));
     }
     Ok(exit)
 }
 
-/// Measures a bus on this store, or else the running one. Also returns the events accepted in a second.
+/// Measures a new bus on `store`, or else the running bus. Also returns the events accepted per second.
 fn measure(
     terminal: &Terminal,
     arguments: &BenchArguments,
-    store: Option<&Temporary<'_>>,
+    store: Option<&TempStore<'_>>,
     interrupt: &Interrupt,
 ) -> anyhow::Result<(Exit, f64)> {
     if let Some((store, events)) = store.zip(arguments.events) {
         terminal.note(format_args!("writing {} events to {}", grouped(events), store.kind()));
         long_log::fill(&store.location(), arguments, interrupt).map_err(store::cli_error)?;
     }
-    if interrupt.asked() {
+    if interrupt.is_set() {
         return Ok((Exit::Interrupted, 0.0));
     }
-    let own_bus = store.map(BusProcess::on).transpose()?;
+    let own_bus = store.map(BusProcess::start).transpose()?;
     let address =
         own_bus.as_ref().map(|bus| &bus.address).or(arguments.bus.as_ref()).context("there is no bus")?.clone();
-    let connector = arguments.client.connector(&address)?;
+    let connector = arguments.client.leader_connector(&address)?;
     terminal.note(format_args!("{} {address}: {arguments}", strong("bench")));
-    let directory = store.and_then(Temporary::directory);
-    let probe = || directory.map(|directory| probe::syncs(directory, Duration::from_secs(1))).transpose();
+    let directory = store.and_then(TempStore::directory);
+    let probe = || directory.map(|directory| probe::measure_syncs(directory, Duration::from_secs(1))).transpose();
     let before = probe()?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
     let ledger = Rc::new(Ledger::new(arguments));
-    let interrupted = LocalSet::new().block_on(&runtime, load(&connector, arguments, &ledger, interrupt))?;
+    let interrupted = LocalSet::new().block_on(&runtime, run_load(&connector, arguments, &ledger, interrupt))?;
     let after = probe()?;
     let figures = ledger.figures();
     let faults = ledger.faults();
@@ -119,15 +119,15 @@ fn measure(
     let report = Report {
         load: arguments,
         bus: &address,
-        store: store.map(Temporary::kind),
+        store: store.map(TempStore::kind),
         restart: restart.transpose()?,
         seconds,
         accepted_per_s: figures.accepted as f64 / seconds,
         completed_per_s: figures.completed as f64 / seconds,
-        publish_to_receipt: Latency::of(&figures.receipt),
-        publish_to_completed: Latency::of(&figures.publish_to_completed),
-        sync_before: before.as_ref().map(Latency::of),
-        sync_after: after.as_ref().map(Latency::of),
+        publish_to_receipt: Latency::new(&figures.receipt),
+        publish_to_completed: Latency::new(&figures.publish_to_completed),
+        sync_before: before.as_ref().map(Latency::new),
+        sync_after: after.as_ref().map(Latency::new),
         figures: &figures,
         faults,
     };
@@ -148,10 +148,10 @@ fn measure(
     Ok((exit, report.accepted_per_s))
 }
 
-/// Starts a bus in the place of one that was just killed, and rebuilds from it.
-async fn restart(store: &Temporary<'_>) -> anyhow::Result<Restart> {
+/// Starts a bus to replace the one that was just killed, and measures its recovery and a rebuild from its log.
+async fn restart(store: &TempStore<'_>) -> anyhow::Result<Restart> {
     let watch = Stopwatch::start();
-    let bus = BusProcess::on(store)?;
+    let bus = BusProcess::start(store)?;
     let recovery_seconds = watch.elapsed().as_secs_f64();
     let rebuilt = long_log::rebuild(&BusConnect::plain(&bus.address)).await?;
     Ok(Restart { recovery_seconds, rebuilt, rebuild_seconds: watch.elapsed().as_secs_f64() - recovery_seconds })
@@ -159,7 +159,7 @@ async fn restart(store: &Temporary<'_>) -> anyhow::Result<Restart> {
 
 /// Runs publishers and instances for the requested time, then until everything accepted is completed; returns whether
 /// the user interrupted it.
-async fn load(
+async fn run_load(
     bus: &BusConnect,
     arguments: &BenchArguments,
     ledger: &Rc<Ledger>,
@@ -182,15 +182,15 @@ async fn load(
     let interrupted = tokio::select! {
         biased;
         () = interrupt.wait() => true,
-        () = ledger.failed() => false,
+        () = ledger.wait_failed() => false,
         () = time => false,
     };
     ledger.end();
     for publisher in publishers {
         publisher.await.context("a publisher panicked")??;
     }
-    // What is not done when nothing happens any more is missing, and told.
-    while let Ok(done) = tokio::time::timeout(STANDSTILL, ledger.drained()).await
+    // Whatever is unfinished when progress stops is reported as missing.
+    while let Ok(done) = tokio::time::timeout(STALL_TIMEOUT, ledger.wait_drained()).await
         && !done
     {}
     ledger.close();

@@ -1,4 +1,4 @@
-//! A connection that publishes: so many unanswered publishes, each on keys that only it writes to.
+//! A connection that publishes. It keeps a window of publishes in flight, on keys that only it writes to.
 
 use std::{collections::BTreeMap, rc::Rc};
 
@@ -16,14 +16,14 @@ use super::{
 };
 use dacapo_service::driver::BusConnect;
 
-/// The type of what is published.
+/// The type of the published events.
 pub(super) const EVENT_TYPE: &str = "BenchPublished";
 
-/// A publish that has no answer yet.
-struct Open {
+/// A publish that has no receipt yet.
+struct Pending {
     sent_us: u64,
     events: Vec<NewEvent>,
-    /// It demands what is past.
+    /// Whether it expects an outdated version on purpose.
     stale: bool,
 }
 
@@ -38,20 +38,20 @@ struct Publisher {
     hot: u32,
     batch: u32,
     padding: String,
-    next: u64,
-    open: BTreeMap<u64, Open>,
-    /// To be sent again once the bus says so.
-    waiting: Vec<(u64, Open)>,
+    next_request: u64,
+    in_flight: BTreeMap<u64, Pending>,
+    /// Throttled publishes, which are sent again when the bus sends `Resume`.
+    throttled: Vec<(u64, Pending)>,
 }
 
-/// Connects; what is returned publishes until the load ends and everything has its answer.
+/// Connects. The returned future publishes until the load ends and every publish has its receipt.
 pub(super) async fn start(
     bus: &BusConnect,
     arguments: &BenchArguments,
     ledger: &Rc<Ledger>,
     number: u32,
 ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
-    let name = format!("{}-{number}", run());
+    let name = format!("{}-{number}", run_id());
     let keys = (0..arguments.keys).map(|key| (Key::of(format!("bench-{name}-{key}")), Version::ZERO)).collect();
     let publisher = Publisher {
         connection: Connection::open(bus, arguments.client.secret()?.as_ref()).await?,
@@ -63,15 +63,15 @@ pub(super) async fn start(
         hot: arguments.hot,
         batch: arguments.batch,
         padding: "x".repeat(arguments.payload as usize),
-        next: 0,
-        open: BTreeMap::new(),
-        waiting: Vec::new(),
+        next_request: 0,
+        in_flight: BTreeMap::new(),
+        throttled: Vec::new(),
     };
     Ok(publisher.run(arguments.window as usize))
 }
 
-/// Names this bench among all that a store has seen.
-fn run() -> String {
+/// An id that distinguishes this load test from earlier ones on the same store.
+fn run_id() -> String {
     use dacapo_core::hooks::Clock as _;
     let wall = dacapo_backends::clock::SystemClock::new().now().wall;
     format!("{:x}", digest_of(u64::from(std::process::id()), &wall.0) & 0xffff_ffff)
@@ -80,20 +80,20 @@ fn run() -> String {
 impl Publisher {
     async fn run(mut self, window: usize) -> anyhow::Result<()> {
         loop {
-            // However short the load is, it has one window.
-            while (self.ledger.is_loading() || self.next < window as u64)
-                && self.waiting.is_empty()
-                && self.open.len() < window
+            // At least one full window is published, however short the load is.
+            while (self.ledger.is_loading() || self.next_request < window as u64)
+                && self.throttled.is_empty()
+                && self.in_flight.len() < window
             {
                 self.publish();
             }
             self.connection.send().await?;
-            if self.open.is_empty() && self.waiting.is_empty() {
+            if self.in_flight.is_empty() && self.throttled.is_empty() {
                 return Ok(());
             }
             for frame in self.connection.receive().await? {
                 match frame {
-                    FromBus::Receipts(receipts) => self.answered(&receipts)?,
+                    FromBus::Receipts(receipts) => self.on_receipts(&receipts)?,
                     FromBus::Resume(_) => self.resume(),
                     _ => {}
                 }
@@ -102,14 +102,14 @@ impl Publisher {
     }
 
     fn publish(&mut self) {
-        let request = self.next;
-        self.next += 1;
+        let request = self.next_request;
+        self.next_request += 1;
         let draw = digest_of(request, &self.name);
         let stale = draw % 1_000 < u64::from(self.conflicts);
         let hot = (draw >> 10) % 1_000 < u64::from(self.hot);
-        let at = if hot { 0 } else { (draw >> 20) as usize % self.keys.len() };
-        let (key, head) = &mut self.keys[at];
-        // Before the first event of a key nothing is past.
+        let index = if hot { 0 } else { (draw >> 20) as usize % self.keys.len() };
+        let (key, head) = &mut self.keys[index];
+        // A key without events has no outdated version.
         let stale = stale && *head > Version::ZERO;
         let sent_us = self.ledger.now_us();
         let data = Data::of(&(sent_us, &self.padding));
@@ -124,8 +124,7 @@ impl Publisher {
                     *head = head.next();
                 }
                 NewEvent {
-                    // Time first, as in ULIDs and UUIDs of version 7: an index of such ids grows where the recent ones
-                    // are.
+                    // The time comes first, as in ULIDs and version 7 UUIDs, so that an index of ids grows at its end.
                     id: EventId::of(format!("{sent_us:012x}-{}-{request}-{n}", self.name)),
                     event_type: EventType::of(EVENT_TYPE),
                     key: key.clone(),
@@ -138,37 +137,37 @@ impl Publisher {
                 }
             })
             .collect();
-        self.send(request, Open { sent_us, events, stale });
+        self.send(request, Pending { sent_us, events, stale });
     }
 
-    fn send(&mut self, request: u64, open: Open) {
-        self.connection.put(Publish { request, events: open.events.clone(), guards: Vec::new() });
-        self.open.insert(request, open);
+    fn send(&mut self, request: u64, open: Pending) {
+        self.connection.queue(Publish { request, events: open.events.clone(), guards: Vec::new() });
+        self.in_flight.insert(request, open);
     }
 
-    fn answered(&mut self, receipts: &Receipts) -> anyhow::Result<()> {
-        let Some(open) = self.open.remove(&receipts.request) else {
+    fn on_receipts(&mut self, receipts: &Receipts) -> anyhow::Result<()> {
+        let Some(open) = self.in_flight.remove(&receipts.request) else {
             bail!("the bus responded to publish {} of {}, which is not pending", receipts.request, self.name)
         };
         let events = open.events.len() as u64;
         match receipts.receipts.first() {
             Some(Receipt::Throttled) => {
-                self.ledger.throttled();
-                self.waiting.push((receipts.request, open));
+                self.ledger.record_throttled();
+                self.throttled.push((receipts.request, open));
             }
-            Some(Receipt::Inconsistent { .. }) if open.stale => self.ledger.stale(events),
-            Some(Receipt::Accepted { .. }) if !open.stale => self.ledger.accepted(open.sent_us, events),
+            Some(Receipt::Inconsistent { .. }) if open.stale => self.ledger.record_stale(events),
+            Some(Receipt::Accepted { .. }) if !open.stale => self.ledger.record_accepted(open.sent_us, events),
             other => {
-                let meant = if open.stale { "was stale" } else { "expected the true version" };
-                self.ledger.fault(format!("publish {} of {} {meant} and got {other:?}", receipts.request, self.name));
+                let intent = if open.stale { "was stale" } else { "expected the true version" };
+                self.ledger.fault(format!("publish {} of {} {intent} and got {other:?}", receipts.request, self.name));
             }
         }
         Ok(())
     }
 
-    /// The bus has room again.
+    /// Sends the throttled publishes again, since the bus has room.
     fn resume(&mut self) {
-        for (request, open) in std::mem::take(&mut self.waiting) {
+        for (request, open) in std::mem::take(&mut self.throttled) {
             self.send(request, open);
         }
     }

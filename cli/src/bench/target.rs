@@ -1,4 +1,4 @@
-//! The bus under test, if it does not run already: a child process on a temporary store.
+//! Starts the bus under test, unless a running one is named: a child process on a temporary store.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _, Write as _},
@@ -15,29 +15,29 @@ use super::arguments::BenchArguments;
 use crate::{production, stopwatch::Stopwatch, store, terminal::Terminal};
 
 /// How long a bus may take to be ready, and how often it is asked.
-const READY_WITHIN: Duration = Duration::from_secs(120);
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const READY_POLL: Duration = Duration::from_millis(5);
 
-/// A store that goes with this.
-pub(super) enum Temporary<'a> {
-    /// A file, unless it is kept.
+/// A store that is removed when this is dropped.
+pub(super) enum TempStore<'a> {
+    /// A SQLite file in its own directory, which stays if `is_kept` is set.
     File { directory: PathBuf, is_kept: bool },
-    /// A log of its own, whichever one the address named.
+    /// A new log on PostgreSQL, regardless of which log the address named.
     Log { url: String, address: Address, terminal: &'a Terminal },
 }
 
-impl<'a> Temporary<'a> {
+impl<'a> TempStore<'a> {
     pub(super) fn file(arguments: &BenchArguments) -> anyhow::Result<Self> {
         let parent = arguments.directory.clone().unwrap_or_else(std::env::temp_dir);
-        let directory = parent.join(name());
+        let directory = parent.join(random_name());
         std::fs::create_dir_all(&directory)
             .with_context(|| format!("cannot make {}; choose another --directory", directory.display()))?;
         Ok(Self::File { directory, is_kept: arguments.keep })
     }
 
-    /// The log is made at once, so that a wrong address is told before anything is measured.
+    /// Creates the log at once, so that a wrong address is reported before anything is measured.
     pub(super) fn log(database: &str, terminal: &'a Terminal) -> anyhow::Result<Self> {
-        let url = format!("{}{}log={}", database.trim(), if database.contains('?') { '&' } else { '?' }, name());
+        let url = format!("{}{}log={}", database.trim(), if database.contains('?') { '&' } else { '?' }, random_name());
         let address = Address::parse(&url).map_err(store::cli_error)?;
         production::runtime()?.block_on(Postgres::open(&address)).map_err(store::cli_error)?;
         Ok(Self::Log { url, address, terminal })
@@ -62,12 +62,12 @@ impl<'a> Temporary<'a> {
     }
 }
 
-/// At random: other machines may use the same database.
-fn name() -> String {
+/// The name is random, since other machines may use the same database.
+fn random_name() -> String {
     format!("dacapo-bench-{:016x}", production::world("bench").entropy.next_u64())
 }
 
-impl Drop for Temporary<'_> {
+impl Drop for TempStore<'_> {
     fn drop(&mut self) {
         match self {
             Self::File { is_kept: true, .. } => {}
@@ -82,15 +82,15 @@ impl Drop for Temporary<'_> {
     }
 }
 
-/// A bus of our own, which is killed when this is dropped.
+/// A bus in a child process, which is killed when this is dropped.
 pub(super) struct BusProcess {
     pub(super) address: String,
     bus: Child,
 }
 
 impl BusProcess {
-    /// Returns when it is ready.
-    pub(super) fn on(store: &Temporary<'_>) -> anyhow::Result<Self> {
+    /// Starts a bus on `store`, and returns when it is ready.
+    pub(super) fn start(store: &TempStore<'_>) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's own file")?;
         let mut bus = Command::new(program)
             .args(["--json", "serve", "--listen", "127.0.0.1:0", "--allow-asynchronous"])
@@ -110,17 +110,17 @@ impl BusProcess {
         ensure!(!started.address.is_empty(), "the bus that was started did not say where it listens");
         let waited = Stopwatch::start();
         while !started.is_ready().context("the bus that was started does not respond")? {
-            ensure!(waited.elapsed() < READY_WITHIN, "the bus that was started is not ready; ask `dacapo doctor`");
+            ensure!(waited.elapsed() < READY_TIMEOUT, "the bus that was started is not ready; ask `dacapo doctor`");
             #[expect(clippy::disallowed_methods, reason = "another process can only be polled")]
             std::thread::sleep(READY_POLL);
         }
         Ok(started)
     }
 
-    /// Not by the client of services, whose growing pauses would be measured as recovery.
+    /// Does not use the services' client, whose growing pauses between attempts would be measured as recovery time.
     fn is_ready(&self) -> std::io::Result<bool> {
         let (mut stream, mut status) = (TcpStream::connect(&self.address)?, *b"HTTP/1.0 000");
-        stream.set_read_timeout(Some(READY_WITHIN))?;
+        stream.set_read_timeout(Some(READY_TIMEOUT))?;
         stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
         stream.read_exact(&mut status)?;
         Ok(status.ends_with(b"200"))

@@ -27,7 +27,7 @@ enum Direction {
     /// Send events to a topic, at least once and in order by key
     Out {
         /// The types to send, with commas between them
-        #[arg(long, value_delimiter = ',', value_parser = event_type, required_unless_present = "all")]
+        #[arg(long, value_delimiter = ',', value_parser = parse_type, required_unless_present = "all")]
         types: Vec<EventType>,
         /// Send all types, also future ones
         #[arg(long, conflicts_with = "types")]
@@ -46,7 +46,7 @@ enum Direction {
     /// Publish each record of a topic exactly once
     In {
         /// Send records that the bus refuses to this topic [default: stop their partition]
-        #[arg(long, value_name = "TOPIC", value_parser = name)]
+        #[arg(long, value_name = "TOPIC", value_parser = parse_name)]
         dead_letters: Option<String>,
         /// Exit rather than replay the topic into another log than the group has written to
         #[arg(long)]
@@ -69,10 +69,10 @@ enum Direction {
 #[derive(Debug, Args)]
 struct Sides {
     /// The topic, which must exist
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_name)]
     topic: String,
     /// The name of this bus in all its bridges, such as shop
-    #[arg(long, value_name = "NAME", value_parser = name)]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
     bus_name: String,
     /// Kafka's brokers [default: as in --kafka-config, or 127.0.0.1:9092]
     #[arg(long, value_name = "HOSTS")]
@@ -102,7 +102,7 @@ pub(crate) fn run(_: &crate::terminal::Terminal, _: &BridgeArguments) -> anyhow:
     ))
 }
 
-fn name(text: &str) -> Result<String, String> {
+fn parse_name(text: &str) -> Result<String, String> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) {
         Ok(text.to_owned())
@@ -111,7 +111,7 @@ fn name(text: &str) -> Result<String, String> {
     }
 }
 
-fn event_type(text: &str) -> Result<EventType, String> {
+fn parse_type(text: &str) -> Result<EventType, String> {
     if text.contains('*') {
         return Err("a service takes no patterns; name each type, or use --all".to_owned());
     }

@@ -1,4 +1,4 @@
-//! Runs a bridge, and gives its end an exit code.
+//! Runs a bridge, and maps its result to an exit code.
 
 use dacapo_bridge::{Bridge, Bus, Error, Filled, NewLog, Selection, Settings};
 use dacapo_core::{Data, Event, ServiceName};
@@ -20,14 +20,14 @@ use crate::{
 
 pub(crate) fn run(terminal: &Terminal, arguments: &BridgeArguments) -> anyhow::Result<Exit> {
     logging::start();
-    let Err(error) = carry_out(terminal, &arguments.direction) else { return Ok(Exit::Passed) };
+    let Err(error) = run_direction(terminal, &arguments.direction) else { return Ok(Exit::Passed) };
     match error.downcast_ref() {
         Some(Error::Interrupted) if matches!(arguments.direction, Direction::Fill { .. }) => {
             terminal.aside("interrupted; run it again to go on, and nothing is doubled");
             Ok(Exit::Interrupted)
         }
         Some(Error::Interrupted) => Ok(Exit::Passed),
-        Some(Error::Usage(why)) => Err(Usage::error(why)),
+        Some(Error::Usage(reason)) => Err(Usage::error(reason)),
         Some(Error::Refused(_)) => {
             terminal.error(&error);
             Ok(Exit::Refused)
@@ -36,7 +36,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BridgeArguments) -> anyhow::R
     }
 }
 
-fn carry_out(terminal: &Terminal, direction: &Direction) -> anyhow::Result<()> {
+fn run_direction(terminal: &Terminal, direction: &Direction) -> anyhow::Result<()> {
     let Err(error) = match direction {
         Direction::Out { types, all, personal, service, sides, monitoring } => {
             let selection = Selection::new((!all).then(|| types.clone()), *personal);
@@ -66,7 +66,7 @@ impl Sides {
         }
         let (url, client, interrupt) = (self.url(), &self.client, Interrupt::listen()?);
         let bus = Bus::new(self.bus_name.clone(), client.bus(&url)?, client.connectors(&url)?, client.secret()?);
-        Ok(Bridge::open(bus, settings, &self.topic, move || interrupt.asked())?)
+        Ok(Bridge::open(bus, settings, &self.topic, move || interrupt.is_set())?)
     }
 }
 
@@ -75,12 +75,12 @@ fn fill(terminal: &Terminal, sides: &Sides, skips_gaps: bool) -> anyhow::Result<
     let (bridge, watch) = (sides.open()?, Stopwatch::start());
     let mut publisher = Publisher::new(terminal, sides.client.bus(&sides.url())?)?;
     let filled = dacapo_bridge::fill(&bridge, skips_gaps, |events| {
-        let lines = events.iter().map(exported).collect::<Result<Vec<_>, _>>().map_err(Error::Failed)?;
+        let lines = events.iter().map(export_line).collect::<Result<Vec<_>, _>>().map_err(Error::Failed)?;
         publisher.send(&lines).map_err(|error| Error::Failed(error.to_string()))
     });
     publisher.finish();
     if let Ok(filled) = &filled {
-        print(terminal, filled);
+        print_summary(terminal, filled);
     }
     if filled.is_ok() || publisher.receipts.last.is_some() {
         publisher.receipts.print(terminal, watch.elapsed());
@@ -88,11 +88,11 @@ fn fill(terminal: &Terminal, sides: &Sides, skips_gaps: bool) -> anyhow::Result<
     Ok(filled.map(drop)?)
 }
 
-fn exported(event: &Event) -> Result<Line, String> {
-    Draft::of_line(Data::of(event).as_str())?.line(&event.source, || event.id.to_string())
+fn export_line(event: &Event) -> Result<Line, String> {
+    Draft::of_line(Data::of(event).as_str())?.into_line(&event.source, || event.id.to_string())
 }
 
-fn print(terminal: &Terminal, filled: &Filled) {
+fn print_summary(terminal: &Terminal, filled: &Filled) {
     terminal.object("filled", filled);
     let mut parts = vec![count(filled.records, "record", "records")];
     for (number, what) in [

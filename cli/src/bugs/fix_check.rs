@@ -1,4 +1,5 @@
-//! Whether a bug is fixed whose plan passes now. What is run may have changed in a way that only moved its timing.
+//! Decides whether a bug is fixed when its plan passes. A change may only have moved the bug's timing, so the plan is also
+//! run with other timings.
 
 use std::{
     env, fmt, fs,
@@ -21,14 +22,14 @@ use dacapo_sim::bugbase::KnownBug;
 use crate::{
     inputs::Differences,
     scenario_files,
-    sim_command::{engine_flag, program, word},
+    sim_command::{engine_flag, program, quote},
     subject::Subject,
     terminal::{Activity, Terminal, bad, good, strong},
     view::record::DIRECTORY,
 };
 
 /// A run of programs takes seconds, so all their timings would take minutes.
-const QUICK_TIMINGS_OF_PROGRAMS: usize = 6;
+const QUICK_TIMINGS_MAX: usize = 6;
 
 /// The verdict of a command that only shows a bug, and saves none. For programs it tries only a few timings.
 pub(crate) fn quick_verdict(
@@ -39,12 +40,12 @@ pub(crate) fn quick_verdict(
     plan: &Plan,
     changes: &Changes,
 ) -> anyhow::Result<String> {
-    // A trial has only a few anyway.
+    // A trial has only a few timings anyway.
     if !subject.is_programs() || plan.has_trial() {
-        return verdict(subject, &nearby(terminal, runner, bug, plan, changes), bug, changes);
+        return verdict(subject, &try_all_timings(terminal, runner, bug, plan, changes), bug, changes);
     }
-    match first_timings(QUICK_TIMINGS_OF_PROGRAMS, terminal, runner, bug, plan, changes) {
-        Nearby::Passes(tried) if changes.is_any && !changes.is_other_setting() => Ok(format!(
+    match try_timings(QUICK_TIMINGS_MAX, terminal, runner, bug, plan, changes) {
+        Nearby::Passes(tried) if changes.may_fix && !changes.env_differs() => Ok(format!(
             "{}, with {tried} other timings too; {changes}; `dacapo bugs rerun` tries more",
             strong("passes")
         )),
@@ -52,52 +53,52 @@ pub(crate) fn quick_verdict(
     }
 }
 
-/// Tries all other timings of a bug's plan that passes.
-pub(super) fn nearby(
+/// Runs a bug's passing plan with all other timings.
+pub(super) fn try_all_timings(
     terminal: &Terminal,
     runner: &dyn Runner,
     bug: &KnownBug,
     plan: &Plan,
     changes: &Changes,
 ) -> Nearby {
-    first_timings(usize::MAX, terminal, runner, bug, plan, changes)
+    try_timings(usize::MAX, terminal, runner, bug, plan, changes)
 }
 
-/// Tries at most so many. With other variables, none would say anything.
-fn first_timings(
-    most: usize,
+/// Tries at most `limit` timings, and none if the environment differs, since no result would say anything about the bug.
+fn try_timings(
+    limit: usize,
     terminal: &Terminal,
     runner: &dyn Runner,
     bug: &KnownBug,
     plan: &Plan,
     changes: &Changes,
 ) -> Nearby {
-    if changes.is_other_setting() {
+    if changes.env_differs() {
         return Nearby::Passes(0);
     }
-    // Another finding of trials may violate the same property.
+    // Another finding of trials may violate the same property, so a bug with a route is matched by its whole identity.
     let own = bug.identity();
-    let is_own = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
-    let timings = || neighbours(plan).take(most);
+    let is_same = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
+    let timings = || neighbours(plan).take(limit);
     let (id, all, begun) = (&bug.id, timings().count(), AtomicUsize::new(0));
     let begin_run = |_: &Plan| {
         begun.fetch_add(1, Ordering::Relaxed);
         bug.engine
     };
-    let how_far = || Some(format!("{id}: its plan passes; trying timing {} of {all}", begun.load(Ordering::Relaxed)));
-    Activity::show(terminal, &how_far, |_| Nearby::among(runner, timings(), &begin_run, &is_own))
+    let progress = || Some(format!("{id}: its plan passes; trying timing {} of {all}", begun.load(Ordering::Relaxed)));
+    Activity::show(terminal, &progress, |_| Nearby::among(runner, timings(), &begin_run, &is_same))
 }
 
-/// What they show, in words. A plan that fails is written to a file, which the verdict names.
+/// Describes the result of the other timings. A plan that fails is written to a file, which the verdict names.
 pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, changes: &Changes) -> anyhow::Result<String> {
     match nearby {
-        Nearby::Passes(_) if changes.is_other_setting() => Ok(changes.undecided()),
+        Nearby::Passes(_) if changes.env_differs() => Ok(changes.undecided()),
         Nearby::Passes(tried) if bug.plan.has_trial() => Ok(format!(
             "{}: it passes with {tried} other timings too, but an edit may only have moved the bug; `dacapo bugs rerun` \
              decides with new trials",
             strong("undecided")
         )),
-        Nearby::Passes(tried) if !changes.is_any => Ok(format!(
+        Nearby::Passes(tried) if !changes.may_fix => Ok(format!(
             "{}, with {tried} other timings too, but none of its saved inputs has changed; look for another cause, such as \
              a library or a file of data",
             strong("passes")
@@ -114,21 +115,21 @@ pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
                 bad("not fixed"),
                 bug.property,
                 program(),
-                word(file.display()),
+                quote(file.display()),
             ))
         }
     }
 }
 
-/// Says so if a plan that passes no longer reaches its fault. One that was not shrunk may have faults that never began.
+/// A warning if a passing plan no longer reaches its fault. A plan that was not shrunk may have faults that never began.
 pub(crate) fn missed_fault(outcome: &Outcome, is_shrunk: bool) -> Option<String> {
     let missed = outcome.faults.iter().find(|fault| fault.begun == 0)?;
     let is_needed = is_shrunk || outcome.faults.iter().all(|fault| fault.begun == 0);
     is_needed.then(|| format!("its plan no longer reaches its fault ({}), so it shows little", missed.description))
 }
 
-/// The version of what runs a scenario, such as `0.1.0+code.5f1c07aa.files.90be4d12`: with digests of this program and
-/// of the scenario's files. The commit of the working directory says nothing of either.
+/// The version of what runs a scenario, such as `0.1.0+code.5f1c07aa.files.90be4d12`. It has digests of this executable and
+/// of the scenario's files, since the commit of the working directory identifies neither.
 pub(crate) fn version(subject: &Subject) -> String {
     static CODE: LazyLock<u64> =
         LazyLock::new(|| digest_of(0, &env::current_exe().and_then(fs::read).unwrap_or_default()));
@@ -138,28 +139,29 @@ pub(crate) fn version(subject: &Subject) -> String {
 
 /// What has changed since a bug was found.
 pub(crate) struct Changes {
-    /// In general words.
+    /// A short description of the changes.
     pub(crate) summary: &'static str,
     pub(crate) inputs: Differences,
-    /// What it was found with.
+    /// The inputs that the bug was found with.
     pub(crate) saved: Inputs,
-    /// What is tested is as it was. The simulator may differ.
+    /// Whether the code under test is unchanged. The simulator may differ.
     pub(crate) is_same_code: bool,
-    /// Something has changed that may be a fix.
-    pub(super) is_any: bool,
-    /// Says so if a service runs something else than then, and has not got the image that it asks for.
+    /// Whether something has changed that may be a fix.
+    pub(super) may_fix: bool,
+    /// Describes a service that runs a substitute for the image that it asks for, if that differs from when the bug was found.
     substitute: Option<String>,
 }
 
 impl Changes {
-    /// For the bug in this file.
-    pub(crate) fn of(subject: &Subject, bug: &KnownBug, file: &Path) -> Self {
+    /// Compares the subject with what is saved in the bug's `file`.
+    pub(crate) fn detect(subject: &Subject, bug: &KnownBug, file: &Path) -> Self {
         let saved = Inputs::saved_in(file);
-        let lacks_variables = saved.is_none() && !crate::inputs::of(subject).variables.is_empty();
+        let lacks_variables = saved.is_none() && !crate::inputs::digests(subject).variables.is_empty();
         let substitute = saved.as_ref().and_then(|then| substitute_since(then, subject));
         let inputs = saved.as_ref().map(|then| Differences::since(then, subject)).unwrap_or_default();
         let now = version(subject);
         let [then, now] = [&bug.provenance.version, &now].map(|it| it.split_once(".files.").unwrap_or((it, "")));
+        // Whether Dacapo's code is unchanged, and whether the subject's files and inputs are.
         let same = (then.0 == now.0, then.1 == now.1 && inputs.is_empty() && subject.to_string() == bug.scenario);
         let summary = match same {
             _ if lacks_variables => {
@@ -174,19 +176,19 @@ impl Changes {
             (false, true) => "the code of dacapo has changed since it was found",
             (false, false) => "its scripts or programs and the code of dacapo have changed since it was found",
         };
-        // Only where it is the bus, too, can another build of dacapo have fixed anything.
+        // Another build of Dacapo can only have fixed the bug if Dacapo is also the bus, and not just the simulator.
         let is_only_simulator = subject.is_programs() && !subject.is_programs_on_bus() && saved.is_some();
-        let is_any = !(same.1 && (same.0 || is_only_simulator));
+        let may_fix = !(same.1 && (same.0 || is_only_simulator));
         let is_same_code = same.1 && (same.0 || !matches!(subject, Subject::BuiltIn(_)));
-        Self { summary, inputs, saved: saved.unwrap_or_default(), is_same_code, is_any, substitute }
+        Self { summary, inputs, saved: saved.unwrap_or_default(), is_same_code, may_fix, substitute }
     }
 
-    /// Whether this shell has other variables, or a substitute runs, so that a plan that passes says nothing of the bug.
-    pub(crate) fn is_other_setting(&self) -> bool {
+    /// Whether this shell has other variables, or a substitute image runs. A passing plan then says nothing about the bug.
+    pub(crate) fn env_differs(&self) -> bool {
         !self.inputs.variables.is_empty() || self.substitute.is_some()
     }
 
-    /// The verdict in that case.
+    /// The verdict if the environment differs.
     pub(crate) fn undecided(&self) -> String {
         match &self.substitute {
             Some(substitute) => format!("{}: {}", bad("undecided"), readable(substitute)),
@@ -198,14 +200,14 @@ impl Changes {
 fn substitute_since(then: &Inputs, subject: &Subject) -> Option<String> {
     let is_about_other_image = |sentence: &&String| {
         let service = sentence.split(' ').next().unwrap_or_default();
-        then.images.get(service) != crate::inputs::of(subject).images.get(service)
+        then.images.get(service) != crate::inputs::digests(subject).images.get(service)
     };
     subject.substitutes().iter().find(is_about_other_image).cloned()
 }
 
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // This is saved with the bug, so it has none of the tool's words.
+        // This text is saved with the bug, so it is fixed and does not quote the description in `substitute`.
         if self.substitute.is_some() {
             return f.write_str("a service has not got the image that it asks for");
         }

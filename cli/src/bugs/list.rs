@@ -1,4 +1,4 @@
-//! `dacapo bugs list`.
+//! `dacapo bugs list`: prints the saved bugs.
 
 use dacapo_core::readable::readable;
 use dacapo_harness::{bugbase::standing::Standing, finding::State};
@@ -8,11 +8,11 @@ use serde::Serialize;
 use super::all;
 use crate::{
     exit::Exit,
-    sim_command::some_of,
+    sim_command::list_some,
     terminal::{Terminal, count, faint, strong},
 };
 
-/// A bug, for a program.
+/// A bug, for `--json`.
 #[derive(Serialize)]
 pub(super) struct BugLine<'a> {
     id: &'a str,
@@ -41,8 +41,7 @@ pub(super) struct BugLine<'a> {
 }
 
 impl<'a> BugLine<'a> {
-    /// The fields of a bug.
-    pub(super) fn of(base: &BugBase, bug: &'a KnownBug) -> Self {
+    pub(super) fn new(base: &BugBase, bug: &'a KnownBug) -> Self {
         let (small, identity) = (bug.small.as_ref(), base.occurrence(bug).identity);
         let untried = || Standing::new(if bug.count == 1 { State::New } else { State::Known }, "");
         Self {
@@ -80,9 +79,9 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
     }
     for bug in &bugs {
         let planted = bug.plan.bug.map(|bug| format!(", planted: {bug}")).unwrap_or_default();
-        let (line, identity) = (BugLine::of(base, bug), base.occurrence(bug).identity);
+        let (line, identity) = (BugLine::new(base, bug), base.occurrence(bug).identity);
         terminal.line(format_args!("{}  {identity}{planted}: {}", strong(&bug.id), line.standing.state.word()));
-        let differs = some_of(line.differs.iter().cloned());
+        let differs = list_some(line.differs.iter().cloned());
         for text in [&differs, &line.standing.reason].into_iter().filter(|text| !text.is_empty()) {
             terminal.item(format_args!("              {}", readable(text)));
         }

@@ -1,4 +1,4 @@
-//! `dacapo bugs merge`: one verdict and one bug base from what many machines have found.
+//! `dacapo bugs merge`: combines what many machines have found into one verdict and one directory of saved bugs (*bug base*).
 
 use std::{
     fs,
@@ -21,12 +21,12 @@ use dacapo_sim::BugBase;
 
 use crate::{
     exit::{Exit, Usage},
-    interrupt::SearchTime,
+    interrupt::SearchClock,
     report::{self, build, github},
     sim_command::{
         arguments::Jobs,
         partition,
-        report_files::{Beginning, PARTITIONS},
+        report_files::{PARTITIONS, StartInfo},
     },
     terminal::Terminal,
 };
@@ -60,7 +60,7 @@ pub(crate) struct MergeArguments {
 
 /// Merges into the bug base at `bugs`.
 pub(super) fn run(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> anyhow::Result<Exit> {
-    let beginning = Beginning::now(arguments.report.clone());
+    let beginning = StartInfo::now(arguments.report.clone());
     beginning.remove_earlier_report()?;
     merge_all(terminal, bugs, arguments)
         .inspect_err(|error| {
@@ -71,7 +71,8 @@ pub(super) fn run(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) 
 }
 
 fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> anyhow::Result<Exit> {
-    let (mut journals, mut others) = (Vec::new(), Vec::new());
+    // `loose` collects the bugs from directories that have no journal of a partition.
+    let (mut journals, mut loose) = (Vec::new(), Vec::new());
     for directory in &arguments.directories {
         let found = journals_below(directory)?;
         if found.is_empty() {
@@ -80,17 +81,17 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
                 terminal.note(format_args!("{} has no report of a partition, and no bug", directory.display()));
             }
             let base = BugBase::at(directory);
-            others.extend(own.into_iter().map(|bug| (Inputs::saved_in(&base.path(&bug)), base.occurrence(&bug), bug)));
+            loose.extend(own.into_iter().map(|bug| (Inputs::saved_in(&base.path(&bug)), base.occurrence(&bug), bug)));
         }
         journals.extend(found);
     }
     let campaigns = merge(&journals)?;
-    if campaigns.is_empty() && others.is_empty() {
+    if campaigns.is_empty() && loose.is_empty() {
         return Err(Usage::error(
             "there is nothing to merge; name the --report directories of `dacapo sim --partition K/N`",
         ));
     }
-    for (inputs, occurrence, bug) in others {
+    for (inputs, occurrence, bug) in loose {
         let added = BugBase::at(bugs).adopt_with(bug, &occurrence)?;
         inputs.map(|inputs| BugBase::at(bugs).keep_inputs(&added, &inputs)).transpose()?;
         let (id, property) = (&added.bug.id, &added.bug.property);
@@ -104,7 +105,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
             .with_context(|| format!("cannot write the report to {}", report.display()))?;
     }
     let shrinking = Shrinking::of(arguments.no_shrink, arguments.shrink_all);
-    let mut saver = FailureSaver::new(bugs, shrinking, Arc::new(SearchTime::begin()?), Jobs::default().count());
+    let mut saver = FailureSaver::new(bugs, shrinking, Arc::new(SearchClock::begin()?), Jobs::default().count());
     let mut conclusions = Vec::new();
     for merged in &campaigns {
         if !conclusions.is_empty() {
@@ -142,7 +143,7 @@ fn print_partitions(terminal: &Terminal, merged: &Merged) {
     }
 }
 
-/// The verdict of a test in Rust.
+/// Prints and returns the verdict of a campaign that a Rust test has run.
 fn conclude_check(terminal: &Terminal, merged: &Merged, strict: bool) -> anyhow::Result<Conclusion> {
     let check = MergedCheck::judged(merged, strict)?;
     terminal.object("check", &check);

@@ -22,7 +22,7 @@ use dacapo_sim::{BugBase, bugbase::KnownBug};
 
 use crate::{
     exit::{Exit, Usage},
-    sim_command::word,
+    sim_command::quote,
     terminal::Terminal,
 };
 
@@ -100,7 +100,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BugsArguments) -> anyhow::Res
     match &arguments.verb {
         BugsVerb::List => list::run(terminal, &base),
         BugsVerb::Merge(wanted) => merge::run(terminal, directory, wanted),
-        BugsVerb::Show(wanted) => show::run(terminal, &base, wanted, &flag(directory)),
+        BugsVerb::Show(wanted) => show::run(terminal, &base, wanted, &bugs_flag(directory)),
         BugsVerb::Rerun(_) if arguments.bugs.is_some() && !directory.is_dir() => {
             Err(Usage::error(format!("--bugs: there is no directory {}; correct the path", directory.display())))
         }
@@ -110,12 +110,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BugsArguments) -> anyhow::Res
     }
 }
 
-/// The bug of this id.
-pub(crate) fn named(base: &BugBase, id: &str) -> anyhow::Result<KnownBug> {
+/// Looks up a bug by its id.
+pub(crate) fn find_bug(base: &BugBase, id: &str) -> anyhow::Result<KnownBug> {
     base.get(id).map_err(|error| Usage::error(error.to_string()))
 }
 
-/// All bugs, the first found first. Unreadable files are reported.
+/// Loads all bugs, in the order in which they were found. Unreadable files are reported.
 fn all(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Vec<KnownBug>> {
     let contents = base.contents()?;
     for error in &contents.unreadable {
@@ -125,6 +125,6 @@ fn all(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Vec<KnownBug>> {
 }
 
 /// ` --bugs DIR`, for a command that is printed; nothing for the default directory.
-pub(crate) fn flag(directory: &Path) -> String {
-    if directory == Path::new(DIRECTORY) { String::new() } else { format!(" --bugs {}", word(directory.display())) }
+pub(crate) fn bugs_flag(directory: &Path) -> String {
+    if directory == Path::new(DIRECTORY) { String::new() } else { format!(" --bugs {}", quote(directory.display())) }
 }

@@ -24,7 +24,7 @@ use crate::{
     interrupt::Interrupt,
     provenance::Provenance,
     seed::Seed,
-    sim_command::{Answer, CampaignConfig, Pool, arguments::Jobs, demand_planted_bugs, planted, word},
+    sim_command::{Answer, CampaignConfig, Pool, arguments::Jobs, demand_planted_bugs, planted_bug, quote},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Terminal, count, strong},
@@ -64,25 +64,25 @@ pub(crate) struct PlantedArguments {
 /// One bug's row.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Row {
-    /// Its name.
+    /// The bug's name.
     pub(crate) bug: &'static str,
     /// What goes wrong.
     pub(crate) story: &'static str,
-    /// Campaigns.
+    /// The number of campaigns.
     pub(crate) campaigns: u64,
-    /// Those that found it.
+    /// How many campaigns found the bug.
     pub(crate) found: u64,
     /// Seeds that a campaign tried at most.
     pub(crate) cap: u64,
-    /// Seeds to the first detection, half of the campaigns; none if fewer than half found it.
+    /// The seeds that half of the campaigns needed to find the bug. `None` if fewer than half found it.
     pub(crate) seeds_median: Option<u64>,
-    /// Of 95 in 100 campaigns.
+    /// The seeds that 95 % of the campaigns needed.
     pub(crate) seeds_p95: Option<u64>,
     /// The properties that caught it, and how often each did.
     pub(crate) properties: BTreeMap<String, u64>,
-    /// What is left of the first failing plan.
+    /// The size of the first failing plan after shrinking.
     pub(crate) shrunk: Option<Small>,
-    /// How long all of its campaigns took, on the wall.
+    /// The wall-clock seconds that all its campaigns took.
     pub(crate) wall_s: f64,
 }
 
@@ -95,19 +95,19 @@ pub(crate) struct Small {
     pub(crate) faults: usize,
     /// Operations left.
     pub(crate) operations: usize,
-    /// Whether each of them is needed, for certain.
+    /// Whether each remaining fault and operation is certain to be needed.
     pub(crate) minimality: Minimality,
-    /// How long it took, on the wall.
+    /// The wall-clock seconds that shrinking took.
     pub(crate) wall_s: f64,
 }
 
-/// Makes the table.
+/// Runs the campaigns, and prints the table.
 pub(crate) fn run(terminal: &Terminal, arguments: &PlantedArguments) -> anyhow::Result<Exit> {
     demand_planted_bugs(BUILT_IN, "bugs planted")?;
     let bugs: Vec<Bug> = if arguments.bug.is_empty() {
         Bug::ALL.to_vec()
     } else {
-        arguments.bug.iter().map(|name| planted(name)).collect::<anyhow::Result<_>>()?
+        arguments.bug.iter().map(|name| planted_bug(name)).collect::<anyhow::Result<_>>()?
     };
     let interrupt = Interrupt::listen()?;
     terminal.note(format_args!(
@@ -120,9 +120,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PlantedArguments) -> anyhow::
     let watch = Stopwatch::start();
     let mut rows = Vec::new();
     for bug in bugs {
-        let Some(row) = hunt(arguments, bug, &interrupt)? else { return Ok(Exit::Interrupted) };
+        let Some(row) = run_campaigns(arguments, bug, &interrupt)? else { return Ok(Exit::Interrupted) };
         terminal.object("planted", &row);
-        terminal.note(table::line(&row));
+        terminal.note(table::format_row(&row));
         rows.push(row);
     }
     let provenance = Provenance::here();
@@ -135,7 +135,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PlantedArguments) -> anyhow::
     Ok(if rows.iter().all(|row| row.found > 0) { Exit::Passed } else { Exit::Inconclusive })
 }
 
-/// The command that makes the same table.
+/// The command that reproduces the table.
 fn command(arguments: &PlantedArguments) -> String {
     let mut command = format!("dacapo bugs planted --campaigns {} --cap {}", arguments.campaigns, arguments.cap);
     for bug in &arguments.bug {
@@ -151,7 +151,7 @@ fn command(arguments: &PlantedArguments) -> String {
     ];
     for (flag, value, default) in defaults {
         if value != default {
-            command.extend([" --", flag, " ", word(value).as_str()]);
+            command.extend([" --", flag, " ", quote(value).as_str()]);
         }
     }
     command
@@ -165,8 +165,8 @@ struct Campaign {
     found: Option<(String, Plan)>,
 }
 
-/// All campaigns of one bug; none if the user interrupted them.
-fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow::Result<Option<Row>> {
+/// Runs all campaigns of one bug. Returns `None` if the user interrupted them.
+fn run_campaigns(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow::Result<Option<Row>> {
     let watch = Stopwatch::start();
     let scenario = match (bug, arguments.scenario.as_str()) {
         (Bug::OldReleaseGetsNewType, "bank") => crate::rolling_update::NAME,
@@ -188,22 +188,22 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
     let config = CampaignConfig {
         engines: arguments.engine.engines(),
         telling: Telling::Brief,
-        ..CampaignConfig::new(&Subject::named(scenario)?, profile, Some(bug.name()), false)?
+        ..CampaignConfig::new(&Subject::parse(scenario)?, profile, Some(bug.name()), false)?
     }
-    .fitted()?;
+    .fit_engines()?;
     let jobs = arguments.jobs.count().min(arguments.campaigns as usize);
     let mut pool = Pool::start(&config, jobs)?;
     let mut campaigns: Vec<Campaign> = (0..arguments.campaigns).map(|_| Campaign::default()).collect();
     loop {
-        if interrupt.asked() {
+        if interrupt.is_set() {
             return Ok(None);
         }
-        while let Some(worker) = pool.idle() {
-            let goes_on = |it: &Campaign| !it.in_flight && it.found.is_none() && it.tried < arguments.cap;
-            let Some(index) = campaigns.iter().position(goes_on) else { break };
+        while let Some(worker) = pool.idle_worker() {
+            let is_ready = |it: &Campaign| !it.in_flight && it.found.is_none() && it.tried < arguments.cap;
+            let Some(index) = campaigns.iter().position(is_ready) else { break };
             let campaign = &mut campaigns[index];
             campaign.in_flight = true;
-            pool.give(worker, Seed(index as u64 * arguments.cap + campaign.tried + 1))?;
+            pool.assign(worker, Seed(index as u64 * arguments.cap + campaign.tried + 1))?;
         }
         if pool.in_flight().is_empty() {
             break;
@@ -217,10 +217,10 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
         }
     }
     drop(pool);
-    let mut row = row(bug, arguments, &campaigns);
+    let mut row = build_row(bug, arguments, &campaigns);
     row.wall_s = rounded(watch.elapsed().as_secs_f64());
     if let Some(plan) = campaigns.into_iter().find_map(|campaign| campaign.found).map(|(_, plan)| plan) {
-        row.shrunk = small(arguments, &plan)?;
+        row.shrunk = shrink_plan(arguments, &plan)?;
     }
     Ok(Some(row))
 }
@@ -237,7 +237,7 @@ fn detection(result: SeedResult) -> anyhow::Result<Option<(String, Plan)>> {
     }
 }
 
-fn row(bug: Bug, arguments: &PlantedArguments, campaigns: &[Campaign]) -> Row {
+fn build_row(bug: Bug, arguments: &PlantedArguments, campaigns: &[Campaign]) -> Row {
     let mut tried: Vec<u64> = campaigns.iter().filter(|it| it.found.is_some()).map(|it| it.tried).collect();
     tried.sort_unstable();
     let mut properties: BTreeMap<String, u64> = BTreeMap::new();
@@ -258,21 +258,20 @@ fn row(bug: Bug, arguments: &PlantedArguments, campaigns: &[Campaign]) -> Row {
     }
 }
 
-/// So many seeds were enough for this share of all campaigns; those that found nothing are missing from the sorted
-/// list.
+/// The number of seeds that was enough for `percent` of all campaigns. `tried` is sorted, and omits those that found nothing.
 fn quantile(tried: &[u64], campaigns: u64, percent: u64) -> Option<u64> {
     let rank = (campaigns * percent).div_ceil(100).max(1);
     tried.get(usize::try_from(rank - 1).ok()?).copied()
 }
 
-fn small(arguments: &PlantedArguments, plan: &Plan) -> anyhow::Result<Option<Small>> {
+fn shrink_plan(arguments: &PlantedArguments, plan: &Plan) -> anyhow::Result<Option<Small>> {
     if arguments.shrink.is_zero() {
         return Ok(None);
     }
     let watch = Stopwatch::start();
-    let scenario = Subject::named(&plan.scenario)?.scenario()?;
+    let scenario = Subject::parse(&plan.scenario)?.scenario()?;
     let options = ShrinkOptions {
-        run: RunOptions { engine: arguments.engine.of(plan.seed), ..RunOptions::default() },
+        run: RunOptions { engine: arguments.engine.for_seed(plan.seed), ..RunOptions::default() },
         budget: Some((Arc::new(SystemClock::default()), arguments.shrink)),
         jobs: arguments.jobs.count(),
     };

@@ -19,7 +19,7 @@ use dacapo_sim::{
 use serde::Serialize;
 
 use super::{
-    PromoteArguments, fix_check, named,
+    PromoteArguments, find_bug, fix_check,
     recheck::{Recheck, Rechecker},
 };
 use crate::{
@@ -29,7 +29,7 @@ use crate::{
     terminal::{Terminal, good},
 };
 
-/// A file of regressions.
+/// The contents of a regression file.
 #[derive(Serialize)]
 struct Regression<'a> {
     story: &'a str,
@@ -50,40 +50,40 @@ fn is_default(engine: &Engine) -> bool {
 
 /// Promotes a bug.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArguments) -> anyhow::Result<Exit> {
-    let bug = named(base, &arguments.id)?;
+    let bug = find_bug(base, &arguments.id)?;
     if let Some(planted) = bug.plan.bug {
         return Err(Usage::error(format!(
             "{} is a planted bug ({planted}), which is never fixed; promote a real one",
             bug.id
         )));
     }
-    let subject = Subject::named(&bug.scenario)?;
+    let subject = Subject::parse(&bug.scenario)?;
     let runner = subject.runner()?;
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
     let plan = bug.smallest();
-    let (outcome, now) =
+    let (outcome, violation) =
         Occurrence::in_run(&*runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
-    if let Some(now) = &now {
+    if let Some(violation) = &violation {
         terminal.note(format_args!(
             "{} still breaks {}: {}",
             bug.id,
-            now.identity.property,
-            Wording::of_occurrence(now)
+            violation.identity.property,
+            Wording::of_occurrence(violation)
         ));
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
-    let changes = fix_check::Changes::of(&subject, &bug, &base.path(&bug));
-    if changes.is_other_setting() {
+    let changes = fix_check::Changes::detect(&subject, &bug, &base.path(&bug));
+    if changes.env_differs() {
         terminal.aside(changes.undecided());
         return Ok(Exit::Inconclusive);
     }
-    if let nearby @ Nearby::Fails { .. } = fix_check::nearby(terminal, &*runner, &bug, plan, &changes) {
+    if let nearby @ Nearby::Fails { .. } = fix_check::try_all_timings(terminal, &*runner, &bug, plan, &changes) {
         terminal.aside(fix_check::verdict(&subject, &nearby, &bug, &changes)?);
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
-    if plan.has_trial() && is_found_anew(terminal, base, &bug)? {
+    if plan.has_trial() && is_found_again(terminal, base, &bug)? {
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
@@ -97,9 +97,9 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
                 reached.join(", ")
             )));
         }
-        // A trial that no longer tests anything says so itself.
+        // A trial needs no mark, since it reports by itself when it no longer tests anything.
         None if plan.has_trial() => String::new(),
-        None => rarest(&outcome, plan).ok_or_else(|| {
+        None => rarest_mark(&outcome, plan).ok_or_else(|| {
             Usage::error("the plan reaches no coverage mark, so a test could not notice when it stops testing anything")
         })?,
     };
@@ -110,31 +110,30 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         mark: &mark,
         engine: bug.engine,
         finding: base.occurrence(&bug).finding,
-        // Its version says how the engine is called.
-        // Version 1 has other names for engines. A later version would change how programs are run.
+        // Version 1 has other names for engines, so the plan gets at least 2. A later version would change how programs are run.
         plan: &Plan { version: plan.version.max(2), ..plan.clone() },
     };
     let path = arguments.to.join(format!("{}-{}.json", bug.property, bug.id));
     fs::create_dir_all(&arguments.to)
         .and_then(|()| fs::write(&path, serde_json::to_string_pretty(&regression)? + "\n"))
         .with_context(|| format!("cannot write the regression {}", path.display()))?;
-    let with = if mark.is_empty() { String::new() } else { format!(" with the mark {mark:?}") };
-    terminal.line(format_args!("{} {}{with}", good("promoted to"), path.display()));
+    let suffix = if mark.is_empty() { String::new() } else { format!(" with the mark {mark:?}") };
+    terminal.line(format_args!("{} {}{suffix}", good("promoted to"), path.display()));
     if subject.is_programs() {
-        terminal.aside(crate::secrets::what_is_committed(plan));
+        terminal.aside(crate::secrets::commit_notice(plan));
     }
     terminal.object("promoted", &serde_json::json!({ "id": bug.id, "file": path.display().to_string(), "mark": mark }));
     Ok(Exit::Passed)
 }
 
 /// Whether new trials of its route still show a bug. If they cannot tell, its plan is still worth keeping.
-fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
+fn is_found_again(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
     match Rechecker::default().check(terminal, bug, &base.occurrence(bug).identity)? {
         Recheck::Fails(now, _) => {
             terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, Wording::of_occurrence(&now)));
             Ok(true)
         }
-        Recheck::Quiet(standing) => {
+        Recheck::Passes(standing) => {
             terminal.aside(format_args!("{}: {}", standing.state.word(), readable(&standing.reason)));
             standing.save_in(&base.path(bug));
             Ok(standing.state == State::Accepted)
@@ -143,7 +142,7 @@ fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow:
 }
 
 /// The most specific mark: one that not every campaign reaches, and of these the one that was reached least often.
-fn rarest(outcome: &Outcome, plan: &Plan) -> Option<String> {
+fn rarest_mark(outcome: &Outcome, plan: &Plan) -> Option<String> {
     let marks = marks();
     let is_special = |name: &str| {
         marks.iter().any(|mark| match mark.needs {

@@ -1,4 +1,4 @@
-//! Tries the finding of a saved trial with new trials of its route, for `bugs rerun` and `bugs promote`.
+//! Checks whether new trials of a route still show the finding of a saved trial, for `bugs rerun` and `bugs promote`.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +24,7 @@ use crate::{
     terminal::{Activity, Terminal},
 };
 
-/// Bugs of one scenario, profile and strictness share one recording, and its trials. The error says why there is none.
+/// Caches one recording and its trials per scenario, profile and strictness. An `Err` says why the recording failed.
 #[derive(Default)]
 pub(super) struct Rechecker(BTreeMap<(String, String, bool), Result<TrialResults, String>>);
 
@@ -37,8 +37,8 @@ struct TrialResults {
 pub(super) enum Recheck {
     /// The violation of a new trial, and its plan.
     Fails(Box<Occurrence>, Box<Plan>),
-    /// It is accepted, fixed or undecided.
-    Quiet(Standing),
+    /// No new trial fails. The bug is accepted, fixed or undecided.
+    Passes(Standing),
 }
 
 impl Rechecker {
@@ -57,46 +57,46 @@ impl Rechecker {
         let key = (bug.scenario.clone(), bug.plan.profile_name().to_owned(), is_strict);
         let trials = self.0.entry(key).or_insert_with(|| {
             terminal.note("recording the test, to derive its trials anew");
-            TrialResults::of(terminal, bug, is_strict).map_err(|error| error.to_string())
+            TrialResults::record(terminal, bug, is_strict).map_err(|error| error.to_string())
         });
         match trials {
             Ok(trials) => trials.check(terminal, bug, identity),
-            Err(why) => {
-                let why = why.lines().next().unwrap_or_default();
-                Ok(Recheck::Quiet(Standing::new(State::Undecided, format!("cannot derive its trials anew: {why}"))))
+            Err(reason) => {
+                let reason = reason.lines().next().unwrap_or_default();
+                Ok(Recheck::Passes(Standing::new(State::Undecided, format!("cannot derive its trials anew: {reason}"))))
             }
         }
     }
 }
 
 impl TrialResults {
-    fn of(terminal: &Terminal, bug: &KnownBug, is_strict: bool) -> anyhow::Result<Self> {
-        let subject = Subject::named(&bug.scenario)?;
+    fn record(terminal: &Terminal, bug: &KnownBug, is_strict: bool) -> anyhow::Result<Self> {
+        let subject = Subject::parse(&bug.scenario)?;
         let usual = CampaignConfig::new(&subject, bug.plan.profile_name(), None, false)?;
         let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, is_strict, ..usual };
         let Subject::Programs(named) = &config.subject else { bail!("no test is named") };
-        let how_far = || Some(format!("learning: {}", programs::learning_progress(named)?));
-        let fresh = Activity::show(terminal, &how_far, |_| FreshTrials::of(&config, suite_of(&config)?))?;
+        let progress = || Some(format!("learning: {}", programs::learning_progress(named)?));
+        let fresh = Activity::show(terminal, &progress, |_| FreshTrials::derive(&config, suite_of(&config)?))?;
         Ok(Self { fresh, results: BTreeMap::new() })
     }
 
     fn check(&mut self, terminal: &Terminal, bug: &KnownBug, identity: &Identity) -> anyhow::Result<Recheck> {
         let retrial = self.fresh.retrial(&bug.plan, identity)?;
         let (id, all, done) = (&bug.id, retrial.seeds.len(), AtomicUsize::new(0));
-        let how_far = || Some(format!("{id}: {}/{all} new trials", done.load(Ordering::Relaxed)));
-        Activity::show(terminal, &how_far, |_| self.run(identity, &retrial, &done))
+        let progress = || Some(format!("{id}: {}/{all} new trials", done.load(Ordering::Relaxed)));
+        Activity::show(terminal, &progress, |_| self.run(identity, &retrial, &done))
     }
 
     /// Runs the trials until one shows the bug, and counts them in `done`.
     fn run(&mut self, identity: &Identity, retrial: &Retrial, done: &AtomicUsize) -> anyhow::Result<Recheck> {
         let config = &self.fresh.config;
-        let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
+        let (runner, accepted) = (config.subject.runner()?, accepted::read_all(&config.subject)?);
         let (tester, mut tally) = (Tester::of(runner.scenario()), Tally::default());
         for &seed in &retrial.seeds {
             let result = self.results.entry(seed).or_insert_with(|| {
                 run_seed(config, &*runner, &tester, &mut CommonBaselines::default(), Seed(seed), &accepted, &|_| {})
             });
-            // A place that no trial can see any more may have been renamed.
+            // A code location that no trial sees any more may have been renamed, so a violation anywhere counts.
             let is_anywhere = identity.route.is_none() || retrial.unseen.is_some();
             if let Some((now, plan)) = result.occurrence_in_plan()
                 && now.identity.property == identity.property
@@ -108,16 +108,16 @@ impl TrialResults {
             done.fetch_add(1, Ordering::Relaxed);
         }
         tally.gaps.extend(suite_of(config)?.is_in_doubt().then(|| Suite::DOUBT.to_owned()));
-        Ok(Recheck::Quiet(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
+        Ok(Recheck::Passes(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
             Some((_, reason)) => Standing::new(State::Accepted, reason),
             None => retrial.standing(identity, &tally),
         }))
     }
 }
 
-/// Only the first call records the test.
+/// Returns the suite of the recorded test. Only the first call records it.
 fn suite_of(config: &CampaignConfig) -> anyhow::Result<&Suite> {
     let subject = &config.subject;
     let (Subject::Programs(named), true) = (subject, subject.has_test()) else { bail!("no test is named") };
-    programs::suite(named, &profile::named(&config.profile)?, &|_, _| {})
+    programs::suite(named, &profile::parse(&config.profile)?, &|_, _| {})
 }

@@ -1,6 +1,6 @@
-//! `dacapo bugs rerun`: whether saved bugs still fail.
+//! `dacapo bugs rerun`: checks whether saved bugs still fail.
 //!
-//! A finding of trials is judged by itself. If its plan now shows another one, new trials decide, as if that plan had passed.
+//! Each finding of trials is judged separately. If its plan shows a different finding, new trials decide, as if it had passed.
 
 use dacapo_core::{finding::Diagnosis, readable::readable};
 use dacapo_harness::{
@@ -16,7 +16,7 @@ use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
 use super::{
-    RerunArguments, fix_check, named,
+    RerunArguments, find_bug, fix_check,
     recheck::{Recheck, Rechecker},
     rerun_report::{NewFindings, RerunReport},
     save,
@@ -59,8 +59,8 @@ enum RerunResult {
 }
 
 impl RerunResult {
-    /// A trial that meets a limit, as when its request is refused now, leaves the verdict to new trials. So does another
-    /// finding, unless the same value is wrong in it.
+    /// Whether this result counts as the bug failing. A trial that hits a limit (its request is refused, for example) leaves the
+    /// verdict to new trials. So does a different finding, unless the same value is wrong in it.
     fn is_failure(&self, saved: &Identity, is_trial: bool) -> bool {
         match self {
             Self::PassesNow => false,
@@ -76,7 +76,7 @@ impl RerunResult {
         }
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Self::StillFails { now, .. } => {
                 format!("{}: {}", bad("still fails"), Wording::of_occurrence(now))
@@ -115,12 +115,12 @@ struct RerunLine<'a> {
 }
 
 impl RerunLine<'_> {
-    /// `words` say what the bug comes to.
-    fn print(&self, terminal: &Terminal, identity: &Identity, words: String) {
+    /// `summary` describes the decision on the bug.
+    fn print(&self, terminal: &Terminal, identity: &Identity, summary: String) {
         terminal.line(format_args!("{}  {identity}", strong(self.id)));
-        let mut lines = vec![format!("original plan  {}", self.found.words())];
-        lines.extend(self.small.as_ref().map(|small| format!("smallest plan  {}", small.words())));
-        lines.extend(Some(words).filter(|words| !words.is_empty()));
+        let mut lines = vec![format!("original plan  {}", self.found.describe())];
+        lines.extend(self.small.as_ref().map(|small| format!("smallest plan  {}", small.describe())));
+        lines.extend(Some(summary).filter(|summary| !summary.is_empty()));
         if let Some(Diagnosis { title, suspects, .. }) = &self.diagnosis {
             lines.extend(title.as_ref().map(strong));
             lines.extend(suspects.iter().map(|it| format!("look at {it}: {}", it.source.text.trim())));
@@ -148,21 +148,21 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         let contents = base.contents()?;
         (contents.bugs, contents.unreadable)
     } else {
-        (arguments.ids.iter().map(|id| named(base, id)).collect::<anyhow::Result<_>>()?, Vec::new())
+        (arguments.ids.iter().map(|id| find_bug(base, id)).collect::<anyhow::Result<_>>()?, Vec::new())
     };
-    // A bug that cannot be read or run does not keep the others from being told.
+    // A bug that cannot be read or run does not prevent the others from being reported.
     let (mut rechecker, mut report) = (Rechecker::default(), RerunReport::default());
-    let results: Vec<_> = bugs.iter().map(|bug| one(terminal, base, bug, &mut rechecker, &mut report)).collect();
+    let results: Vec<_> = bugs.iter().map(|bug| rerun_bug(terminal, base, bug, &mut rechecker, &mut report)).collect();
     let endings = results.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
     if !unreadable.is_empty() {
         return Err(Usage::error(unreadable.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")));
     }
-    let (exit, word, why) = verdict(&endings, report.print_new(terminal, base, rechecker.violations()));
-    report.publish(terminal, Outcome { exit, word, why });
+    let (exit, word, reason) = verdict(&endings, report.print_new(terminal, base, rechecker.violations()));
+    report.publish(terminal, Outcome { exit, word, reason });
     Ok(exit)
 }
 
-/// The exit code, its word, and the reason.
+/// Returns the exit code, its word, and the reason.
 fn verdict(endings: &[Ending], new: NewFindings) -> (Exit, &'static str, String) {
     let [failing, undecided, accepted] = [Ending::Fails, Ending::Undecided, Ending::Accepted]
         .map(|wanted| endings.iter().filter(|it| **it == wanted).count());
@@ -170,10 +170,10 @@ fn verdict(endings: &[Ending], new: NewFindings) -> (Exit, &'static str, String)
     if failing > 0 {
         let fail = if failing == 1 { "fails" } else { "fail" };
         (Exit::Violated, "failed", format!("{failing} of {bugs} still {fail}"))
-    } else if new.all > 0 {
+    } else if new.total > 0 {
         let (exit, word) =
             if new.is_in_saved_plan { (Exit::Violated, "failed") } else { (Exit::Inconclusive, "inconclusive") };
-        let new = count(new.all, "new finding", "new findings");
+        let new = count(new.total, "new finding", "new findings");
         (exit, word, format!("the trials of {bugs} show {new}; run `dacapo sim` for a report"))
     } else if undecided > 0 {
         (Exit::Inconclusive, "inconclusive", format!("{undecided} of {bugs} stayed undecided"))
@@ -185,31 +185,31 @@ fn verdict(endings: &[Ending], new: NewFindings) -> (Exit, &'static str, String)
 }
 
 /// Runs the plans of a bug, prints what they show, and saves its state.
-fn one(
+fn rerun_bug(
     terminal: &Terminal,
     base: &BugBase,
     bug: &KnownBug,
     rechecker: &mut Rechecker,
     report: &mut RerunReport,
 ) -> anyhow::Result<Ending> {
-    let subject = Subject::named(&bug.scenario)?;
+    let subject = Subject::parse(&bug.scenario)?;
     let (runner, is_trial) = (subject.runner()?, bug.plan.has_trial());
-    let changes = fix_check::Changes::of(&subject, bug, &base.path(bug));
+    let changes = fix_check::Changes::detect(&subject, bug, &base.path(bug));
     let saved = base.occurrence(bug);
-    let rerun = |plan| rerun(&*runner, bug, &saved, plan);
+    let rerun = |plan| rerun_plan(&*runner, bug, &saved, plan);
     let (mut found, warning) = rerun(&bug.plan)?;
-    let (mut small, of_small) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
-    let warning = of_small.unwrap_or(warning).filter(|_| !is_trial);
+    let (mut small, warned) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
+    let warning = warned.unwrap_or(warning).filter(|_| !is_trial);
     let results = || small.iter().map(|small| (small, bug.smallest())).chain([(&found, &bug.plan)]);
     let failing = results().find(|(result, _)| result.is_failure(&saved.identity, is_trial)).map(|(_, plan)| plan);
     let others: Vec<&Occurrence> = results().filter_map(|(result, _)| result.other_finding()).collect();
     let mut accepted =
-        if failing.is_some() || !others.is_empty() { acceptance(&subject, &*runner, bug)? } else { None };
+        if failing.is_some() || !others.is_empty() { find_acceptance(&subject, &*runner, bug)? } else { None };
     let is_hidden = others.iter().any(|other| !other.rules_out(&saved.identity));
     if failing.is_none() && accepted.is_none() {
         report.others.extend(others.into_iter().cloned());
     }
-    // The acceptance of another finding says nothing of this one, unless it keeps this one from being seen.
+    // An acceptance of another finding says nothing about this bug, unless that finding hides it.
     accepted.take_if(|_| failing.is_none() && !is_hidden);
     if let RerunResult::StillFails { now, .. } = &found
         && saved.identity.has_moved(&now.identity)
@@ -217,29 +217,29 @@ fn one(
         save::renew(base, bug.clone(), &subject, &bug.plan, now);
     }
     let decision = match (&accepted, failing) {
-        (Some(acceptance), _) => Decision::quiet(Standing::new(State::Accepted, &acceptance.reason)),
+        (Some(acceptance), _) => Decision::passing(Standing::new(State::Accepted, &acceptance.reason)),
         (_, Some(plan)) => {
             Decision::failing(plan, None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
         }
-        _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
+        _ if is_trial && !changes.env_differs() => match rechecker.check(terminal, bug, &saved.identity)? {
             Recheck::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
                 let seen = Wording::of_occurrence(&now);
-                let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
-                Decision::failing(&plan, Some(now.message), words)
+                let summary = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
+                Decision::failing(&plan, Some(now.message), summary)
             }
-            Recheck::Quiet(standing) if standing.state == State::Accepted => Decision::quiet(standing),
-            Recheck::Quiet(_) if is_hidden => {
-                Decision::quiet(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
+            Recheck::Passes(standing) if standing.state == State::Accepted => Decision::passing(standing),
+            Recheck::Passes(_) if is_hidden => {
+                Decision::passing(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
             }
             // The test may no longer send the very request that has failed.
-            Recheck::Quiet(standing) => Some(Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?)
+            Recheck::Passes(standing) => Some(Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?)
                 .filter(|nearby| nearby.ending == Ending::Fails)
-                .unwrap_or_else(|| Decision::quiet(standing)),
+                .unwrap_or_else(|| Decision::passing(standing)),
         },
         _ => Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?,
     };
-    let Decision { standing, ending, words, nearby, plan } = decision;
+    let Decision { standing, ending, summary, nearby, plan } = decision;
     if let Some(message) = nearby {
         *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message };
     }
@@ -248,46 +248,46 @@ fn one(
         let to_explain = if is_trial || terminal.is_in_github() { plan.as_ref() } else { None };
         report.add_failing(&*runner, bug, &saved.identity, to_explain)
     } else {
-        report.add_settled(bug, &saved.identity, &standing);
+        report.add_passing(bug, &saved.identity, &standing);
         None
     };
     let (changes, differences) = (changes.summary, changes.inputs.all());
     let (id, property) = (&bug.id, &bug.property);
     let line = RerunLine { id, property, found, small, changes, differences, accepted, standing, warning, diagnosis };
-    line.print(terminal, &saved.identity, words);
+    line.print(terminal, &saved.identity, summary);
     Ok(ending)
 }
 
-/// What a bug comes to.
+/// The decision on one bug.
 struct Decision {
     standing: Standing,
     ending: Ending,
-    words: String,
-    /// The message of another plan that shows it.
+    summary: String,
+    /// The violation's message, if the bug shows only with another timing or in a new trial.
     nearby: Option<String>,
-    /// A plan that shows it.
+    /// A plan that shows the bug.
     plan: Option<Plan>,
 }
 
 impl Decision {
-    fn failing(plan: &Plan, nearby: Option<String>, words: String) -> Self {
+    fn failing(plan: &Plan, nearby: Option<String>, summary: String) -> Self {
         Self {
             standing: Standing::new(State::Known, ""),
             ending: Ending::Fails,
-            words,
+            summary,
             nearby,
             plan: Some(plan.clone()),
         }
     }
 
-    fn quiet(standing: Standing) -> Self {
+    fn passing(standing: Standing) -> Self {
         let (ending, word) = match standing.state {
             State::Fixed => (Ending::Passes, good("fixed")),
             State::Accepted => (Ending::Accepted, "accepted".to_owned()),
             other => (Ending::Undecided, bad(other.word())),
         };
-        let words = format!("{word}: {}", readable(&standing.reason));
-        Self { standing, ending, words, nearby: None, plan: None }
+        let summary = format!("{word}: {}", readable(&standing.reason));
+        Self { standing, ending, summary, nearby: None, plan: None }
     }
 
     fn by_timings(
@@ -297,27 +297,27 @@ impl Decision {
         bug: &KnownBug,
         changes: &fix_check::Changes,
     ) -> anyhow::Result<Self> {
-        let nearby = fix_check::nearby(terminal, runner, bug, bug.smallest(), changes);
-        let words = fix_check::verdict(subject, &nearby, bug, changes)?;
+        let nearby = fix_check::try_all_timings(terminal, runner, bug, bug.smallest(), changes);
+        let summary = fix_check::verdict(subject, &nearby, bug, changes)?;
         let (state, ending) = match nearby {
-            Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), words)),
-            Nearby::Passes(_) if changes.is_other_setting() => (State::Undecided, Ending::Undecided),
-            Nearby::Passes(_) if changes.is_any => (State::Fixed, Ending::Passes),
+            Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), summary)),
+            Nearby::Passes(_) if changes.env_differs() => (State::Undecided, Ending::Undecided),
+            Nearby::Passes(_) if changes.may_fix => (State::Fixed, Ending::Passes),
             Nearby::Passes(_) => (State::Undecided, Ending::Passes),
         };
         Ok(Self {
             standing: Standing::new(state, format!("it passes; {changes}")),
             ending,
-            words,
+            summary,
             nearby: None,
             plan: None,
         })
     }
 }
 
-/// The accepted finding that a bug is, if a campaign would fail with neither of its plans.
-fn acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> anyhow::Result<Option<Acceptance>> {
-    let (accepted, mut met) = (&accepted::of(subject)?, None);
+/// The acceptance that covers a bug, if neither of its plans would fail a campaign.
+fn find_acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> anyhow::Result<Option<Acceptance>> {
+    let (accepted, mut met) = (&accepted::read_all(subject)?, None);
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
     for plan in bug.small.iter().map(|small| &small.plan).chain([&bug.plan]).filter(|_| !accepted.is_empty()) {
         let result = Examination { accepted, ..Examination::PLAIN }.run(runner, plan, &options)?.result;
@@ -329,8 +329,8 @@ fn acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> anyhow:
     Ok(met)
 }
 
-/// Also returns the warning of a plan that passes without reaching its fault.
-fn rerun(
+/// Runs one plan of a bug. Also returns a warning if the plan passes without reaching its fault.
+fn rerun_plan(
     runner: &dyn Runner,
     bug: &KnownBug,
     saved: &Occurrence,
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn a_new_finding_fails_in_a_saved_plan_and_is_inconclusive_in_a_new_trial() {
-        let exit = |is_in_saved_plan| verdict(&[Ending::Passes], NewFindings { all: 1, is_in_saved_plan }).0;
+        let exit = |is_in_saved_plan| verdict(&[Ending::Passes], NewFindings { total: 1, is_in_saved_plan }).0;
         assert_eq!([true, false].map(exit), [Exit::Violated, Exit::Inconclusive]);
     }
 }

@@ -1,4 +1,4 @@
-//! What `bugs rerun` tells beside the state of each bug: today's lines of those that fail, and new findings. It collects the entries of the report.
+//! Collects the report of `bugs rerun`: each bug's state, the current source lines of those that fail, and new findings.
 
 use dacapo_core::{finding::Diagnosis, readable::readable};
 use dacapo_harness::{
@@ -19,20 +19,20 @@ use crate::{
 #[derive(Default)]
 pub(super) struct RerunReport {
     entries: Vec<Entry>,
-    /// What the saved plans of these bugs have violated besides, unless that is accepted.
+    /// Other violations that the saved plans have shown, unless they are accepted.
     pub(super) others: Vec<Occurrence>,
 }
 
 /// The findings that are neither saved nor accepted.
 #[derive(Clone, Copy, Default)]
 pub(super) struct NewFindings {
-    pub(super) all: u64,
-    /// A saved plan shows one of them, and not only a new trial.
+    pub(super) total: u64,
+    /// Whether a saved plan shows one of them, and not only a new trial.
     pub(super) is_in_saved_plan: bool,
 }
 
 impl RerunReport {
-    /// Adds a bug that still fails. A plan that shows it is run once more, in detail, since its lines may have moved.
+    /// Adds a bug that still fails. `plan` is run once more, in detail, since the bug's source lines may have moved.
     pub(super) fn add_failing(
         &mut self,
         runner: &dyn Runner,
@@ -48,22 +48,22 @@ impl RerunReport {
     }
 
     /// Adds a bug that does not fail.
-    pub(super) fn add_settled(&mut self, bug: &KnownBug, identity: &Identity, standing: &Standing) {
+    pub(super) fn add_passing(&mut self, bug: &KnownBug, identity: &Identity, standing: &Standing) {
         let (identity, bug, reason) = (identity.clone(), Some(bug.id.clone()), standing.reason.clone());
         self.entries.push(build::settled(&QuietFinding { identity, state: standing.state, bug, reason }));
     }
 
-    /// Prints the other findings that are no saved bugs. A fix that trades one bug for another must not pass.
+    /// Prints the other findings that are not saved as bugs. A fix that trades one bug for another must not pass.
     pub(super) fn print_new(
         &mut self,
         terminal: &Terminal,
         base: &BugBase,
-        of_new_trials: impl Iterator<Item = Occurrence>,
+        from_trials: impl Iterator<Item = Occurrence>,
     ) -> NewFindings {
         let saved = base.contents().unwrap_or_default().bugs;
         let mut known: Vec<_> = saved.iter().map(|bug| base.occurrence(bug).identity).collect();
-        let (mut new, of_saved_plans) = (NewFindings::default(), self.others.len());
-        for (nth, other) in self.others.drain(..).chain(of_new_trials).enumerate() {
+        let (mut new, from_plans) = (NewFindings::default(), self.others.len());
+        for (nth, other) in self.others.drain(..).chain(from_trials).enumerate() {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
@@ -74,13 +74,13 @@ impl RerunReport {
             terminal.object("new_finding", &line);
             self.entries.push(build::new_finding(&other));
             known.push(other.identity);
-            new.all += 1;
-            new.is_in_saved_plan |= nth < of_saved_plans;
+            new.total += 1;
+            new.is_in_saved_plan |= nth < from_plans;
         }
         new
     }
 
-    /// The terminal has had each bug as soon as it was run, and lacks only the verdict.
+    /// Publishes the report. Each bug was printed as soon as it had run, so the terminal gets only the verdict.
     pub(super) fn publish(self, terminal: &Terminal, outcome: Outcome) {
         let report = build::of_entries(outcome, self.entries);
         github::publish(terminal, &report);

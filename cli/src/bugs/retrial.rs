@@ -1,11 +1,12 @@
-//! When a finding of trials is fixed. This is the whole policy.
+//! Decides whether a finding of trials is fixed. This is the whole policy.
 //!
-//! That its saved plan passes shows nothing, since any edit may move the step that it aims at. So the test is recorded anew, and:
+//! A passing saved plan proves nothing, since any edit may move the step that the plan aims at. So the test is recorded again,
+//! and the finding is fixed if all of these hold:
 //!
-//! 1. It still has trials of the finding's route, and still sends its rival.
+//! 1. The test still has trials of the finding's route, and still sends its rival.
 //! 2. Their baselines show each value that was wrong, and compare it.
-//! 3. All races of the route have run, or all crashes if the finding is of a crash, or those of its circumstance. None fails,
-//!    unless with another finding that cannot hide this one, or with an accepted one that was found by comparing with baselines.
+//! 3. All trials of the finding's group (races, crashes, or one circumstance) have run on the route. None fails, except with
+//!    another finding that cannot hide this one, or with an accepted one that was found by comparing with baselines.
 //! 4. One of them has reached its step, and has judged the property. If steps of a race were held, rivals got in.
 //!
 //! Otherwise the finding is undecided.
@@ -31,13 +32,13 @@ use crate::{
     terminal::count,
 };
 
-/// All trials of today's test.
+/// All trials of the test as it is now.
 pub(crate) struct FreshTrials {
     pub(crate) config: CampaignConfig,
     scenario: Box<dyn Scenario>,
     entries: Vec<Entry>,
-    /// The routes of all requests.
-    sent: BTreeSet<String>,
+    /// The routes of all requests that the test sends.
+    sent_routes: BTreeSet<String>,
 }
 
 struct Entry {
@@ -46,24 +47,24 @@ struct Entry {
     group: Group,
 }
 
-/// What today's test can show of one finding.
+/// What the current test can show of one finding.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Retrial {
-    /// The trials that decide it.
+    /// The seeds of the trials that decide the finding.
     pub(crate) seeds: Vec<u64>,
-    /// A wrong value that they cannot see.
+    /// A value that was wrong, and that those trials cannot see.
     pub(crate) unseen: Option<String>,
-    /// The test no longer sends its route.
+    /// Whether the test no longer sends the finding's route.
     pub(crate) is_route_gone: bool,
-    /// Its route, if it was found by a race.
+    /// The finding's route, if it was found by a race.
     #[serde(skip_serializing_if = "Option::is_none")]
     raced_route: Option<String>,
-    /// Any other reason why they cannot decide it.
+    /// Any other reason why those trials cannot decide the finding.
     pub(crate) obstacle: Option<String>,
 }
 
-/// Only trials of its own group decide a finding.
+/// The kind of a trial. A finding is decided only by trials of its own group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Group {
     Races,
@@ -82,41 +83,41 @@ impl Group {
 }
 
 impl FreshTrials {
-    /// Derives them, which takes baselines of all routes.
-    pub(crate) fn of(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<Self> {
+    /// Derives the trials, which requires baselines of all routes.
+    pub(crate) fn derive(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<Self> {
         let (scenario, mut entries) = (config.subject.scenario()?, Vec::new());
-        let mut sent: BTreeSet<String> = suite.routes().into_keys().map(str::to_owned).collect();
+        let mut sent_routes: BTreeSet<String> = suite.routes().into_keys().map(str::to_owned).collect();
         for seed in suite.seeds_from(1) {
             // A route whose baseline fails has no trials.
             let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
             let trial = plan.trial_outline().unwrap_or_default();
-            sent.extend(trial.requests.iter().map(|request| request.route.clone()));
+            sent_routes.extend(trial.requests.iter().map(|request| request.route.clone()));
             entries.push(Entry { seed, group: Group::of(&trial), route: trial.route });
         }
-        Ok(Self { config: config.clone(), scenario, entries, sent })
+        Ok(Self { config: config.clone(), scenario, entries, sent_routes })
     }
 
-    /// What they can show of the finding of a saved plan.
+    /// What these trials can show of the finding of a saved plan.
     pub(crate) fn retrial(&self, saved: &Plan, identity: &Identity) -> anyhow::Result<Retrial> {
         let trial = saved.trial_outline().unwrap_or_default();
         let (route, group) = (&trial.route, Group::of(&trial));
         let own = self.entries.iter().filter(|entry| entry.route == *route && entry.group == group);
         let seeds: Vec<u64> = own.map(|entry| entry.seed).collect();
-        let is_gone = |route: &&String| !route.is_empty() && !self.sent.contains(*route);
+        let is_gone = |route: &&String| !route.is_empty() && !self.sent_routes.contains(*route);
         let obstacle = match [route].into_iter().chain(trial.rival()).find(is_gone) {
             Some(gone) => Some(format!("the test no longer sends {gone}; send it, or delete the bug's file")),
             None if seeds.is_empty() => Some(format!("{route} is untested now; let it succeed, and read its effect")),
-            None if trial.is_strict && !self.config.is_strict && !is_of_trials(&identity.property) => {
+            None if trial.is_strict && !self.config.is_strict && !is_trial_property(&identity.property) => {
                 Some("a strict campaign has found it; add --strict".to_owned())
             }
             None => None,
         };
-        let unseen = if obstacle.is_none() { self.unseen(&seeds, identity)? } else { None };
+        let unseen = if obstacle.is_none() { self.find_unseen(&seeds, identity)? } else { None };
         let raced_route = (group == Group::Races).then(|| route.clone());
         Ok(Retrial { seeds, unseen, is_route_gone: is_gone(&route), raced_route, obstacle })
     }
 
-    fn unseen(&self, seeds: &[u64], identity: &Identity) -> anyhow::Result<Option<String>> {
+    fn find_unseen(&self, seeds: &[u64], identity: &Identity) -> anyhow::Result<Option<String>> {
         let mut visible = BTreeSet::new();
         for seed in seeds {
             if let (Subject::Programs(named), Some(_)) = (&self.config.subject, identity.unseen(&visible)) {
@@ -128,11 +129,11 @@ impl FreshTrials {
 }
 
 impl Retrial {
-    /// Fixed or undecided, for a finding that the trials of this tally have not found again.
+    /// The state, fixed or undecided, of a finding that the trials in `tally` have not found again.
     pub(crate) fn standing(&self, identity: &Identity, tally: &Tally) -> Standing {
         let trials = count(self.seeds.len() as u64, "new trial", "new trials");
         let outcome = if self.failed(tally).next().is_some() { "have only other findings" } else { "passed" };
-        match self.doubt(identity, tally) {
+        match self.why_undecided(identity, tally) {
             Some(doubt) => Standing::new(State::Undecided, doubt),
             None => Standing::new(State::Fixed, format!("{trials} of its route would have shown it, and {outcome}")),
         }
@@ -142,7 +143,7 @@ impl Retrial {
         tally.failed.iter().filter(|it| !it.is_saved && self.seeds.contains(&it.seed))
     }
 
-    fn doubt(&self, identity: &Identity, tally: &Tally) -> Option<String> {
+    fn why_undecided(&self, identity: &Identity, tally: &Tally) -> Option<String> {
         let property = &identity.property;
         if let Some(obstacle) = &self.obstacle {
             return Some(obstacle.clone());
@@ -162,7 +163,7 @@ impl Retrial {
         // A run that ends early, as with a crash, is never compared.
         for (acceptance, seeds) in tally.cut_short.by_finding() {
             let other = &acceptance.property;
-            if !is_of_trials(other)
+            if !is_trial_property(other)
                 && let Some(seed) = seeds.iter().find(|seed| self.seeds.contains(seed))
             {
                 return Some(format!("trial {seed} of its route stopped at an accepted finding ({other})"));
@@ -173,13 +174,13 @@ impl Retrial {
             return Some(format!("only {} of its {} trials have run", judged.len(), self.seeds.len()));
         }
         if let Some(row) = tally.tested.routes.rows().find(|row| self.raced_route.as_deref() == Some(row.name))
-            && let Some(why) = row.not_raced().filter(|_| row.was_held_in_vain())
+            && let Some(reason) = row.not_raced().filter(|_| row.was_held_in_vain())
         {
             return Some(format!(
-                "its route was {why}; add a worker, or say `one_at_a_time` if production has only one"
+                "its route was {reason}; add a worker, or say `one_at_a_time` if production has only one"
             ));
         }
-        let is_judged = judged.into_iter().flatten().any(|name| name == property || !is_of_trials(property));
+        let is_judged = judged.into_iter().flatten().any(|name| name == property || !is_trial_property(property));
         (!is_judged).then(|| format!("no trial of its route has judged {property}; use the flags that have found it"))
     }
 }
@@ -189,8 +190,8 @@ pub(crate) fn may_hide(result: &SeedResult, identity: &Identity) -> bool {
     result.occurrence().is_none_or(|other| !other.rules_out(identity))
 }
 
-/// False for the properties of every program, which each run judges.
-fn is_of_trials(property: &str) -> bool {
+/// Whether only trials judge this property. False for the properties that every run of programs judges.
+fn is_trial_property(property: &str) -> bool {
     programs::trial_properties().iter().any(|(name, _)| *name == property)
 }
 

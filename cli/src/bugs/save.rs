@@ -1,4 +1,4 @@
-//! Saving a failure from the command line: where it comes from, and its lines of `--json`.
+//! Saves a failure that a command has found, with its origin, and prints its lines of `--json`.
 
 use std::{
     path::Path,
@@ -21,14 +21,14 @@ use super::fix_check;
 use crate::{
     inputs,
     provenance::Provenance,
-    sim_command::{CampaignInfo, accepted, word as typed},
+    sim_command::{CampaignInfo, accepted, quote as typed},
     stopwatch::Stopwatch,
     subject::Subject,
-    terminal::{Log, Terminal},
+    terminal::{Terminal, Throttle},
 };
 
 /// Saves the violation of a result, and shrinks it if that is due.
-pub(crate) fn keep(
+pub(crate) fn save_failure(
     terminal: &Terminal,
     saver: &mut FailureSaver,
     result: &SeedResult,
@@ -36,19 +36,19 @@ pub(crate) fn keep(
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<Kept> {
     let (subject, mut plan) = (info.subject, Plan::from_json(&violated.plan)?);
-    // Each partition may have built its own, and it is shrunk with these.
+    // Each partition may have built its own images, so the plan is pinned to the local ones, with which it is shrunk.
     plan.pin_images(&subject.images());
-    describe(saver, subject);
+    set_inputs(saver, subject);
     let (runner, origin) = (subject.runner()?, || origin(info.provenance, subject));
     let added = saver.save(&*runner, plan.clone(), result.engine, (violated, result.finding().as_ref()), &origin)?;
     let kept = if saver.is_due(&added.bug) {
         let story = || early::print_glimpse(&terminal.on_stderr(), result);
         let first_run = |bug: &KnownBug| info.detailed.of(&*runner, &bug.plan, bug.engine, Depth::OneRun);
-        // The story of programs does not wait for that run either.
+        // For programs, the early story is printed without waiting for the first detailed run.
         let took = if subject.is_programs() { Duration::MAX } else { first_run(&added.bug)?.took };
         early::unless_done(early::patience(&plan, took), &story, || {
             let run = first_run(&added.bug)?;
-            saver.shrink(&*runner, added, &run, &origin, &progress(terminal))
+            saver.shrink(&*runner, added, &run, &origin, &note_printer(terminal))
         })?
     } else {
         Kept { added, otherwise: None }
@@ -57,12 +57,12 @@ pub(crate) fn keep(
     Ok(kept)
 }
 
-/// Prints the notes of shrinking: ever more seldom, and only if the plan has changed.
-fn progress(terminal: &Terminal) -> impl Fn(String) + Sync {
-    let (log, watch) = (Mutex::new(Log::default()), Stopwatch::start());
+/// Returns a printer for shrinking's notes. Progress is printed at growing intervals, and only if the plan has changed.
+fn note_printer(terminal: &Terminal) -> impl Fn(String) + Sync {
+    let (log, watch) = (Mutex::new(Throttle::default()), Stopwatch::start());
     move |note: String| {
         // A note of progress begins with the size of the plan.
-        let is_due = |(size, _)| log.lock().unwrap_or_else(PoisonError::into_inner).takes(size, watch.elapsed());
+        let is_due = |(size, _)| log.lock().unwrap_or_else(PoisonError::into_inner).allows(size, watch.elapsed());
         if note.split_once(" left after ").is_none_or(is_due) {
             terminal.note(&note);
         }
@@ -91,7 +91,7 @@ fn print_bug(terminal: &Terminal, Added { bug, path, is_new }: &Added) {
     );
 }
 
-/// Counts one more seed of a bug that was kept.
+/// Counts one more failing seed for a saved bug.
 pub(crate) fn count_again(terminal: &Terminal, saver: &FailureSaver, added: &mut Added) -> anyhow::Result<()> {
     let counted = saver.count_again(&added.bug)?;
     print_bug(terminal, &counted);
@@ -99,14 +99,14 @@ pub(crate) fn count_again(terminal: &Terminal, saver: &FailureSaver, added: &mut
     Ok(())
 }
 
-/// Gives a bug the plan that shows it today. In a directory that cannot be written, it keeps its former one.
+/// Replaces a bug's plan with the one that shows it now. If the directory cannot be written, the old plan stays.
 pub(crate) fn renew(base: &BugBase, bug: KnownBug, subject: &Subject, plan: &Plan, now: &Occurrence) {
-    let _ = base.renew_with(bug, plan, now, origin(&Provenance::here(), subject), Some(&inputs::of(subject)));
+    let _ = base.renew_with(bug, plan, now, origin(&Provenance::here(), subject), Some(&inputs::digests(subject)));
 }
 
-/// Tells the saver what failures are found with. A wrong acceptance is refused before a campaign begins.
-pub(crate) fn describe(saver: &mut FailureSaver, subject: &Subject) {
-    saver.found_with(|| (inputs::of(subject), accepted::of(subject).unwrap_or_default()));
+/// Gives the saver the subject's inputs and acceptances. An invalid acceptance has been refused before the campaign began.
+pub(crate) fn set_inputs(saver: &mut FailureSaver, subject: &Subject) {
+    saver.found_with(|| (inputs::digests(subject), accepted::read_all(subject).unwrap_or_default()));
 }
 
 /// Where a new bug comes from.
@@ -115,12 +115,12 @@ pub(crate) fn origin(provenance: &Provenance, subject: &Subject) -> Origin {
         commit: provenance.commit.clone(),
         clean: provenance.clean,
         version: fix_check::version(subject),
-        command: command(),
+        command: command_line(),
     }
 }
 
 /// The command line of this process.
-fn command() -> String {
+fn command_line() -> String {
     let words = std::env::args().enumerate().map(|(index, word)| {
         let name = Path::new(&word).file_name().map(|name| name.to_string_lossy().into_owned());
         match name {

@@ -1,9 +1,9 @@
-//! `dacapo bugs show`.
+//! `dacapo bugs show`: prints everything that is known about one saved bug.
 
 use dacapo_harness::campaign::result::explained;
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 
-use super::{ShowArguments, fix_check, list::BugLine, named};
+use super::{ShowArguments, find_bug, fix_check, list::BugLine};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
@@ -13,11 +13,11 @@ use crate::{
     terminal::{Terminal, bad, count, strong},
 };
 
-/// Prints everything that is known about a bug. The flag is that of its base, for commands.
+/// `flag` is the ` --bugs DIR` that printed commands need, or empty.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments, flag: &str) -> anyhow::Result<Exit> {
-    let bug = named(base, &arguments.id)?;
-    if let Err(error) = as_it_is_now(terminal, base, &bug) {
-        as_it_was(terminal, base, &bug);
+    let bug = find_bug(base, &arguments.id)?;
+    if let Err(error) = print_current(terminal, base, &bug) {
+        print_saved(terminal, base, &bug);
         terminal.sentence(format_args!("its plan cannot be run here: {error}"));
         terminal.line("");
     }
@@ -60,36 +60,36 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
     let (commit, version) = (&bug.provenance.commit, &bug.provenance.version);
     terminal.status("code", format_args!("commit {commit}{clean}, version {version}{profile}"));
     terminal.status("file", base.path(&bug).display());
-    terminal.object("bug", &BugLine::of(base, &bug));
+    terminal.object("bug", &BugLine::new(base, &bug));
     Ok(Exit::Passed)
 }
 
-/// Runs the plan, since what is stored may be out of date.
-fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<()> {
+/// Runs the plan and prints its result, since what is stored may be out of date.
+fn print_current(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<()> {
     let subject =
-        Subject::named(&bug.scenario)?.with_images(crate::programs::ImageChoice::pinned(bug.plan.details().images));
+        Subject::parse(&bug.scenario)?.with_images(crate::programs::ImageChoice::pinned(bug.plan.details().images));
     if !subject.images().is_empty() {
         terminal.aside("note: this runs the images that it was found with; `dacapo bugs rerun` tries today's");
     }
     let (runner, plan) = (subject.runner()?, bug.smallest());
     let result = explained(&*runner, plan, bug.engine)?;
     let Some(now) = result.occurrence() else {
-        let changes = fix_check::Changes::of(&subject, bug, &base.path(bug));
+        let changes = fix_check::Changes::detect(&subject, bug, &base.path(bug));
         let verdict = fix_check::quick_verdict(terminal, &subject, &*runner, bug, plan, &changes)?;
-        as_it_was(terminal, base, bug);
+        print_saved(terminal, base, bug);
         terminal.sentence(format_args!("its plan passes now; {verdict}"));
         terminal.line("");
         return Ok(());
     };
     if !bug.recurs(&base.occurrence(bug), runner.scenario(), plan, &now) {
-        as_it_was(terminal, base, bug);
+        print_saved(terminal, base, bug);
         terminal.line("its plan fails in another way or place now:\n");
     }
     print_violation(terminal, &result, plan);
     Ok(())
 }
 
-fn as_it_was(terminal: &Terminal, base: &BugBase, bug: &KnownBug) {
+fn print_saved(terminal: &Terminal, base: &BugBase, bug: &KnownBug) {
     terminal.sentence(format_args!(
         "{} {}: {}",
         bad("VIOLATED"),

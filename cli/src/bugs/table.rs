@@ -12,19 +12,19 @@ use crate::{
 
 /// Before the table in benches/planted/README.md.
 pub(crate) const BEGIN: &str = "<!-- planted bugs: begin -->";
-/// After it.
+/// The marker after the table.
 pub(crate) const END: &str = "<!-- planted bugs: end -->";
 
-/// A row as it is made.
-pub(crate) fn line(row: &Row) -> String {
+/// Formats one row for the terminal.
+pub(crate) fn format_row(row: &Row) -> String {
     format!("  {:<24} {:>7} {:>7}   {:<22} {}", row.bug, median(row), p95(row), size(row), properties(row))
 }
 
-/// The table, and whether all were found.
+/// Prints the table, and whether all bugs were found.
 pub(crate) fn write(terminal: &Terminal, rows: &[Row], wall_s: f64, provenance: &Provenance) {
     terminal.line(format_args!("{:<26} {:>7} {:>7}   {:<22} caught by", "bug", "median", "p95", "shrunk to"));
     for row in rows {
-        terminal.line(line(row));
+        terminal.line(format_row(row));
     }
     terminal.line("");
     terminal.line("median and p95: seeds to the first detection, over all campaigns of the bug");
@@ -37,7 +37,7 @@ pub(crate) fn write(terminal: &Terminal, rows: &[Row], wall_s: f64, provenance: 
     }
 }
 
-/// The table between its markers.
+/// The table in Markdown, between its markers.
 pub(crate) fn markdown(rows: &[Row], command: &str, provenance: &Provenance) -> String {
     let mut text = format!("{BEGIN}\n");
     text.push_str(
@@ -76,8 +76,8 @@ fn p95(row: &Row) -> String {
 fn size(row: &Row) -> String {
     let plural = |n: usize, what: &str| if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") };
     row.shrunk.as_ref().map_or_else(String::new, |small| {
-        let open = if small.minimality == Minimality::Minimal { "" } else { " at most" };
-        format!("{}, {}{open}", plural(small.faults, "fault"), plural(small.operations, "operation"))
+        let qualifier = if small.minimality == Minimality::Minimal { "" } else { " at most" };
+        format!("{}, {}{qualifier}", plural(small.faults, "fault"), plural(small.operations, "operation"))
     })
 }
 
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_row_shows_the_most_frequent_property_first_and_what_was_not_found() {
-        let text = line(&row());
+        let text = format_row(&row());
         assert!(text.contains("> 300") && text.contains("1 fault, 3 operations"), "{text}");
         assert!(text.ends_with("publishing_is_idempotent 17 · lane_order 2"), "{text}");
     }

@@ -1,4 +1,4 @@
-//! The file of invariants: its rules, its edits, and the place of its cache.
+//! Loads a file of invariants, notices edits to it, and chooses the path of its cache.
 
 use std::{
     fs,
@@ -15,7 +15,7 @@ use crate::{exit::Usage, terminal::Terminal};
 
 const CACHES: &str = ".dacapo/check";
 
-/// A file of invariants, at work on one log.
+/// A file of invariants with the checker that applies it to one log.
 pub(crate) struct Check {
     pub(crate) checker: Checker,
     pub(super) file: RulesFile,
@@ -28,12 +28,12 @@ pub(super) struct RulesFile {
 }
 
 impl Check {
-    pub(crate) fn of_store(terminal: &Terminal, file: &Path, store: &Path) -> anyhow::Result<Self> {
-        let whole = if location::is_address(store) { store.to_owned() } else { path::absolute(store)? };
-        Self::open(terminal, file, || Ok(Source::store(store)), &location::shown(&whole))
+    pub(crate) fn on_store(terminal: &Terminal, file: &Path, store: &Path) -> anyhow::Result<Self> {
+        let absolute = if location::is_address(store) { store.to_owned() } else { path::absolute(store)? };
+        Self::open(terminal, file, || Ok(Source::store(store)), &location::shown(&absolute))
     }
 
-    /// Each file has a cache for each log. Where that cannot be written, a temporary one does.
+    /// Each pair of file and log has its own cache. If that cannot be written, a temporary cache is used.
     pub(super) fn open(
         terminal: &Terminal,
         path: &Path,
@@ -60,14 +60,14 @@ impl Check {
 
     pub(crate) fn follow(self) -> anyhow::Result<Monitor> {
         let Self { checker, mut file } = self;
-        Monitor::start(checker, move || file.edited()).map_err(cli_error)
+        Monitor::start(checker, move || file.reload()).map_err(cli_error)
     }
 }
 
 impl RulesFile {
     /// Returns new rules if the file differs from the last one that could be used.
-    pub(super) fn edited(&mut self) -> Result<Option<Rules>, String> {
-        let is_same = self.contents.iter().all(|(path, text)| text_of(path).as_ref() == Some(text));
+    pub(super) fn reload(&mut self) -> Result<Option<Rules>, String> {
+        let is_same = self.contents.iter().all(|(path, text)| read_text(path).as_ref() == Some(text));
         if is_same { Ok(None) } else { self.read().map(Some) }
     }
 
@@ -95,13 +95,13 @@ impl RulesFile {
     }
 }
 
-/// Whether it is the cache of a monitor in Rust, and no script.
+/// Whether the path names the cache of a monitor in Rust rather than a script.
 pub(super) fn is_cache(path: &Path) -> bool {
     path.extension().is_some_and(|it| it == "db")
 }
 
-/// The text as a script has it.
-fn text_of(path: &Path) -> Option<String> {
+/// Reads a file with the same decoding and line endings as a loaded script.
+fn read_text(path: &Path) -> Option<String> {
     let text = text_file::decode(&fs::read(path).ok()?).ok()?;
     Some(text.replace('\r', "\n"))
 }

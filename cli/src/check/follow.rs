@@ -14,7 +14,7 @@ use crate::{
     terminal::{Terminal, strong},
 };
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(terminal: &Terminal, monitor: Monitor, listen: Option<SocketAddr>) -> anyhow::Result<Exit> {
     let (interrupt, monitor) = (Interrupt::listen()?, Arc::new(monitor));
@@ -34,18 +34,18 @@ pub(super) fn run(terminal: &Terminal, monitor: Monitor, listen: Option<SocketAd
     })
 }
 
-/// Returns only if a person must help.
+/// Prints what changes. Returns only on a problem that needs an operator.
 async fn watch(terminal: &Terminal, monitor: &Monitor) -> anyhow::Result<Exit> {
     let mut news = News::default();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         anyhow::ensure!(!monitor.has_died(), "the monitor has met a bug of Dacapo; start it again");
         match monitor.status().error.as_deref() {
             Some(error) if error.is_of_token() => {
                 terminal.error(&anyhow::anyhow!("{error}"));
                 return Ok(Exit::Refused);
             }
-            // Later on, a restore may take the file away for a while.
+            // A missing store is an error only at the start. Later, a restore may take the file away for a while.
             Some(Error::Store(StoreError::NotAStore(why))) if monitor.status().step.as_of.0 == 0 && news.is_empty() => {
                 return Err(Usage::error(why));
             }

@@ -24,8 +24,8 @@ use crate::{
     why,
 };
 
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
-/// So many parked keys of a service are named, so that the verdict stays on the screen.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// At most this many parked keys of a service are printed, so that the verdict stays on the screen.
 const PARKED_KEYS_MAX: usize = 10;
 
 /// `check`
@@ -41,7 +41,7 @@ pub(crate) struct CheckArguments {
     #[arg(long, value_name = "URL")]
     bus: Option<String>,
     /// Count `within` until this time; `last` is that of the last event, as suits a backup [default: now]
-    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "follow")]
+    #[arg(long, value_name = "TIME", value_parser = parse_moment, conflicts_with = "follow")]
     now: Option<Moment>,
     /// Keep judging new events, and print what changes
     #[arg(long)]
@@ -68,7 +68,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
     let mut check = match &arguments.bus {
         Some(url) => Check::open(terminal, &arguments.file, || Ok(Source::bus(arguments.client.bus(url)?)), url)?,
         None => {
-            Check::of_store(terminal, &arguments.file, arguments.db.as_deref().context("clap demands --db or --bus")?)?
+            Check::on_store(terminal, &arguments.file, arguments.db.as_deref().context("clap demands --db or --bus")?)?
         }
     };
     if arguments.follow {
@@ -100,7 +100,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
     })
 }
 
-/// Names the parked keys of all services, since any of them may hold up a stuck id. That changes no verdict, even if it fails.
+/// Prints the parked keys of all services, since any of them may hold up a stuck id. A failure here changes no verdict.
 fn print_waiting(terminal: &Terminal, arguments: &CheckArguments) {
     match overview(arguments) {
         Ok(mut overview) => {
@@ -130,21 +130,21 @@ fn overview(arguments: &CheckArguments) -> anyhow::Result<Overview> {
 }
 
 impl Check {
-    /// Judges all that is in the log now.
+    /// Judges everything that is in the log now.
     pub(crate) fn catch_up(&mut self, terminal: &Terminal) -> anyhow::Result<()> {
-        let (mut quiet, mut end) = (Stopwatch::start(), None);
+        let (mut since_note, mut end) = (Stopwatch::start(), None);
         loop {
             let step = self.checker.step().map_err(cli_error)?;
-            if let Some(why) = step.restart {
-                terminal.note(format_args!("reading the whole log again, since {why}"));
+            if let Some(reason) = step.restart {
+                terminal.note(format_args!("reading the whole log again, since {reason}"));
                 // A monitor with the same cache may have seen an edit.
-                if let Some(rules) = self.file.edited().map_err(Usage::error)? {
+                if let Some(rules) = self.file.reload().map_err(Usage::error)? {
                     self.checker.set_rules(rules);
                 }
             } else if step.has_reached(*end.get_or_insert(step.end)) {
                 return Ok(());
-            } else if quiet.elapsed() >= PROGRESS_EVERY {
-                quiet = Stopwatch::start();
+            } else if since_note.elapsed() >= PROGRESS_INTERVAL {
+                since_note = Stopwatch::start();
                 terminal.note(format_args!("judged {} of {} events", grouped(step.position.0), grouped(step.end.0)));
             }
         }
@@ -160,7 +160,7 @@ pub(crate) fn cli_error(error: Error) -> anyhow::Error {
     }
 }
 
-fn moment(text: &str) -> Result<Moment, String> {
+fn parse_moment(text: &str) -> Result<Moment, String> {
     if text == "last" {
         return Ok(Moment::LastEvent);
     }

@@ -34,13 +34,13 @@ const TYPES: [&str; 7] = [
     "ConfirmedDebit",
     "ConfirmedCredit",
 ];
-/// How many requests and decided orders are remembered, so that the memory of a long demo is bounded. A repetition
-/// within this many is found.
+/// How many requests and decided orders are remembered, which bounds the memory of a long demo. A repeated request is
+/// detected only within this window.
 const REMEMBERED_MAX: usize = 20_000;
 /// How long orders may stay undecided after the last fault: longer than the largest back-off and grace together.
-const SETTLES_WITHIN: Duration = Duration::from_secs(30);
-/// How often that is checked.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often the audit checks for undecided orders.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The audit of one log.
 pub(super) struct Audit {
@@ -58,7 +58,7 @@ pub(super) struct Audit {
     rejected: u64,
     events: u64,
     /// The errors found, as sentences.
-    wrong: Vec<String>,
+    errors: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -74,7 +74,7 @@ struct Movement {
 }
 
 impl Audit {
-    /// Of the log of the bus at this address, from its beginning.
+    /// An audit of the bus at this address, from the beginning of its log.
     pub(super) fn new(bus: String) -> Self {
         Self {
             bus,
@@ -90,14 +90,14 @@ impl Audit {
             accepted: 0,
             rejected: 0,
             events: 0,
-            wrong: Vec::new(),
+            errors: Vec::new(),
         }
     }
 
-    /// Continues to the end of the log.
-    pub(super) async fn go_on(&mut self) -> anyhow::Result<()> {
-        // The events of one commit that end a page may go on in the next one.
-        let mut open: Vec<Arc<Event>> = Vec::new();
+    /// Audits the events from the last position to the end of the log.
+    pub(super) async fn catch_up(&mut self) -> anyhow::Result<()> {
+        // The events of the current commit, which may continue on the next page.
+        let mut commit: Vec<Arc<Event>> = Vec::new();
         let bus = Client::builder(&self.bus).build()?;
         let mut query = Query { types: TYPES.map(EventType::of).to_vec(), ..Query::default() };
         loop {
@@ -105,39 +105,39 @@ impl Audit {
             let page = bus.query(&query).await?;
             for event in page.events.into_iter().map(Arc::new) {
                 self.position = event.position;
-                if open.last().is_some_and(|last| !is_one_commit(last, &event)) {
-                    self.judge(std::mem::take(&mut open));
+                if commit.last().is_some_and(|last| !is_one_commit(last, &event)) {
+                    self.judge_commit(std::mem::take(&mut commit));
                 }
-                open.push(event);
+                commit.push(event);
             }
             match page.next {
                 Some(next) => self.position = self.position.max(next),
                 None => break,
             }
         }
-        if !open.is_empty() {
-            self.judge(open);
+        if !commit.is_empty() {
+            self.judge_commit(commit);
         }
         Ok(())
     }
 
-    fn judge(&mut self, events: Vec<Arc<Event>>) {
+    fn judge_commit(&mut self, events: Vec<Arc<Event>>) {
         let last = events.last().map_or(Position::ZERO, |event| event.position);
         for event in &events {
             self.events += 1;
-            self.count(event);
+            self.tally(event);
         }
         let commit = Arc::new(Commit { events, ..Commit::default() });
         let what = What::CommitDurable { commit };
         let record = Record { step: last.0, at: Timestamp::ZERO, node: NodeName::of("bus"), what };
         for property in &mut self.properties {
             if let Err(violation) = property.observe(&record) {
-                self.wrong.push(format!("{}: {}", violation.property, violation.message));
+                self.errors.push(format!("{}: {}", violation.property, violation.message));
             }
         }
     }
 
-    fn count(&mut self, event: &Event) {
+    fn tally(&mut self, event: &Event) {
         match event.event_type.as_str() {
             "PendingTransaction" => drop(self.pending.insert(event.key.clone())),
             "AcceptedTransaction" => {
@@ -150,19 +150,19 @@ impl Audit {
             }
             // No service gets these orders any more.
             "$Forked" if Origin::of(event).is_some_and(|it| it.passed_over > 0) => self.pending.clear(),
-            "ConfirmedDebit" => self.moved(event, -1),
-            "ConfirmedCredit" => self.moved(event, 1),
+            "ConfirmedDebit" => self.apply_movement(event, -1),
+            "ConfirmedCredit" => self.apply_movement(event, 1),
             _ => {}
         }
     }
 
-    fn moved(&mut self, event: &Event, sign: i128) {
+    fn apply_movement(&mut self, event: &Event, sign: i128) {
         let Ok(Movement { pence, request }) = event.data.to() else { return };
         *self.balances.entry(event.key.clone()).or_default() += sign * i128::from(pence);
         let Some(request) = request.map(|request| (event.key.clone(), request)) else { return };
         if !self.requests.insert(request.clone()) {
             let (key, request) = request;
-            self.wrong.push(format!("request {request} moved money on {key} twice, at {}", event.position));
+            self.errors.push(format!("request {request} moved money on {key} twice, at {}", event.position));
             return;
         }
         self.requests_by_age.push_back(request);
@@ -177,36 +177,36 @@ impl Audit {
     pub(super) async fn conclude(&mut self, terminal: &Terminal) -> anyhow::Result<bool> {
         let settle = async {
             loop {
-                self.go_on().await?;
+                self.catch_up().await?;
                 if self.pending.is_empty() {
                     return anyhow::Ok(());
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        if let Ok(result) = timeout(SETTLES_WITHIN, settle).await {
+        if let Ok(result) = timeout(SETTLE_TIMEOUT, settle).await {
             result?;
         }
-        let is_right = self.is_sound() && self.pending.is_empty();
-        let sentence = self.sentence();
-        let word = if is_right { good("audit") } else { bad("audit") };
+        let has_passed = self.is_sound() && self.pending.is_empty();
+        let sentence = self.summary();
+        let word = if has_passed { good("audit") } else { bad("audit") };
         terminal.line(format_args!("{word} {sentence}"));
-        terminal.object("audit", &AuditLine { sentence: &sentence, sound: is_right });
-        Ok(is_right)
+        terminal.object("audit", &AuditLine { sentence: &sentence, sound: has_passed });
+        Ok(has_passed)
     }
 
     /// Whether no error was found.
     pub(super) fn is_sound(&self) -> bool {
-        self.wrong.is_empty()
+        self.errors.is_empty()
     }
 
     /// The result, in a line.
-    pub(super) fn sentence(&self) -> String {
-        if let Some(wrong) = self.wrong.first() {
-            return format!("{}: {wrong}", count(self.wrong.len() as u64, "error", "errors"));
+    pub(super) fn summary(&self) -> String {
+        if let Some(error) = self.errors.first() {
+            return format!("{}: {error}", count(self.errors.len() as u64, "error", "errors"));
         }
         let held: i128 = self.balances.values().sum();
-        let moved: u64 = self.properties.iter().map(|property| property.checks()).sum();
+        let checks: u64 = self.properties.iter().map(|property| property.checks()).sum();
         let pending = match self.pending.len() as u64 {
             0 => String::new(),
             pending => format!(", {} pending", grouped(pending)),
@@ -219,7 +219,7 @@ impl Audit {
             count(self.balances.len() as u64, "account", "accounts"),
             grouped((held / 100) as u64),
             held % 100,
-            count(moved, "check", "checks"),
+            count(checks, "check", "checks"),
             count(self.events, "event", "events"),
         )
     }
@@ -251,10 +251,10 @@ mod tests {
     fn audited(log: Vec<Vec<Arc<Event>>>) -> Audit {
         let mut audit = Audit::new(String::new());
         for account in ["acc-a", "acc-b"] {
-            audit.judge(vec![event(0, "AccountCreated", account, "", &json!({"user": "u", "name": "x"}))]);
+            audit.judge_commit(vec![event(0, "AccountCreated", account, "", &json!({"user": "u", "name": "x"}))]);
         }
         for events in log {
-            audit.judge(events);
+            audit.judge_commit(events);
         }
         audit
     }
@@ -268,18 +268,18 @@ mod tests {
     fn a_deposit_that_happened_twice_is_found() {
         assert!(audited(vec![paid_in(1, "r1"), paid_in(2, "r2")]).is_sound());
         let audit = audited(vec![paid_in(1, "r1"), paid_in(2, "r1")]);
-        assert!(!audit.is_sound() && audit.sentence().contains("twice"), "{}", audit.sentence());
+        assert!(!audit.is_sound() && audit.summary().contains("twice"), "{}", audit.summary());
     }
 
     #[test]
     fn an_audit_of_a_long_log_remembers_the_latest_requests_alone() {
         let mut audit = Audit::new(String::new());
-        audit.judge(vec![event(0, "AccountCreated", "acc-a", "", &json!({"user": "u", "name": "x"}))]);
+        audit.judge_commit(vec![event(0, "AccountCreated", "acc-a", "", &json!({"user": "u", "name": "x"}))]);
         for number in 1..=REMEMBERED_MAX as u64 + 100 {
-            audit.judge(paid_in(number, &format!("r{number}")));
+            audit.judge_commit(paid_in(number, &format!("r{number}")));
         }
         assert_eq!((audit.requests.len(), audit.requests_by_age.len()), (REMEMBERED_MAX, REMEMBERED_MAX));
-        audit.judge(paid_in(90_000, "r101"));
+        audit.judge_commit(paid_in(90_000, "r101"));
         assert!(!audit.is_sound(), "the oldest that is remembered");
     }
 
@@ -292,7 +292,7 @@ mod tests {
         let debit = || event(4, "ConfirmedDebit", "acc-a", "e2", &part);
         let credit = || event(5, "ConfirmedCredit", "acc-b", "e2", &part);
         let whole = audited(vec![paid_in(1, "r"), ordered(), vec![accepted(), debit(), credit()]]);
-        assert!(whole.is_sound() && whole.pending.is_empty(), "{}", whole.sentence());
+        assert!(whole.is_sound() && whole.pending.is_empty(), "{}", whole.summary());
         assert!(!audited(vec![paid_in(1, "r"), ordered()]).pending.is_empty());
         assert!(!audited(vec![paid_in(1, "r"), ordered(), vec![accepted(), debit()]]).is_sound());
         assert!(!audited(vec![ordered(), vec![accepted(), debit(), credit()]]).is_sound());

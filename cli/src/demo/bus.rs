@@ -1,4 +1,4 @@
-//! The bus of the demo: its own on a file or on PostgreSQL, or buses that run already.
+//! The bus of the demo: either its own, on a file or on PostgreSQL, or buses that are already running.
 
 use std::{
     future::pending,
@@ -45,14 +45,14 @@ impl DemoArguments {
         self.running.store.as_ref().filter(|_| self.running.bus.is_none()).unwrap_or(&self.db)
     }
 
-    /// The file beside which states and passwords are kept. For a database it is named after the log.
-    pub(super) fn files_beside(&self) -> anyhow::Result<PathBuf> {
+    /// The path beside which the files of states and passwords are stored. For a database, it is named after the log.
+    pub(super) fn base_path(&self) -> anyhow::Result<PathBuf> {
         let address = location::address(self.own_store()).map_err(store::cli_error)?;
         Ok(address.map_or_else(|| self.own_store().to_owned(), |address| format!("demo-{}.db", address.log()).into()))
     }
 }
 
-/// Whether a store has no past. It must have no leader, or the demo's bus would stand by for ever.
+/// Whether a store is missing or empty. Fails if it has a leader, since the demo's bus would then stay a standby for ever.
 fn is_new(store: &Path, lease: Duration) -> anyhow::Result<bool> {
     let Some(address) = location::address(store).map_err(store::cli_error)? else { return Ok(!store.exists()) };
     let log = Blocking::open(async move { Postgres::open(&address).await });
@@ -65,18 +65,18 @@ fn is_new(store: &Path, lease: Duration) -> anyhow::Result<bool> {
 
 /// A bus that is ready.
 pub(super) struct DemoBus {
-    /// One address or several.
+    /// One address, or several separated by commas.
     pub(super) urls: String,
     pub(super) connectors: Vec<BusConnect>,
     pub(super) secret: Option<Secret>,
-    /// What the viewer shows.
+    /// The store that the viewer shows.
     pub(super) store: Option<PathBuf>,
     own: Option<(Trigger, JoinHandle<anyhow::Result<()>>)>,
 }
 
 impl DemoBus {
-    /// Starts one on this thread's local set, unless the command line names one.
-    pub(super) async fn of(arguments: &DemoArguments) -> anyhow::Result<Self> {
+    /// Starts a bus on this thread's `LocalSet`, unless the command line names a running one.
+    pub(super) async fn open(arguments: &DemoArguments) -> anyhow::Result<Self> {
         let Some(urls) = arguments.running.bus.clone() else { return Self::start(arguments).await };
         let client = ClientArguments::default();
         let bus = client.bus(&urls)?;
@@ -99,7 +99,7 @@ impl DemoBus {
         let store = production::open(arguments.own_store(), false, &settings)?;
         // If only the store's file was moved away, `open` has refused it, and the files that belong to it are kept.
         if is_new {
-            super::remove_old_state(&arguments.files_beside()?)?;
+            super::remove_old_state(&arguments.base_path()?)?;
         }
         let address = listener.local_addr()?;
         let (trigger, shutdown) = Trigger::new();
@@ -116,7 +116,7 @@ impl DemoBus {
         tokio::select! {
             biased;
             stopped = bus.stopped() => stopped?,
-            // Until it has read its store, it would refuse the services.
+            // Until the bus has read its store, it would refuse the services.
             ready = client.ready() => ready?,
         }
         Ok(bus)
@@ -126,7 +126,7 @@ impl DemoBus {
         self.own.is_some()
     }
 
-    /// Fails when the demo's own bus stops.
+    /// Waits until the demo's own bus stops, and then fails.
     pub(super) async fn stopped(&mut self) -> anyhow::Result<()> {
         let Some((_, task)) = &mut self.own else { return pending().await };
         task.await??;

@@ -18,9 +18,9 @@ use crate::production;
 /// The mean time between two requests of a customer: enough to watch, and little load for a laptop.
 const PAUSE_MS: u64 = 600;
 /// The pause after a request of unknown outcome.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The pause while a customer waits for the bank.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const FIRST_DEPOSIT_PENCE: u64 = 50_000;
 const TRANSFER_PENCE_MAX: u64 = 12_000;
 /// Some payments are so large that the balance decides, and two of them at once would overdraw it.
@@ -51,28 +51,28 @@ pub(super) struct Bank {
     accounts: ServiceClient,
     transactions: ServiceClient,
     /// The accounts that can be paid.
-    open: Mutex<Vec<String>>,
+    payees: Mutex<Vec<String>>,
 }
 
 impl Bank {
-    /// That of the demo's processes.
-    pub(super) fn of(instances: &Instances) -> anyhow::Result<Arc<Self>> {
+    /// Creates clients for the demo's service processes.
+    pub(super) fn new(instances: &Instances) -> anyhow::Result<Arc<Self>> {
         let client = |service| anyhow::Ok(ServiceClient::new(&instances.address(service)?)?);
         Ok(Arc::new(Self {
             users: client(users::NAME)?,
             accounts: client(accounts::NAME)?,
             transactions: client(transactions::NAME)?,
-            open: Mutex::default(),
+            payees: Mutex::default(),
         }))
     }
 
-    fn open(&self) -> MutexGuard<'_, Vec<String>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn payees(&self) -> MutexGuard<'_, Vec<String>> {
+        self.payees.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Sends requests until it is dropped. The next demo on the same log has the same customers.
-pub(super) async fn work(number: u32, bank: Arc<Bank>) {
+/// Acts as one customer until the future is dropped. The next demo on the same log has the same customers.
+pub(super) async fn run(number: u32, bank: Arc<Bank>) {
     let world = production::world("customer");
     let below = |n: u64| world.entropy.next_u64() % n;
     let (round, (id, name)) = (number as usize / PEOPLE.len(), PEOPLE[number as usize % PEOPLE.len()]);
@@ -80,19 +80,19 @@ pub(super) async fn work(number: u32, bank: Arc<Bank>) {
     let customer = Customer::sign_up(&bank, &id, name).await;
     let own =
         [customer.open(ACCOUNTS[0], FIRST_DEPOSIT_PENCE).await, customer.open(ACCOUNTS[1], FIRST_DEPOSIT_PENCE).await];
-    bank.open().extend(own.clone());
+    bank.payees().extend(own.clone());
     loop {
         sleep(Duration::from_millis(below(2 * PAUSE_MS))).await;
         let (from, pence) = (&own[below(2) as usize], 1 + below(TRANSFER_PENCE_MAX));
         let key = format!("{:010x}", below(1 << 40));
         match below(5) {
-            0 => drop(customer.ask(&bank.accounts, Call::get(format!("/accounts/{from}"))).await),
+            0 => drop(customer.send(&bank.accounts, Call::get(format!("/accounts/{from}"))).await),
             1 => customer.book(&key, from, "deposit", pence).await,
             _ => {
                 let pence = if below(3) == 0 { 1 + below(LARGE_PENCE_MAX) } else { pence };
-                let first = below(bank.open().len() as u64) as usize;
+                let first = below(bank.payees().len() as u64) as usize;
                 let to = bank
-                    .open()
+                    .payees()
                     .iter()
                     .cycle()
                     .skip(first)
@@ -108,7 +108,7 @@ pub(super) async fn work(number: u32, bank: Arc<Bank>) {
     }
 }
 
-/// Somebody who has signed up.
+/// A customer who has signed up.
 pub(super) struct Customer<'a> {
     bank: &'a Bank,
     id: &'a str,
@@ -118,9 +118,9 @@ impl<'a> Customer<'a> {
     /// The name is sent only once, so that it does not come back into a log that has forgotten it.
     pub(super) async fn sign_up(bank: &'a Bank, id: &'a str, name: &str) -> Self {
         let customer = Self { bank, id };
-        if customer.ask(&bank.users, Call::get(format!("/users/{id}"))).await.status == 404 {
+        if customer.send(&bank.users, Call::get(format!("/users/{id}"))).await.status == 404 {
             let call = Call::post("/users", &json!({ "id": id, "name": name }));
-            customer.ask(&bank.users, call.idempotency_key("sign-up")).await;
+            customer.send(&bank.users, call.idempotency_key("sign-up")).await;
         }
         customer
     }
@@ -129,10 +129,10 @@ impl<'a> Customer<'a> {
     pub(super) async fn open(&self, name: &str, pence: u64) -> String {
         let account = format!("{}-{name}", self.id);
         let call = Call::post(format!("/users/{}/accounts", self.id), &json!({ "account": account, "name": name }));
-        self.ask(&self.bank.users, call.idempotency_key(format!("open-{name}"))).await;
+        self.send(&self.bank.users, call.idempotency_key(format!("open-{name}"))).await;
         // The account opens when its request has gone through the log; until then a deposit is refused.
-        while self.ask(&self.bank.accounts, Call::get(format!("/accounts/{account}"))).await.status == 404 {
-            sleep(LOOK_EVERY).await;
+        while self.send(&self.bank.accounts, Call::get(format!("/accounts/{account}"))).await.status == 404 {
+            sleep(POLL_INTERVAL).await;
         }
         self.book(&format!("first-{name}"), &account, "deposit", pence).await;
         account
@@ -141,29 +141,29 @@ impl<'a> Customer<'a> {
     /// Does a `deposit` or a `withdraw`.
     pub(super) async fn book(&self, key: &str, account: &str, verb: &str, pence: u64) {
         let call = Call::post(format!("/accounts/{account}/{verb}"), &json!({ "pence": pence }));
-        self.ask(&self.bank.accounts, call.idempotency_key(key)).await;
+        self.send(&self.bank.accounts, call.idempotency_key(key)).await;
     }
 
     /// Orders a transfer.
     pub(super) async fn pay(&self, id: &str, from: &str, to: &str, pence: u64, reference: &str) {
         let order = json!({ "id": id, "from": from, "to": to, "pence": pence, "reference": reference });
-        self.ask(&self.bank.transactions, Call::post("/transactions", &order).idempotency_key(id)).await;
+        self.send(&self.bank.transactions, Call::post("/transactions", &order).idempotency_key(id)).await;
     }
 
     /// Waits until a transfer is accepted or rejected.
     pub(super) async fn await_decision(&self, id: &str) {
         loop {
-            let answer = self.ask(&self.bank.transactions, Call::get(format!("/transactions/{id}"))).await;
-            let transfer: Value = serde_json::from_str(&answer.body).unwrap_or_default();
-            if answer.status == 200 && transfer["status"] != "pending" {
+            let response = self.send(&self.bank.transactions, Call::get(format!("/transactions/{id}"))).await;
+            let transfer: Value = serde_json::from_str(&response.body).unwrap_or_default();
+            if response.status == 200 && transfer["status"] != "pending" {
                 return;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Repeats a request until it is answered.
-    async fn ask(&self, service: &ServiceClient, call: Call) -> Response {
+    /// Repeats a request until it gets a response that is not a server error.
+    async fn send(&self, service: &ServiceClient, call: Call) -> Response {
         let call = call.caller(self.id);
         loop {
             match service.send(&call).await {
@@ -171,7 +171,7 @@ impl<'a> Customer<'a> {
                 Ok(reply) => tracing::debug!(status = reply.status, ?service, "repeating a request"),
                 Err(error) => tracing::debug!(%error, "repeating a request"),
             }
-            sleep(RETRY).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 }

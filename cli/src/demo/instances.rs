@@ -21,7 +21,7 @@ use futures_util::future::join_all;
 use super::{
     DemoArguments,
     bus::DemoBus,
-    process::{Make, Process},
+    process::{Factory, Process},
 };
 
 /// How many instances `nectar` has.
@@ -35,17 +35,17 @@ pub(super) struct Instances {
 }
 
 impl Instances {
-    /// Starts them on this thread's local set. Files are kept beside the store.
+    /// Starts all instances on this thread's `LocalSet`. Their files are stored beside the store.
     pub(super) fn start(ledger: &Arc<SharedLedger>, bus: &DemoBus, arguments: &DemoArguments) -> anyhow::Result<Self> {
         let DemoArguments { service_port: first_port, states_max, .. } = arguments;
-        let db = arguments.files_beside()?;
+        let db = arguments.base_path()?;
         let states_max = states_max.map(|states_max| states_max as usize);
-        let new = |service: &str, name: String, make: Make| {
-            Process::new(service, name, make, bus).keeping_at_most(states_max)
+        let new = |service: &str, name: String, make: Factory| {
+            Process::new(service, name, make, bus).with_states_max(states_max)
         };
         let mut instances = Self { processes: Vec::new(), links: Vec::new() };
         let mut port = *first_port;
-        // 0 stands for any free port, for each.
+        // Port 0 gives each service any free port.
         let mut next = || {
             let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
             port = if port == 0 { 0 } else { port.saturating_add(1) };
@@ -55,7 +55,7 @@ impl Instances {
             let address = next();
             for number in 1..=spec.instances {
                 let make = Arc::clone(&spec.make);
-                let make: Make = Arc::new(move |config| Ok(make(config)));
+                let make: Factory = Arc::new(move |config| Ok(make(config)));
                 let process = new(spec.name.as_str(), format!("{}-{number}", spec.name), make);
                 instances.add(if number == 1 { process.listening(address)? } else { process })?;
             }
@@ -64,13 +64,13 @@ impl Instances {
         for number in 1..=NECTAR_INSTANCES {
             let name = format!("{NECTAR}-{number}");
             let state = db.with_extension(format!("{name}.state.db"));
-            let kept = state.clone();
-            let make: Make = Arc::new(move |config| nectar(&kept, config));
-            let process = new(NECTAR, name, make).keeping(state);
+            let path = state.clone();
+            let make: Factory = Arc::new(move |config| nectar(&path, config));
+            let process = new(NECTAR, name, make).with_state_file(state);
             instances.add(if number == 1 { process.listening(address)? } else { process })?;
         }
         let ledger = Arc::clone(ledger);
-        let make: Make = Arc::new(move |config| Ok(follower::machine(&ledger, config)));
+        let make: Factory = Arc::new(move |config| Ok(follower::machine(&ledger, config)));
         instances.add(new(follower::NAME, format!("{}-1", follower::NAME), make))?;
         Ok(instances)
     }
@@ -87,8 +87,8 @@ impl Instances {
     /// The process of this name.
     ///
     /// # Panics
-    /// When there is none: names come from here.
-    pub(super) fn of(&mut self, name: &str) -> &mut Process {
+    /// If there is no such process. All names come from this list.
+    pub(super) fn by_name(&mut self, name: &str) -> &mut Process {
         self.processes.iter_mut().find(|process| process.name == name).expect("names come from the processes")
     }
 
@@ -99,13 +99,13 @@ impl Instances {
         services.next().with_context(|| format!("the bank has no service {service}"))
     }
 
-    /// Shuts them down, and waits at most this long.
-    pub(super) async fn stop(&mut self, within: Duration) {
-        join_all(self.processes.iter_mut().map(|process| process.stop(within))).await;
+    /// Shuts all processes down, and waits at most `timeout`.
+    pub(super) async fn stop(&mut self, timeout: Duration) {
+        join_all(self.processes.iter_mut().map(|process| process.stop(timeout))).await;
     }
 }
 
-/// The script, with the state that its file holds.
+/// Builds the Lua service `nectar`, with the state that is stored in the file `state`.
 fn nectar(state: &Path, config: InstanceConfig) -> anyhow::Result<Box<dyn Machine>> {
     let script = dacapo_bank::lua::script(NECTAR).context("the bank has this script")?;
     let service = LuaService::load(&script, &LuaSettings::default())?;

@@ -37,7 +37,7 @@ use crate::{
     view,
 };
 
-/// The column of names.
+/// The width of the label column.
 const WIDTH: usize = 14;
 /// How long the services may take to shut down.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(3);
@@ -58,26 +58,26 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
     let runtime = production::shared_runtime()?;
     // The bus's and the services' own tasks stay on this thread; connections use the others.
     LocalSet::new().block_on(&runtime, async {
-        let mut bus = DemoBus::of(arguments).await?;
+        let mut bus = DemoBus::open(arguments).await?;
         let ledger = SharedLedger::new();
         let mut instances = Instances::start(&ledger, &bus, arguments)?;
         let viewer = match &bus.store {
             Some(store) => {
-                let monitor = view::bank_invariants::of_demo(terminal, store, &arguments.files_beside()?);
+                let monitor = view::bank_invariants::of_demo(terminal, store, &arguments.base_path()?);
                 Some(view::spawn_beside(store, arguments.viewer, monitor).await?)
             }
             None => None,
         };
-        let seen = viewer.as_ref().map(|(_, at)| format!("http://{at}"));
+        let viewer_url = viewer.as_ref().map(|(_, at)| format!("http://{at}"));
         let (status, control) = dacapo_web::chaos::channel();
         let status = arguments.chaos.then_some(status);
         let page = BankPage::serve(
             ledger,
             &instances,
             bus.urls.clone(),
-            &arguments.files_beside()?,
+            &arguments.base_path()?,
             arguments.page,
-            seen.clone(),
+            viewer_url.clone(),
             status,
         )
         .await?;
@@ -87,16 +87,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
             &Links {
                 page: format!("{}/", page.link),
                 bus: bus.urls.clone(),
-                viewer: seen.map(|seen| format!("{seen}/")),
+                viewer: viewer_url.map(|viewer_url| format!("{viewer_url}/")),
                 db: bus.is_own().then(|| location::shown(arguments.own_store())),
                 services: instances.links.clone(),
             },
         );
 
-        let mut at_work = JoinSet::new();
-        let bank = customers::Bank::of(&instances)?;
+        let mut workers = JoinSet::new();
+        let bank = customers::Bank::new(&instances)?;
         for number in 0..arguments.customers {
-            at_work.spawn(customers::work(number, Arc::clone(&bank)));
+            workers.spawn(customers::run(number, Arc::clone(&bank)));
         }
         let time = async {
             match arguments.time {
@@ -123,9 +123,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         if let Some((viewer, _)) = viewer {
             viewer.abort();
         }
-        at_work.shutdown().await;
+        workers.shutdown().await;
         let mut audit: Audit = chaos.into_audit();
-        let is_right = audit.conclude(terminal).await?;
+        let has_passed = audit.conclude(terminal).await?;
         instances.stop(SHUTDOWN_MAX).await;
         let log = if bus.is_own() {
             format!("--db {}", location::shown(arguments.own_store()))
@@ -134,11 +134,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         };
         bus.stop().await?;
         terminal.line(format_args!("to read the log: dacapo events {log} --tree"));
-        Ok(if is_right { Exit::Passed } else { Exit::Violated })
+        Ok(if has_passed { Exit::Passed } else { Exit::Violated })
     })
 }
 
-/// Removes the states, names and passwords that belong to an earlier log in the same place.
+/// Removes the states, names and passwords that belong to an earlier log at the same path.
 fn remove_old_state(db: &Path) -> anyhow::Result<()> {
     let directory = db.parent().filter(|path| !path.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let Some(stem) = db.file_stem().map(|stem| format!("{}.", stem.to_string_lossy())) else { return Ok(()) };
@@ -146,8 +146,8 @@ fn remove_old_state(db: &Path) -> anyhow::Result<()> {
     for file in files {
         let file = file?;
         let name = file.file_name().to_string_lossy().into_owned();
-        let is_kept = |of: &str| name.starts_with(&stem) && name.contains(of);
-        if is_kept(".state.db") || is_kept(".web.db") {
+        let is_own_file = |of: &str| name.starts_with(&stem) && name.contains(of);
+        if is_own_file(".state.db") || is_own_file(".web.db") {
             std::fs::remove_file(file.path())
                 .with_context(|| format!("cannot remove {name}, which belongs to an earlier log"))?;
         }

@@ -17,7 +17,7 @@ pub(super) struct BankPage {
 }
 
 impl BankPage {
-    /// Serves it. If the port is in use, a free one is taken: the link is printed.
+    /// Serves the page. If the port is in use, a free one is taken, which is fine since the link is printed.
     pub(super) async fn serve(
         ledger: Arc<SharedLedger>,
         instances: &Instances,

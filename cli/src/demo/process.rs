@@ -1,7 +1,7 @@
-//! An instance of a service that can be killed and started again. It connects to the bus over TCP, so the bus sees no
-//! difference to a process of its own.
+//! An instance of a service that can be killed and started again. It is a task in the demo's process, but connects to the
+//! bus over TCP, so to the bus it looks like a process of its own.
 //!
-//! Its port stays open in between, so that callers wait for the restart instead of being refused.
+//! Its port stays open while it is down, so that callers wait for the restart instead of being refused.
 
 use std::{
     net::{SocketAddr, TcpListener},
@@ -25,17 +25,17 @@ use super::{
 };
 use crate::production;
 
-/// Makes an instance that has not started.
-pub(super) type Make = Arc<dyn Fn(InstanceConfig) -> anyhow::Result<Box<dyn Machine>>>;
+/// Creates an instance that has not started.
+pub(super) type Factory = Arc<dyn Fn(InstanceConfig) -> anyhow::Result<Box<dyn Machine>>>;
 
 /// An instance that can be killed and started again.
 pub(super) struct Process {
     pub(super) service: String,
     pub(super) name: String,
-    make: Make,
+    factory: Factory,
     /// The file of its state, if it has one.
-    state: Option<PathBuf>,
-    /// The number of states in memory; none: the default of instances.
+    state_file: Option<PathBuf>,
+    /// The most states to keep in memory. `None` uses the default.
     states_max: Option<usize>,
     port: Option<TcpListener>,
     relays: Vec<Relay>,
@@ -49,13 +49,13 @@ struct RunningInstance {
 }
 
 impl Process {
-    /// One that has not started.
-    pub(super) fn new(service: &str, name: String, make: Make, bus: &DemoBus) -> Self {
+    /// Creates a process that has not started.
+    pub(super) fn new(service: &str, name: String, factory: Factory, bus: &DemoBus) -> Self {
         Self {
             service: service.to_owned(),
             name,
-            make,
-            state: None,
+            factory,
+            state_file: None,
             states_max: None,
             port: None,
             relays: Relay::to_each(&bus.connectors),
@@ -75,14 +75,14 @@ impl Process {
     }
 
     /// Lets the process keep at most this many states in memory.
-    pub(super) fn keeping_at_most(mut self, states_max: Option<usize>) -> Self {
+    pub(super) fn with_states_max(mut self, states_max: Option<usize>) -> Self {
         self.states_max = states_max;
         self
     }
 
     /// Lets the process keep its state in this file.
-    pub(super) fn keeping(mut self, state: PathBuf) -> Self {
-        self.state = Some(state);
+    pub(super) fn with_state_file(mut self, state: PathBuf) -> Self {
+        self.state_file = Some(state);
         self
     }
 
@@ -107,11 +107,11 @@ impl Process {
         let config = InstanceConfig::new(InstanceName::of(self.name.clone()), world.entropy.next_u64());
         let states_max = self.states_max.unwrap_or(config.states_max);
         let config = InstanceConfig { states_max, bearer: self.bearer.clone(), ..config };
-        let machine = (self.make)(config)?;
+        let machine = (self.factory)(config)?;
         let port = self.port.as_ref().map(TcpListener::try_clone).transpose()?;
         let listener = port.map(tokio::net::TcpListener::from_std).transpose()?.map(server::tcp);
-        let (shutdown, asked) = watch::channel(false);
-        let task = tokio::task::spawn_local(driver::run_among(machine, self.relays.clone(), listener, world, asked));
+        let (shutdown, stop) = watch::channel(false);
+        let task = tokio::task::spawn_local(driver::run_among(machine, self.relays.clone(), listener, world, stop));
         self.running = Some(RunningInstance { shutdown, task });
         Ok(())
     }
@@ -120,14 +120,14 @@ impl Process {
     pub(super) async fn kill(&mut self) {
         let Some(running) = self.running.take() else { return };
         running.task.abort();
-        // A task that was aborted ends with an error, and nothing else does here.
+        // An aborted task ends with an error, which is expected.
         let _ = running.task.await;
     }
 
     /// Deletes its state; it must not be running.
-    pub(super) fn destroy(&self) {
+    pub(super) fn delete_state(&self) {
         assert!(self.running.is_none(), "{} is running", self.name);
-        let Some(state) = &self.state else { return };
+        let Some(state) = &self.state_file else { return };
         for suffix in ["", "-wal", "-shm"] {
             let mut path = state.clone().into_os_string();
             path.push(suffix);
@@ -136,12 +136,12 @@ impl Process {
         }
     }
 
-    /// Shuts it down, and waits at most this long.
-    pub(super) async fn stop(&mut self, within: Duration) {
+    /// Shuts the instance down, and waits at most `limit`.
+    pub(super) async fn stop(&mut self, limit: Duration) {
         let Some(running) = self.running.take() else { return };
         running.shutdown.send_replace(true);
         let mut task = running.task;
-        if timeout(within, &mut task).await.is_err() {
+        if timeout(limit, &mut task).await.is_err() {
             tracing::warn!(name = self.name, "did not shut down in time");
             task.abort();
         }

@@ -46,7 +46,7 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// One to each of these buses, all with the same faults.
+    /// Creates one relay for each bus. All share the same faults.
     pub(super) fn to_each(buses: &[BusConnect]) -> Vec<Self> {
         let faults = RelayHandle(watch::Sender::new(RelayFaults::default()));
         buses.iter().map(|to| Self { to: to.clone(), faults: faults.clone() }).collect()

@@ -14,12 +14,12 @@ use tokio::time::sleep;
 
 use super::customers::{Bank, Customer};
 
-/// What the forger calls itself.
+/// The source that the forged events name.
 const SOURCE: &str = "statement-export";
-/// Between two steps, so that other payments come in between.
+/// The pause between two steps, so that other payments come in between.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Carries it out.
+/// Stages the theft.
 pub(super) async fn stage(bank: Arc<Bank>, bus: &str) -> anyhow::Result<()> {
     let join = async |id, name, account, pence| {
         let customer = Customer::sign_up(&bank, id, name).await;

@@ -44,7 +44,7 @@ pub(crate) struct PlanArguments {
 impl PlanArguments {
     /// The engine to run it on.
     pub(crate) fn engine(&self, subject: &Subject, named: &NamedPlan) -> Engine {
-        let engine = self.engine.map_or_else(|| named.engine(), |name| name.of(named.plan.seed));
+        let engine = self.engine.map_or_else(|| named.engine(), |name| name.for_seed(named.plan.seed));
         subject.engine(engine.for_plan(&named.plan))
     }
 }

@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::{arguments::BlameArguments, is_undecided};
 use crate::{
     exit::{Exit, Usage},
-    interrupt::SearchTime,
+    interrupt::SearchClock,
     sim_command::{print_violation, record_line},
     stopwatch::Stopwatch,
     terminal::{Terminal, count, good, span, strong},
@@ -36,7 +36,7 @@ struct ShareLine {
 }
 
 impl ShareLine {
-    fn of(step: u64, share: Share) -> Self {
+    fn new(step: u64, share: Share) -> Self {
         Self { step, failing: share.failing, of: share.of, interval_permille: share.interval_permille() }
     }
 }
@@ -65,10 +65,10 @@ struct BlameLine<'a> {
 pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Result<Exit> {
     let (subject, named) = arguments.plan.find(terminal)?;
     let (engine, known) = (arguments.plan.engine(&subject, &named), named.known.clone());
-    // As `replay`, so that the steps are those that it prints.
+    // Use the same plan as `replay`, so that the step numbers match those that it prints.
     let plan = &if arguments.as_found { named.plan } else { named.smallest() };
     let runner = subject.runner()?;
-    let time = Arc::new(SearchTime::begin()?);
+    let time = Arc::new(SearchClock::begin()?);
     if is_undecided(terminal, &*runner, plan, engine)? {
         return Ok(Exit::Inconclusive);
     }
@@ -100,11 +100,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
     let wall_s = watch.elapsed().as_secs_f64();
     let result = explained(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))?;
     print_violation(terminal, &result, plan);
-    report(terminal, &blame, wall_s);
-    if let Some((bug, blamed)) = known.zip(in_words(&blame, plan)) {
+    print_report(terminal, &blame, wall_s);
+    if let Some((bug, blamed)) = known.zip(describe_step(&blame, plan)) {
         mark_in_page(terminal, &bug, &result, blamed)?;
     }
-    let record = record_of(&blame);
+    let record = blamed_record(&blame);
     terminal.object(
         "blame",
         &BlameLine {
@@ -114,10 +114,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
             step: blame.step,
             at_us: record.map(|record| record.at.0),
             certainty: blame.certainty,
-            before: ShareLine::of(blame.before_step, blame.before),
-            after: ShareLine::of(blame.step, blame.after),
+            before: ShareLine::new(blame.before_step, blame.before),
+            after: ShareLine::new(blame.step, blame.after),
             violated_at_step: blame.violation.step,
-            curve: blame.curve.iter().map(|(step, share)| ShareLine::of(*step, *share)).collect(),
+            curve: blame.curve.iter().map(|(step, share)| ShareLine::new(*step, *share)).collect(),
             around: &blame.around,
             runs: blame.runs,
             left_out: blame.left_out,
@@ -140,14 +140,14 @@ fn mark_in_page(terminal: &Terminal, bug: &KnownBug, run: &SeedResult, blamed: B
     };
     if drawn.manifest.fingerprint == Fingerprint(run.fingerprint).to_string() {
         drawn.manifest.blamed = Some(blamed);
-        terminal.status("picture", record::page(&drawn, runs.join(format!("{id}.html")))?.display());
+        terminal.status("picture", record::write_page(&drawn, runs.join(format!("{id}.html")))?.display());
     }
     Ok(())
 }
 
-/// The step that decides the run, in words; none unless it was located.
-fn in_words(blame: &Blame, plan: &Plan) -> Option<Blamed> {
-    let record = record_of(blame).filter(|_| blame.certainty == Certainty::Located)?;
+/// Describes the step that decides the run. Returns `None` unless it was located.
+fn describe_step(blame: &Blame, plan: &Plan) -> Option<Blamed> {
+    let record = blamed_record(blame).filter(|_| blame.certainty == Certainty::Located)?;
     let (Record { step, at, node, .. }, Blame { before, after, .. }) = (record, blame);
     let fault = plan.faults.iter().find(|fault| record.what == What::FaultBegun { fault: fault.id });
     let what = match (&record.what, fault) {
@@ -161,11 +161,11 @@ fn in_words(blame: &Blame, plan: &Plan) -> Option<Blamed> {
     Some(Blamed { step: *step, text })
 }
 
-fn record_of(blame: &Blame) -> Option<&Record> {
+fn blamed_record(blame: &Blame) -> Option<&Record> {
     blame.around.iter().find(|record| record.step == blame.step)
 }
 
-fn report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
+fn print_report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
     for record in &blame.around {
         let mark = if record.step == blame.step { ">" } else { " " };
         terminal.item(format_args!("{mark}{}", record_line(record)));
@@ -189,7 +189,7 @@ fn report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
 }
 
 fn verdict(blame: &Blame) -> String {
-    let at = record_of(blame).map_or_else(|| "the end".to_owned(), |record| Timestamp(record.at.0).to_string());
+    let at = blamed_record(blame).map_or_else(|| "the end".to_owned(), |record| Timestamp(record.at.0).to_string());
     match blame.certainty {
         Certainty::Located if blame.step == blame.violation.step => {
             format!(

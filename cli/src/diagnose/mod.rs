@@ -16,7 +16,7 @@ use crate::{
     terminal::{Terminal, bad},
 };
 
-/// Runs a plan, and says so if it meets a limit of the simulator: then there is no failure to look into.
+/// Runs a plan, and reports if it hits a limit of the simulator, in which case there is no failure to examine.
 fn is_undecided(terminal: &Terminal, runner: &dyn Runner, plan: &Plan, engine: Engine) -> anyhow::Result<bool> {
     let outcome = runner.run(plan, &RunOptions { engine, ..RunOptions::default() });
     let violation = outcome.map_err(|error| Usage::error(error.to_string()))?.violation;
@@ -25,7 +25,7 @@ fn is_undecided(terminal: &Terminal, runner: &dyn Runner, plan: &Plan, engine: E
     Ok(true)
 }
 
-fn print_undecided(terminal: &Terminal, plan: &Plan, why: &str) {
-    terminal.sentence(format_args!("{}: {why}", bad("inconclusive")));
-    terminal.object("undecided", &serde_json::json!({ "seed": plan.seed, "message": why }));
+fn print_undecided(terminal: &Terminal, plan: &Plan, reason: &str) {
+    terminal.sentence(format_args!("{}: {reason}", bad("inconclusive")));
+    terminal.object("undecided", &serde_json::json!({ "seed": plan.seed, "message": reason }));
 }

@@ -14,10 +14,10 @@ use crate::{
     exit::Usage,
     files,
     seed::Seed,
-    sim_command::{CampaignConfig, failed_seeds::SeedRun, planted, repeat},
+    sim_command::{CampaignConfig, failed_seeds::SeedRun, planted_bug, repeat},
     subject::Subject,
     terminal::Terminal,
-    view::export::found,
+    view::export::locate,
 };
 
 /// The plan that was named.
@@ -27,7 +27,7 @@ pub(crate) struct NamedPlan {
     pub(crate) plan: Plan,
     /// The saved bug that it belongs to.
     pub(crate) known: Option<KnownBug>,
-    /// The engine that its file names.
+    /// The engine on which the failure was found, if the file names one.
     found_on: Option<Engine>,
 }
 
@@ -48,22 +48,22 @@ impl NamedPlan {
 }
 
 impl PlanArguments {
-    /// Finds the plan, and what it is run with.
+    /// Finds the plan, and the subject that it is run with.
     pub(crate) fn find(&self, terminal: &Terminal) -> anyhow::Result<(Subject, NamedPlan)> {
         let (subject, mut named) = match self.what.parse::<Seed>() {
-            Ok(seed) => self.drawn(terminal, seed)?,
-            Err(no_seed) => self.with_subject(terminal, self.saved(terminal, &no_seed.to_string())?)?,
+            Ok(seed) => self.draw_seed(terminal, seed)?,
+            Err(error) => self.with_subject(terminal, self.load_saved(terminal, &error.to_string())?)?,
         };
         if self.what.parse::<Seed>().is_err() && named.plan.details().images.is_empty() {
             subject.print_value_notes(terminal);
         }
         if let Some(bug) = &self.bug {
-            named.plan = named.plan.with_bug(planted(bug)?);
+            named.plan = named.plan.with_bug(planted_bug(bug)?);
         }
         Ok((subject, named))
     }
 
-    fn drawn(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<(Subject, NamedPlan)> {
+    fn draw_seed(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<(Subject, NamedPlan)> {
         let subject = self.run.subject(terminal, self.scenario.as_deref())?;
         let config =
             CampaignConfig::new(&subject, &self.run.profile_of(&subject)?, None, false)?.strict_if(self.strict);
@@ -87,20 +87,20 @@ impl PlanArguments {
         Ok((subject, named))
     }
 
-    fn saved(&self, terminal: &Terminal, no_seed: &str) -> anyhow::Result<NamedPlan> {
+    fn load_saved(&self, terminal: &Terminal, not_seed: &str) -> anyhow::Result<NamedPlan> {
         let path = Path::new(&self.what);
         if bugbase::is_id(&self.what) {
-            return Ok(of(bugs::named(&BugBase::at(&self.bugs), &self.what)?));
+            return Ok(from_bug(bugs::find_bug(&BugBase::at(&self.bugs), &self.what)?));
         }
         if path.is_file() {
             repeat::restore(terminal, path);
             return from_file(path);
         }
-        Err(Usage::error(match recorded(path) {
+        Err(Usage::error(match recorded_run(path) {
             Some(run) => {
                 format!("{} is a recorded run, not a plan; to repeat it: {}", run.path.display(), run.manifest.replay)
             }
-            None => format!("{no_seed}; or use the id of a bug (see `dacapo bugs list`), or the file of a saved plan"),
+            None => format!("{not_seed}; or use the id of a bug (see `dacapo bugs list`), or the file of a saved plan"),
         }))
     }
 
@@ -110,17 +110,17 @@ impl PlanArguments {
             terminal.aside("a saved plan has its requests and faults; flags that choose them apply only to a seed");
         }
         let choice = self.run.images_for(named.plan.details().images, self.what.as_ref())?;
-        let (saved, is_changed) = (&named.plan.scenario, self.run.change_scenario() || choice.pins.is_none());
-        let subject = if is_changed { self.run.changed(terminal, saved)? } else { Subject::named(saved)? };
+        let (saved, is_changed) = (&named.plan.scenario, self.run.changes_scenario() || choice.pins.is_none());
+        let subject = if is_changed { self.run.saved_subject(terminal, saved)? } else { Subject::parse(saved)? };
         let subject = subject.with_images(choice.clone());
-        if choice.renews {
-            subject.introduce(terminal)?;
+        if choice.renews_pins {
+            subject.print_intro(terminal)?;
             named.plan.pin_images(&subject.images());
             if let Some(bug) = named.known.as_mut().filter(|_| !is_changed) {
                 bug.pin_images(&subject.images());
             }
         } else if choice.pins.is_some_and(|pins| !pins.is_empty()) {
-            subject.introduce(terminal)?;
+            subject.print_intro(terminal)?;
             terminal.aside("note: these images have no later edits; to try a fix, add --images");
         }
         if !is_changed {
@@ -131,29 +131,29 @@ impl PlanArguments {
     }
 }
 
-/// The recorded run of this name: `sim` prints it for `dacapo view`.
-fn recorded(path: &Path) -> Option<Run> {
-    Run::open(&found(path).ok()?).ok()
+/// The recorded run of this name, if there is one. `sim` prints such names for `dacapo view`.
+fn recorded_run(path: &Path) -> Option<Run> {
+    Run::open(&locate(path).ok()?).ok()
 }
 
-fn of(bug: KnownBug) -> NamedPlan {
+fn from_bug(bug: KnownBug) -> NamedPlan {
     NamedPlan { plan: bug.plan.clone(), found_on: Some(bug.engine), known: Some(bug) }
 }
 
-/// The file of a plan, a saved bug or a regression: each contains a plan.
+/// Reads the plan in the file of a plan, a saved bug or a regression.
 fn from_file(path: &Path) -> anyhow::Result<NamedPlan> {
     let text = files::read(path, "a plan")?;
     let value: Option<serde_json::Value> = serde_json::from_str(&text).ok();
     let field = |name: &str| value.as_ref().and_then(|value| value.get(name));
     if field("first_seen").is_some() {
-        return Ok(of(bugbase::read(path).map_err(|error| Usage::error(error.to_string()))?));
+        return Ok(from_bug(bugbase::read(path).map_err(|error| Usage::error(error.to_string()))?));
     }
     let plan = match field("plan") {
         Some(plan) => Plan::from_json(&plan.to_string()),
         None => Plan::from_json(&text),
     };
     let plan = plan.map_err(|error: PlanError| Usage::error(format!("{}: {error}", path.display())))?;
-    // A regression leaves out the default engine, and any other plan the one that its seed has.
+    // A regression that names no engine uses the default one. Any other plan uses the engine of its seed.
     let found_on = field("fixed").map(|_| {
         let named = field("engine").and_then(|engine| serde_json::from_value::<Engine>(engine.clone()).ok());
         named.unwrap_or_default().named_in(plan.version)

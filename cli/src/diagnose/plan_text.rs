@@ -1,4 +1,4 @@
-//! A plan as text, a line for each item.
+//! Formats a plan as text, with one line for each operation or fault.
 
 use dacapo_core::{Timestamp, finding::reworded};
 use dacapo_harness::plan::{Piece, Trial};
@@ -72,7 +72,7 @@ pub(crate) fn size(plan: &Plan) -> String {
     format!("{} and {}", plan.operation_words(), count(plan.faults.len() as u64, "fault", "faults"))
 }
 
-/// Whether it could be smaller.
+/// Describes whether a shrunk plan could be smaller.
 pub(crate) fn minimality(minimality: Minimality) -> &'static str {
     match minimality {
         Minimality::Minimal => "minimal: each of them is needed",
@@ -81,15 +81,15 @@ pub(crate) fn minimality(minimality: Minimality) -> &'static str {
 }
 
 /// What was removed from a plan, a line for each kind.
-pub(crate) fn taken_out(whole: &Plan, small: &Plan) -> Vec<String> {
-    let gone = |before: usize, after: usize, one: &str, many: &str| {
+pub(crate) fn removed(whole: &Plan, small: &Plan) -> Vec<String> {
+    let describe = |before: usize, after: usize, one: &str, many: &str| {
         (before > after).then(|| format!("{} of {}", before - after, count(before as u64, one, many)))
     };
     let mut lines: Vec<String> = [
-        gone(whole.operation_count() as usize, small.operation_count() as usize, "operation", "operations"),
-        gone(whole.details().clients.len(), small.details().clients.len(), "client", "clients"),
-        gone(whole.faults.len(), small.faults.len(), "fault", "faults"),
-        gone(whole.settings.customers as usize, small.settings.customers as usize, "customer", "customers"),
+        describe(whole.operation_count() as usize, small.operation_count() as usize, "operation", "operations"),
+        describe(whole.details().clients.len(), small.details().clients.len(), "client", "clients"),
+        describe(whole.faults.len(), small.faults.len(), "fault", "faults"),
+        describe(whole.settings.customers as usize, small.settings.customers as usize, "customer", "customers"),
     ]
     .into_iter()
     .flatten()

@@ -26,8 +26,8 @@ use crate::{
     bugs,
     bugs::fix_check::Changes,
     exit::{Exit, Usage},
-    interrupt::SearchTime,
-    sim_command::{accepted, engine_flag, print_violation, program, word},
+    interrupt::SearchClock,
+    sim_command::{accepted, engine_flag, print_violation, program, quote},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Terminal, count, good, span, strong},
@@ -55,22 +55,22 @@ struct ShrinkLine<'a> {
 pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::Result<Exit> {
     let (subject, named) = arguments.plan.find(terminal)?;
     let engine = arguments.plan.engine(&subject, &named);
-    let whole = &named.plan;
+    let full = &named.plan;
     let runner = subject.runner()?;
-    let time = Arc::new(SearchTime::begin()?);
-    let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
-    let first = first_run(&*runner, whole, known, engine).map_err(|error| Usage::error(error.to_string()))?;
+    let time = Arc::new(SearchClock::begin()?);
+    let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *full);
+    let first = first_run(&*runner, full, known, engine).map_err(|error| Usage::error(error.to_string()))?;
     if let Some(why) = first.result.undecided() {
-        print_undecided(terminal, whole, why);
+        print_undecided(terminal, full, why);
         return Ok(Exit::Inconclusive);
     }
     let budget = arguments.time.unwrap_or_else(|| budget_for(first.took));
     terminal.note(format_args!(
         "{} {} {}, {}: {}, for up to {}",
         strong("shrink"),
-        if whole.has_trial() { "trial" } else { "seed" },
-        whole.seed,
-        whole.scenario,
+        if full.has_trial() { "trial" } else { "seed" },
+        full.seed,
+        full.scenario,
         plan_text::size(&first.plan),
         span(budget.as_secs_f64()),
     ));
@@ -80,7 +80,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         jobs: arguments.jobs.count(),
     };
     let watch = Stopwatch::start();
-    // If that fails, saving the last plan will say why.
+    // Saves each smaller plan. An error is ignored here, since saving the final plan will report it.
     let smaller = |plan: &Plan| {
         if let Some(bug) = known {
             let small = Small { minimality: Minimality::TimeRanOut, plan: plan.clone() };
@@ -99,33 +99,33 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     };
     let wall_s = watch.elapsed().as_secs_f64();
     let file = save(arguments, &subject, known, &shrunk)?;
-    let result = explained(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))?;
+    let result = explained(&*runner, &shrunk.plan, engine).map_err(|error| Usage::error(error.to_string()))?;
     print_violation(terminal, &result, &shrunk.plan);
     let advice = accepted::advice(&subject, &result, &shrunk.plan, true);
-    report(terminal, whole, &shrunk, other.as_ref(), wall_s);
-    let again = match (&file, known) {
+    print_report(terminal, full, &shrunk, other.as_ref(), wall_s);
+    let replay_args = match (&file, known) {
         (Some(file), _) => {
-            let flag = engine_flag(&subject, engine, Engines::of_plan(whole));
-            format!("{}{flag}", word(file.display()))
+            let flag = engine_flag(&subject, engine, Engines::of_plan(full));
+            format!("{}{flag}", quote(file.display()))
         }
-        (None, Some(bug)) => format!("{}{}", bug.id, bugs::flag(&arguments.plan.bugs)),
+        (None, Some(bug)) => format!("{}{}", bug.id, bugs::bugs_flag(&arguments.plan.bugs)),
         (None, None) => unreachable!("without a saved bug, the plan is written to a file"),
     };
     for (label, line) in advice {
         terminal.command(label, line);
     }
-    terminal.command("repeat", format_args!("{} replay {again}", program()));
+    terminal.command("repeat", format_args!("{} replay {replay_args}", program()));
     terminal.object(
         "shrunk",
         &ShrinkLine {
-            seed: whole.seed,
+            seed: full.seed,
             property: &shrunk.failing.property,
             message: &shrunk.violation.message,
             minimality: shrunk.minimality,
             operations: shrunk.plan.operation_count() as usize,
             faults: shrunk.plan.faults.len(),
-            operations_before: whole.operation_count() as usize,
-            faults_before: whole.faults.len(),
+            operations_before: full.operation_count() as usize,
+            faults_before: full.faults.len(),
             runs: shrunk.runs,
             wall_s: (wall_s * 1e3).round() / 1e3,
             file: file.map(|file| file.display().to_string()),
@@ -136,21 +136,21 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     Ok(Exit::Violated)
 }
 
-/// The run that shrinking starts from. It goes on with the unfinished smaller plan of a bug, if that still shows the bug.
+/// The run that shrinking starts from. It resumes from a bug's partly shrunk plan, if that still shows the bug.
 fn first_run(
     runner: &dyn Runner,
-    whole: &Plan,
+    full: &Plan,
     known: Option<&KnownBug>,
     engine: Engine,
 ) -> Result<DetailedRun, PlanError> {
-    let kinds = Kinds::in_plans(runner.scenario(), &[whole]);
+    let kinds = Kinds::in_plans(runner.scenario(), &[full]);
     if let Some(bug @ KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), .. }) = known
         && let Ok(run) = DetailedRun::of(runner, plan, engine, Depth::OneRun)
         && run.outcome.violation.as_deref().is_some_and(|now| kinds.is(&kinds.of(&bug.property, &bug.message), now))
     {
         return Ok(run);
     }
-    DetailedRun::of(runner, whole, engine, Depth::OneRun)
+    DetailedRun::of(runner, full, engine, Depth::OneRun)
 }
 
 /// Saves the plan in the file of `--out`, and with the bug if it is a saved one; without either, in `.dacapo/`.
@@ -164,7 +164,7 @@ fn save(
         let small = Small { minimality: shrunk.minimality, plan: shrunk.plan.clone() };
         let base = BugBase::at(&arguments.plan.bugs);
         let file = base.keep_small(bug.clone(), small)?;
-        let mut changes = Changes::of(subject, bug, &file);
+        let mut changes = Changes::detect(subject, bug, &file);
         if changes.is_same_code && arguments.plan.engine.is_none() && changes.saved.fingerprint_of(&bug.plan).is_some()
         {
             changes.saved.note_run(&shrunk.plan, shrunk.outcome.fingerprint.0);
@@ -186,13 +186,13 @@ fn save(
 }
 
 /// Prints what is left of the plan, and what was removed.
-fn report(terminal: &Terminal, whole: &Plan, shrunk: &Shrunk, other: Option<&Shrunk>, wall_s: f64) {
+fn print_report(terminal: &Terminal, full: &Plan, shrunk: &Shrunk, other: Option<&Shrunk>, wall_s: f64) {
     let plan = &shrunk.plan;
     for line in plan_text::lines(plan) {
         terminal.item(format_args!("  {line}"));
     }
     terminal.line("");
-    for (index, line) in plan_text::taken_out(whole, plan).iter().enumerate() {
+    for (index, line) in plan_text::removed(full, plan).iter().enumerate() {
         terminal.status(if index == 0 { "removed" } else { "" }, line);
     }
     terminal.status("effort", format_args!("{}, {}", count(shrunk.runs, "run", "runs"), span(wall_s)));

@@ -1,4 +1,4 @@
-//! A store on PostgreSQL: its servers, how they replicate, who leads the log, and the plans of its statements.
+//! Checks a store on PostgreSQL: its servers, their replication, the log's leader, and the query plans of its statements.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use super::{Finding, Health};
 use crate::{production, settings::Settings, store, terminal::count, wrong_store};
 
 /// One segment of the write-ahead log. A replica that is further behind takes a while to be promoted.
-const LAG_BYTES_MIND: u64 = 16 << 20;
+const LAG_BYTES_WARN: u64 = 16 << 20;
 
 pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result<Vec<Finding>> {
     let runtime = production::runtime()?;
     let servers = runtime.block_on(Server::all(address));
     let primaries: Vec<_> = servers.iter().flatten().filter_map(|server| server.replication.as_ref()).collect();
-    let mut findings: Vec<_> = servers.iter().map(|answer| server(answer, !primaries.is_empty())).collect();
+    let mut findings: Vec<_> = servers.iter().map(|it| check_server(it, !primaries.is_empty())).collect();
     findings.push(match primaries[..] {
         [] => Finding::new("replication", Health::Bad, "no primary responds; start it, or promote a replica"),
-        [primary] => replication(primary, settings.cluster.allow_asynchronous),
+        [primary] => check_replication(primary, settings.cluster.allow_asynchronous),
         _ => Finding::new(
             "replication",
             Health::Mind,
@@ -34,7 +34,7 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
     }
     let lacking = runtime.block_on(Postgres::lacking_rights(address));
     let may_serve = lacking.as_ref().is_ok_and(Vec::is_empty);
-    findings.push(lacking.map_or_else(|error| failed("rights", error), |lacking| rights(&lacking)));
+    findings.push(lacking.map_or_else(|error| failed("rights", error), |lacking| check_rights(&lacking)));
     if let Ok(Some(restore)) = runtime.block_on(Postgres::unfinished_restore(address)) {
         findings.push(Finding::new("store", Health::Bad, restore.refusal(&address.to_string())));
         return Ok(findings);
@@ -50,21 +50,21 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
             findings.push(Finding::new("store", Health::Good, sentence));
         }
         Ok(Some(postgres)) => {
-            findings.push(runtime.block_on(plans(&postgres)).unwrap_or_else(|error| failed("plans", error)));
+            findings.push(runtime.block_on(check_plans(&postgres)).unwrap_or_else(|error| failed("plans", error)));
             findings.extend(log(address, settings.cluster.lease).unwrap_or_else(|error| vec![failed("store", error)]));
         }
     }
     Ok(findings)
 }
 
-/// None if this machine's clock agrees with the primary's.
+/// Returns `None` if this machine's clock agrees with the primary's.
 pub(super) fn clock_skew(address: &Address, settings: &Settings) -> anyhow::Result<Option<ClockSkew>> {
     let own = SystemClock::new();
     let reading = production::runtime()?.block_on(Postgres::read_clock(address, &own)).map_err(store::cli_error)?;
     Ok(reading.skew(own.now(), settings.cluster.ignore_database_clock))
 }
 
-fn rights(lacking: &[String]) -> Finding {
+fn check_rights(lacking: &[String]) -> Finding {
     if lacking.is_empty() {
         return Finding::new("rights", Health::Good, "this user may run a bus here");
     }
@@ -76,8 +76,8 @@ fn failed(check: &'static str, error: StoreError) -> Finding {
     Finding::new(check, Health::Bad, store::cli_error(error).to_string())
 }
 
-fn server(answer: &Result<Server, StoreError>, has_primary: bool) -> Finding {
-    match answer {
+fn check_server(server: &Result<Server, StoreError>, has_primary: bool) -> Finding {
+    match server {
         Ok(Server { host, version, replication, .. }) => {
             let role = if replication.is_some() { "the primary" } else { "a replica" };
             Finding::new("database", Health::Good, format!("{host} is {role}, PostgreSQL {version}"))
@@ -87,7 +87,7 @@ fn server(answer: &Result<Server, StoreError>, has_primary: bool) -> Finding {
     }
 }
 
-fn replication(replication: &Replication, allows_risk: bool) -> Finding {
+fn check_replication(replication: &Replication, allows_risk: bool) -> Finding {
     let missing = replication.missing() as u64;
     let (health, verdict) = match replication.risk() {
         _ if missing > 0 => {
@@ -99,7 +99,7 @@ fn replication(replication: &Replication, allows_risk: bool) -> Finding {
         None if replication.replicas.is_empty() => {
             (Health::Mind, "there is no replica, so the log depends on one server".to_owned())
         }
-        None if replication.replicas.iter().any(|replica| replica.lag_bytes > Some(LAG_BYTES_MIND)) => {
+        None if replication.replicas.iter().any(|replica| replica.lag_bytes > Some(LAG_BYTES_WARN)) => {
             (Health::Mind, "a replica is far behind".to_owned())
         }
         None => {
@@ -115,7 +115,7 @@ fn replication(replication: &Replication, allows_risk: bool) -> Finding {
     Finding::new("replication", health, [verdict].into_iter().chain(replicas).collect::<Vec<_>>().join("; "))
 }
 
-async fn plans(postgres: &Postgres) -> Result<Finding, StoreError> {
+async fn check_plans(postgres: &Postgres) -> Result<Finding, StoreError> {
     if !postgres.has_current_functions() {
         return Ok(Finding::new(
             "plans",
@@ -132,6 +132,7 @@ async fn plans(postgres: &Postgres) -> Result<Finding, StoreError> {
     Ok(Finding::new("plans", Health::Bad, format!("{}: {help}", reads.join(", "))))
 }
 
+/// Checks where the log ends, and who leads it.
 fn log(address: &Address, lease: Duration) -> Result<Vec<Finding>, StoreError> {
     let opened = address.clone();
     let (row, is_led) = Blocking::open(async move { Postgres::open_existing(&opened).await })?.watch_leader(lease)?;

@@ -1,4 +1,4 @@
-//! The disk that the store is on: how long a sync takes, and how much is free.
+//! Checks the disk that the store is on: how long a sync takes, and how much space is free.
 
 use std::{
     fs::{self, File},
@@ -17,12 +17,12 @@ const PROBES: usize = 50;
 const FSYNC_US_PLAUSIBLE: u64 = 20;
 /// Beyond this, a publisher that waits for each receipt gets fewer than a hundred per second.
 const FSYNC_US_SLOW: u64 = 10_000;
-/// Below so much free space a checkpoint may fail: the write-ahead log alone may take 64 MiB, and be copied.
+/// With less free space a checkpoint may fail: the write-ahead log alone may take 64 MiB, and be copied.
 const FREE_MIB_MIN: u64 = 256;
 /// Below this, the disk will be full soon.
-const FREE_MIB_MIND: u64 = 2_048;
+const FREE_MIB_WARN: u64 = 2_048;
 
-/// Where the store is, or shall be.
+/// The directory in which the store is, or will be.
 pub(super) fn directory(settings: &Settings) -> PathBuf {
     match settings.db.as_deref().and_then(Path::parent) {
         Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
@@ -33,7 +33,7 @@ pub(super) fn directory(settings: &Settings) -> PathBuf {
 pub(super) fn syncs(settings: &Settings) -> Finding {
     let directory = directory(settings);
     let shown = directory.display();
-    match probe(&directory) {
+    match measure_sync(&directory) {
         Err(error) => {
             let sentence = format!("cannot write to {shown}: {error}; choose another directory for the store");
             Finding::new("disk", Health::Bad, sentence)
@@ -68,7 +68,7 @@ pub(super) fn space(settings: &Settings) -> Finding {
             let free_mib = volume.f_bavail.saturating_mul(volume.f_frsize) >> 20;
             let health = match free_mib {
                 0..FREE_MIB_MIN => Health::Bad,
-                FREE_MIB_MIN..FREE_MIB_MIND => Health::Mind,
+                FREE_MIB_MIN..FREE_MIB_WARN => Health::Mind,
                 _ => Health::Good,
             };
             let help = if health == Health::Good {
@@ -81,8 +81,8 @@ pub(super) fn space(settings: &Settings) -> Finding {
     }
 }
 
-/// Median microseconds of a small write made durable.
-fn probe(directory: &Path) -> std::io::Result<u64> {
+/// The median microseconds that a small write and its sync take.
+fn measure_sync(directory: &Path) -> std::io::Result<u64> {
     let path = directory.join(format!(".dacapo-probe-{}", std::process::id()));
     let result = (|| {
         let mut file = File::create(&path)?;
@@ -96,7 +96,7 @@ fn probe(directory: &Path) -> std::io::Result<u64> {
         durations_us.sort_unstable();
         Ok(durations_us[PROBES / 2])
     })();
-    // If it could not be made, there is nothing to remove.
+    // If the file could not be created, there is nothing to remove.
     let _ = fs::remove_file(&path);
     result
 }

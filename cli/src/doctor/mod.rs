@@ -30,15 +30,15 @@ use crate::{
 const CLOCK_MIN: WallTime = WallTime(1_735_689_600_000_000);
 /// The seed that is run twice, to compare fingerprints.
 const SEED: Seed = Seed(1);
-/// The checks that matter without a bus.
-const OF_SIMULATOR: [&str; 6] = ["build", "space", "bugs", "determinism", "programs", "images"];
+/// The checks that matter even without a bus.
+const SIM_CHECKS: [&str; 6] = ["build", "space", "bugs", "determinism", "programs", "images"];
 
 /// The result of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Health {
     Good,
-    /// It will work, with the restriction that the sentence names.
+    /// A warning: it will work, with the restriction that the finding's sentence names.
     Mind,
     /// It will not work.
     Bad,
@@ -71,35 +71,35 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::R
         terminal.object("setting", &Setting { name, setting });
     }
     let address = settings.db.as_deref().map(location::address).transpose()?.flatten();
-    let of_store = match &address {
+    let store_findings = match &address {
         Some(address) => database::findings(address, &settings)?,
         None => {
             [sqlite, store::store, store::permissions, disk::syncs, disk::space].map(|check| check(&settings)).into()
         }
     };
     let checks = [
-        descriptors,
-        clock,
-        reach::guarded,
-        reach::tokens,
-        reach::port,
-        reach::certificate,
-        reach::pages,
-        reach::collector,
-        bugs,
-        determinism,
-        simulator::programs,
-        simulator::images,
+        check_descriptors,
+        check_clock,
+        reach::check_exposure,
+        reach::check_tokens,
+        reach::check_port,
+        reach::check_certificate,
+        reach::check_origins,
+        reach::check_collector,
+        check_planted_bugs,
+        check_determinism,
+        simulator::check_programs,
+        simulator::check_images,
     ];
-    let mut findings = vec![build(&settings)];
-    findings.extend(of_store);
-    findings.extend(store::backup(&settings));
+    let mut findings = vec![check_build(&settings)];
+    findings.extend(store_findings);
+    findings.extend(store::check_backup(&settings));
     findings.extend(checks.iter().map(|check| check(&settings)));
     for finding in &findings {
         terminal.object("finding", finding);
     }
     let has_bus = settings.shown.values().any(|setting| setting.origin != Origin::Default);
-    findings.retain(|finding| has_bus || finding.health == Health::Bad || OF_SIMULATOR.contains(&finding.check));
+    findings.retain(|finding| has_bus || finding.health == Health::Bad || SIM_CHECKS.contains(&finding.check));
     terminal.sentence(verdict(&findings, has_bus));
     terminal.line("");
     for finding in &findings {
@@ -140,7 +140,7 @@ fn verdict(findings: &[Finding], has_bus: bool) -> String {
     }
 }
 
-fn build(_: &Settings) -> Finding {
+fn check_build(_: &Settings) -> Finding {
     let kind = if cfg!(debug_assertions) { "with debug assertions" } else { "without debug assertions" };
     let sentence = format!("dacapo {VERSION} {kind}; this directory: {}", Provenance::here());
     Finding::new("build", Health::Good, sentence)
@@ -150,7 +150,7 @@ fn sqlite(_: &Settings) -> Finding {
     Finding::new("sqlite", Health::Good, format!("version {}, part of this binary", dacapo_backends::sqlite::version()))
 }
 
-fn descriptors(settings: &Settings) -> Finding {
+fn check_descriptors(settings: &Settings) -> Finding {
     let wanted = settings.limits.connections_max;
     let room = Room::make(wanted);
     let (health, sentence) = match room.files {
@@ -168,7 +168,7 @@ fn descriptors(settings: &Settings) -> Finding {
     Finding::new("descriptors", health, sentence)
 }
 
-fn clock(settings: &Settings) -> Finding {
+fn check_clock(settings: &Settings) -> Finding {
     let wall = SystemClock::new().now().wall;
     let shown = calendar::show(wall);
     if wall < CLOCK_MIN {
@@ -185,7 +185,7 @@ fn clock(settings: &Settings) -> Finding {
     }
 }
 
-fn bugs(_: &Settings) -> Finding {
+fn check_planted_bugs(_: &Settings) -> Finding {
     if planted::BUILT_IN {
         let sentence = "this build has planted bugs for `sim --bug`. They are off otherwise, but deploy a bus only from a \
                         build without the feature `planted-bugs`";
@@ -195,7 +195,7 @@ fn bugs(_: &Settings) -> Finding {
     }
 }
 
-fn determinism(_: &Settings) -> Finding {
+fn check_determinism(_: &Settings) -> Finding {
     let config = CampaignConfig::new(&Subject::example(), "swarm", None, false);
     let (config, runner) = match config.and_then(|config| Ok((config, Subject::example().runner()?))) {
         Ok(both) => both,

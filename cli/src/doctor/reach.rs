@@ -1,4 +1,4 @@
-//! Who can reach the bus, and what protects it: the port, the certificate, the tokens.
+//! Checks who can reach the bus, and what protects it: the port, the certificate, the tokens.
 
 use std::{
     net::{TcpListener, TcpStream, ToSocketAddrs as _},
@@ -19,12 +19,12 @@ use super::{Finding, Health};
 use crate::{serve, settings::Settings, token};
 
 /// A certificate that expires sooner should be renewed.
-const EXPIRY_DAYS_MIND: i64 = 14;
+const EXPIRY_DAYS_WARN: i64 = 14;
 
 /// How long a collector may take to be reached.
-const COLLECTOR_WITHIN: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) fn guarded(settings: &Settings) -> Finding {
+pub(super) fn check_exposure(settings: &Settings) -> Finding {
     match serve::check(settings) {
         Err(error) => Finding::new("guarded", Health::Bad, error.to_string()),
         Ok(()) if settings.listen.ip().is_loopback() => {
@@ -38,7 +38,7 @@ pub(super) fn guarded(settings: &Settings) -> Finding {
     }
 }
 
-pub(super) fn tokens(settings: &Settings) -> Finding {
+pub(super) fn check_tokens(settings: &Settings) -> Finding {
     if !settings.auth {
         return Finding::new("tokens", Health::Good, "not required, unless `serve` gets --auth");
     }
@@ -47,7 +47,7 @@ pub(super) fn tokens(settings: &Settings) -> Finding {
         return Finding::new("tokens", Health::Mind, sentence);
     };
     let now = SystemClock::new().now().wall;
-    match StoreReader::open(db).and_then(|mut reader| token::somebody_administers(&mut reader, now)) {
+    match StoreReader::open(db).and_then(|mut reader| token::has_admin_token(&mut reader, now)) {
         Ok(true) => Finding::new("tokens", Health::Good, "required, and there is one that may administer"),
         Ok(false) => {
             let sentence = format!(
@@ -60,7 +60,7 @@ pub(super) fn tokens(settings: &Settings) -> Finding {
     }
 }
 
-pub(super) fn port(settings: &Settings) -> Finding {
+pub(super) fn check_port(settings: &Settings) -> Finding {
     match TcpListener::bind(settings.listen) {
         Ok(_) => Finding::new("port", Health::Good, format!("{} is free", settings.listen)),
         Err(error) => {
@@ -70,7 +70,7 @@ pub(super) fn port(settings: &Settings) -> Finding {
     }
 }
 
-pub(super) fn certificate(settings: &Settings) -> Finding {
+pub(super) fn check_certificate(settings: &Settings) -> Finding {
     let Some((chain, key)) = &settings.tls else {
         return Finding::new("certificate", Health::Good, "none is set");
     };
@@ -88,13 +88,13 @@ pub(super) fn certificate(settings: &Settings) -> Finding {
     let until = calendar::show(WallTime(u64::try_from(expires).unwrap_or_default().saturating_mul(1_000_000)));
     let (health, sentence) = match days {
         ..0 => (Health::Bad, format!("expired {until}; renew it")),
-        0..EXPIRY_DAYS_MIND => (Health::Mind, format!("expires {until}, in {days} days; renew it")),
+        0..EXPIRY_DAYS_WARN => (Health::Mind, format!("expires {until}, in {days} days; renew it")),
         _ => (Health::Good, format!("expires {until}, in {days} days")),
     };
     Finding::new("certificate", health, sentence)
 }
 
-pub(super) fn pages(settings: &Settings) -> Finding {
+pub(super) fn check_origins(settings: &Settings) -> Finding {
     if let Some(error) = settings.hosts.iter().find_map(|text| names::host(text).err()) {
         return Finding::new("pages", Health::Bad, format!("hosts: {error}"));
     }
@@ -109,17 +109,17 @@ pub(super) fn pages(settings: &Settings) -> Finding {
     Finding::new("pages", if settings.auth { Health::Good } else { Health::Mind }, sentence)
 }
 
-pub(super) fn collector(settings: &Settings) -> Finding {
+pub(super) fn check_collector(settings: &Settings) -> Finding {
     let Some(url) = &settings.otlp else {
         return Finding::new("collector", Health::Good, "none is set; no spans are sent");
     };
-    if let Err(error) = serve::collector(url) {
+    if let Err(error) = serve::parse_collector(url) {
         return Finding::new("collector", Health::Bad, error.to_string());
     }
     let authority = url.trim_start_matches("http://").trim_end_matches('/');
     let reached = authority
         .to_socket_addrs()
-        .is_ok_and(|mut addresses| addresses.any(|at| TcpStream::connect_timeout(&at, COLLECTOR_WITHIN).is_ok()));
+        .is_ok_and(|mut addresses| addresses.any(|at| TcpStream::connect_timeout(&at, CONNECT_TIMEOUT).is_ok()));
     if reached {
         Finding::new("collector", Health::Good, format!("{url} accepts connections"))
     } else {

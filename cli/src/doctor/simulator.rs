@@ -1,9 +1,9 @@
-//! Whether this machine can simulate programs, and where it gets their images. A bus needs neither, so a lack is only a warning.
+//! Checks whether this machine can simulate programs, and get their images. A bus needs neither, so a failure only warns.
 
 use super::{Finding, Health};
 use crate::{programs, settings::Settings};
 
-pub(super) fn programs(_: &Settings) -> Finding {
+pub(super) fn check_programs(_: &Settings) -> Finding {
     match programs::try_one() {
         Ok(true) => Finding::new("programs", Health::Good, "a shell was simulated twice, and both runs were equal"),
         Ok(false) => Finding::new(
@@ -15,15 +15,15 @@ pub(super) fn programs(_: &Settings) -> Finding {
     }
 }
 
-pub(super) fn images(_: &Settings) -> Finding {
+pub(super) fn check_images(_: &Settings) -> Finding {
     match programs::container_tool() {
         Ok(tool) => Finding::new("images", Health::Good, format!("{tool} pulls and builds them")),
-        Err(why) if cfg!(not(target_os = "linux")) => {
-            Finding::new("images", Health::Mind, format!("no image can run, since {why}"))
+        Err(reason) if cfg!(not(target_os = "linux")) => {
+            Finding::new("images", Health::Mind, format!("no image can run, since {reason}"))
         }
-        Err(why) => {
+        Err(reason) => {
             let sentence =
-                format!("installed programs and --images-from work, but no image can be pulled, since {why}");
+                format!("installed programs and --images-from work, but no image can be pulled, since {reason}");
             Finding::new("images", Health::Mind, sentence)
         }
     }

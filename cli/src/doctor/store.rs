@@ -1,4 +1,4 @@
-//! The store: whether it is undamaged and backed up, and whether only its owner may use it.
+//! Checks a SQLite store: whether it is undamaged and backed up, and whether only its owner may use it.
 
 use std::{
     fs,
@@ -21,8 +21,8 @@ use crate::{settings::Settings, wrong_store};
 /// A file of at most this size is read completely; for a larger one that would take too long.
 const CHECK_MIB_MAX: u64 = 256;
 
-/// The bits by which others than owner and group may read or write.
-const OTHERS: u32 = 0o006;
+/// The mode bits that let users other than the owner and the group read or write.
+const OTHERS_RW: u32 = 0o006;
 
 pub(super) fn store(settings: &Settings) -> Finding {
     let Some(db) = &settings.db else {
@@ -33,11 +33,11 @@ pub(super) fn store(settings: &Settings) -> Finding {
         );
     };
     let shown = db.display();
-    // A store that cannot be read is told of below.
+    // A store that cannot be read is reported below.
     if let Ok(Some(restore)) = UnfinishedRestore::of(db) {
         return Finding::new("store", Health::Bad, restore.refusal(&shown.to_string()));
     }
-    // `serve` takes an empty file for none, too.
+    // `serve` also treats an empty file as missing.
     let Some(metadata) = fs::metadata(db).ok().filter(|file| !file.is_file() || file.len() > 0) else {
         let log = format!("{shown}-wal");
         if fs::metadata(&log).is_ok_and(|log| log.len() > 0) {
@@ -70,8 +70,8 @@ pub(super) fn store(settings: &Settings) -> Finding {
     }
 }
 
-/// None unless the store is a file that exists.
-pub(super) fn backup(settings: &Settings) -> Option<Finding> {
+/// Checks the following backup. Returns `None` unless the store is an existing file.
+pub(super) fn check_backup(settings: &Settings) -> Option<Finding> {
     let db = settings.db.as_deref().filter(|db| db.is_file())?;
     let Some(backup) = LatestBackup::of_store(db) else {
         let sentence =
@@ -99,7 +99,7 @@ pub(super) fn backup(settings: &Settings) -> Option<Finding> {
 fn disk_of(file: &Path) -> Option<PathBuf> {
     let device = match rustix::fs::stat(file) {
         Ok(file) => file.st_dev,
-        // The follower's folder may be open to its own user alone.
+        // The follower's folder may be accessible only to its own user.
         Err(Errno::ACCESS) => rustix::fs::stat(file.parent()?).ok()?.st_dev,
         Err(_) => return None,
     };
@@ -123,7 +123,7 @@ pub(super) fn permissions(settings: &Settings) -> Finding {
         let sentence = format!("this user may not read and write {}; change its owner", db.display());
         return Finding::new("permissions", Health::Bad, sentence);
     }
-    // It may be a link to a disk that is not there.
+    // The list of forgotten persons may be a dangling link. That is fine only if its target's folder exists.
     if let Some(list) = settings.db.as_deref().map(list::beside).filter(|list| list.symlink_metadata().is_ok())
         && (list.is_dir() || access(&list, Access::READ_OK | Access::WRITE_OK).is_err())
         && !fs::read_link(&list)
@@ -134,8 +134,8 @@ pub(super) fn permissions(settings: &Settings) -> Finding {
         return Finding::new("permissions", Health::Bad, sentence);
     }
     let secret: Vec<&PathBuf> = settings.db.iter().chain(settings.tls.as_ref().map(|(_, key)| key)).collect();
-    let is_open = |path: &&&PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.mode() & OTHERS != 0);
-    match secret.iter().find(is_open) {
+    let is_exposed = |path: &&&PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.mode() & OTHERS_RW != 0);
+    match secret.iter().find(is_exposed) {
         Some(path) => {
             let shown = path.display();
             let sentence = format!("every user of this machine can read {shown}; run `chmod o-rwx {shown}`");

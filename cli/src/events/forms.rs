@@ -1,4 +1,4 @@
-//! `dacapo events --forms`: every set of fields that events were written with.
+//! `dacapo events --forms`: lists every *form*, which is a set of fields that events of one type were written with.
 
 use dacapo_core::store::Query;
 use dacapo_reporting::{
@@ -12,7 +12,7 @@ use crate::{
     terminal::{Terminal, count, faint, grouped, strong},
 };
 
-/// Prints them by type, the oldest first.
+/// Prints the forms by type, the oldest first.
 pub(super) async fn list(
     terminal: &Terminal,
     source: &mut Source,
@@ -21,16 +21,16 @@ pub(super) async fn list(
 ) -> anyhow::Result<Exit> {
     let mut forms = Forms::default();
     loop {
-        let page = source.wanted(&query, filter).await?;
+        let page = source.read_matching(&query, filter).await?;
         page.events.iter().for_each(|event| forms.add(event));
         let Some(next) = page.next else { break };
         query.cursor = Some(next);
     }
     let all = forms.list();
-    for of_type in all.chunk_by(|one, next| one.event_type == next.event_type) {
-        terminal.line(strong(&of_type[0].event_type));
+    for group in all.chunk_by(|one, next| one.event_type == next.event_type) {
+        terminal.line(strong(&group[0].event_type));
         terminal.line(faint(format_args!("{:>11} {:>9} {:>9}  fields", "events", "first at", "last at")));
-        for form in of_type {
+        for form in group {
             terminal.object("form", form);
             terminal.line(format_args!(
                 "{:>11} {:>9} {:>9}  {}",

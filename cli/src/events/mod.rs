@@ -1,8 +1,8 @@
 //! `dacapo events`: queries the events of a store, a recorded run or a running bus.
 //!
-//! All take the same [`Query`], page by page with a cursor. `--follow` repeats the query after the last position, so no
-//! event is missed or repeated; a bus is followed by its stream. If the log is replaced meanwhile, positions name other
-//! events: then all of the new one are printed.
+//! All sources take the same [`Query`], page by page with a cursor. `--follow` repeats the query after the last position, so
+//! no event is missed or repeated; a bus is followed by its stream. If the log is replaced meanwhile, positions name other
+//! events, so all events of the new log are printed.
 
 mod forms;
 mod source;
@@ -28,8 +28,8 @@ use crate::{
 };
 
 /// How often `--follow` asks for new events: soon enough for people, and little load for a disk.
-const FOLLOW_EVERY: Duration = Duration::from_millis(300);
-/// Said to those who follow a log.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// The note that `--follow` prints when the log was replaced.
 const REPLACED: &str = "the log was replaced, for instance by a restored backup; all events of the new one follow";
 /// Longer payloads are cut in the table; `--json` prints all of them.
 const DATA_CHARS_MAX: usize = 100;
@@ -42,8 +42,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &EventsArguments) -> anyhow::R
 }
 
 async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) -> anyhow::Result<Exit> {
-    let mut source = Source::of(arguments)?;
-    let filter = source.ready(filter).await?;
+    let mut source = Source::open(arguments)?;
+    let filter = source.resolve_filter(filter).await?;
     if let Some(beyond) = source.beyond_end(&filter).await? {
         return Err(Usage::error(beyond.to_string()));
     }
@@ -52,8 +52,8 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
         return forms::list(terminal, &mut source, &filter, query).await;
     }
     let (events, read_at) = match arguments.limit {
-        Some(limit) => newest(&mut source, &filter, &query, limit as usize).await?,
-        None if arguments.tree => all(&mut source, &filter, &query).await?,
+        Some(limit) => read_newest(&mut source, &filter, &query, limit as usize).await?,
+        None if arguments.tree => read_all(&mut source, &filter, &query).await?,
         None => (Vec::new(), Position::ZERO),
     };
     if arguments.tree {
@@ -69,13 +69,13 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
     }
     let mut shown = events.len() as u64;
     for event in &events {
-        one(terminal, event);
+        print_event(terminal, event);
     }
     if arguments.follow
         && let Source::Bus(bus) = &source
     {
-        // The filter looks at the end itself: a stream has none.
-        follow(terminal, bus, &filter, Query { cursor: Some(read_at), until: None, ..query }).await?;
+        // A stream has no upper bound, so the filter applies `until` itself.
+        follow_bus(terminal, bus, &filter, Query { cursor: Some(read_at), until: None, ..query }).await?;
         return Ok(Exit::Passed);
     }
     if arguments.limit.is_none() || arguments.follow {
@@ -88,8 +88,8 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
     Ok(Exit::Passed)
 }
 
-/// Prints the events after the query's cursor; with `follow`, until Ctrl-C, and once the log was replaced, all of the
-/// new one.
+/// Prints the events after the query's cursor, and returns their number. With `follow`, it polls until Ctrl-C, and starts
+/// again from the beginning if the log is replaced.
 async fn stream(
     terminal: &Terminal,
     source: &mut Source,
@@ -100,16 +100,16 @@ async fn stream(
     let interrupt = if follow { Some(Interrupt::listen()?) } else { None };
     let mut shown = 0;
     loop {
-        let page = source.wanted(&query, filter).await?;
+        let page = source.read_matching(&query, filter).await?;
         if let Some(after) = query.cursor
             && !follow
             && page.read_at < after
         {
-            // The log was replaced between two pages, so what was printed is not whole.
+            // The log was replaced between two pages, so what was printed is incomplete.
             return Err(Usage::error(BeyondEnd::new(after, page.read_at).to_string()));
         }
         for event in &page.events {
-            one(terminal, event);
+            print_event(terminal, event);
             shown += 1;
         }
         if terminal.is_closed() {
@@ -120,12 +120,12 @@ async fn stream(
             (None, None) => return Ok(shown),
             (None, Some(interrupt)) => {
                 query.cursor = query.cursor.max(Some(page.read_at));
-                // By its last event the log is known again.
+                // Remember the last event, to detect whether the log is replaced during the pause.
                 let last = event_at(source, page.read_at).await?;
                 tokio::select! {
                     biased;
                     () = interrupt.wait() => return Ok(shown),
-                    () = tokio::time::sleep(FOLLOW_EVERY) => {}
+                    () = tokio::time::sleep(POLL_INTERVAL) => {}
                 }
                 if event_at(source, page.read_at).await? != last {
                     terminal.note(REPLACED);
@@ -140,11 +140,11 @@ async fn stream(
 async fn event_at(source: &mut Source, position: Position) -> anyhow::Result<Option<Arc<Event>>> {
     let Some(before) = position.0.checked_sub(1) else { return Ok(None) };
     let query = Query { cursor: Some(Position(before)), limit: 1, ..Query::default() };
-    Ok(source.ask(&query).await?.events.pop())
+    Ok(source.read_page(&query).await?.events.pop())
 }
 
-/// Prints the events of a bus after the query's cursor, until Ctrl-C; once its log was replaced, all of the new one.
-async fn follow(terminal: &Terminal, bus: &Client, filter: &Filter, query: Query) -> anyhow::Result<()> {
+/// Prints a bus's events after the query's cursor, until Ctrl-C. If its log is replaced, all of the new one is printed.
+async fn follow_bus(terminal: &Terminal, bus: &Client, filter: &Filter, query: Query) -> anyhow::Result<()> {
     let interrupt = Interrupt::listen()?;
     let mut events = tokio::select! {
         biased;
@@ -160,7 +160,7 @@ async fn follow(terminal: &Terminal, bus: &Client, filter: &Filter, query: Query
         match next.transpose()? {
             Some(Followed::Event(event)) => {
                 if filter.matches(&event, &EventOutcomes::default()) {
-                    one(terminal, &event);
+                    print_event(terminal, &event);
                 }
             }
             Some(Followed::LogReplaced) => terminal.note(REPLACED),
@@ -178,7 +178,7 @@ async fn graph(events: &[Arc<Event>], source: &mut Source) -> anyhow::Result<Gra
     let mut elsewhere = BTreeSet::new();
     for id in outside {
         let query = Query { id: Some(id.clone()), limit: 1, ..Query::default() };
-        if !source.ask(&query).await?.events.is_empty() {
+        if !source.read_page(&query).await?.events.is_empty() {
             elsewhere.insert(id);
         }
     }
@@ -186,11 +186,11 @@ async fn graph(events: &[Arc<Event>], source: &mut Source) -> anyhow::Result<Gra
 }
 
 /// All matching events, and the end of the log.
-async fn all(source: &mut Source, filter: &Filter, query: &Query) -> anyhow::Result<(Vec<Arc<Event>>, Position)> {
+async fn read_all(source: &mut Source, filter: &Filter, query: &Query) -> anyhow::Result<(Vec<Arc<Event>>, Position)> {
     let mut query = query.clone();
     let mut found = Vec::new();
     loop {
-        let page = source.wanted(&query, filter).await?;
+        let page = source.read_matching(&query, filter).await?;
         found.extend(page.events);
         match page.next {
             Some(next) => query.cursor = Some(next),
@@ -200,7 +200,7 @@ async fn all(source: &mut Source, filter: &Filter, query: &Query) -> anyhow::Res
 }
 
 /// The newest matching events, oldest first, and the end of the log when the first page was read.
-async fn newest(
+async fn read_newest(
     source: &mut Source,
     filter: &Filter,
     query: &Query,
@@ -210,7 +210,7 @@ async fn newest(
     let mut found = Vec::new();
     let mut read_at = None;
     loop {
-        let page = source.wanted(&query, filter).await?;
+        let page = source.read_matching(&query, filter).await?;
         let read_at = *read_at.get_or_insert(page.read_at);
         found.extend(page.events);
         match page.next {
@@ -225,7 +225,7 @@ async fn newest(
     }
 }
 
-fn one(terminal: &Terminal, event: &Event) {
+fn print_event(terminal: &Terminal, event: &Event) {
     terminal.object("event", event);
     terminal.line(format_args!(
         "{:>7}  {}  {:<24} {:<24} {:<14} {}",
@@ -234,21 +234,21 @@ fn one(terminal: &Terminal, event: &Event) {
         event.event_type,
         format!("{}@{}", event.key, event.version),
         event.source,
-        beginning(event.data.as_str()),
+        preview(event.data.as_str()),
     ));
 }
 
-/// The beginning of a payload, on one line. Characters that steer a terminal, or turn round what follows them, stand as
-/// JSON's escape sequences, which say the same.
-fn beginning(data: &str) -> String {
-    let turns = |letter: char| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+/// The beginning of a payload, on one line. Control characters and bidirectional overrides are written as the equivalent
+/// JSON escape sequences.
+fn preview(data: &str) -> String {
+    let is_bidi = |letter: char| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let mut shown = String::new();
     let mut letters = data.chars();
     for letter in letters.by_ref().take(DATA_CHARS_MAX) {
         match letter {
-            // Within JSON strings there are none of these.
+            // In JSON these occur only as whitespace, never within strings.
             '\r' | '\n' | '\t' => shown.push(' '),
-            letter if letter.is_control() || turns(letter) => {
+            letter if letter.is_control() || is_bidi(letter) => {
                 // Writing to a text cannot fail.
                 let _ = write!(shown, "\\u{:04x}", u32::from(letter));
             }

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::{arguments::EventsArguments, exit::Usage, store};
 
-/// A page of an answer.
+/// One page of a query's result.
 #[derive(Debug)]
 pub(crate) struct EventPage {
     /// In order.
@@ -27,7 +27,7 @@ pub(crate) struct EventPage {
 
 /// Where events are read from.
 pub(crate) enum Source {
-    /// A store, on a connection that cannot write; if it is a recorded run's, its trace tells the rest.
+    /// A store, on a read-only connection. For a recorded run, its trace supplies what the store lacks.
     Store(Box<Log>),
     /// A running bus.
     Bus(Client),
@@ -35,7 +35,7 @@ pub(crate) enum Source {
 
 impl Source {
     /// The source that the command line names.
-    pub(crate) fn of(arguments: &EventsArguments) -> anyhow::Result<Self> {
+    pub(crate) fn open(arguments: &EventsArguments) -> anyhow::Result<Self> {
         if let Some(url) = &arguments.bus {
             return Ok(Self::Bus(arguments.client.bus(url)?));
         }
@@ -49,8 +49,8 @@ impl Source {
         Ok(Self::Store(Box::new(log)))
     }
 
-    /// The filter with its times resolved, if this source knows what it asks for.
-    pub(crate) async fn ready(&mut self, mut filter: Filter) -> anyhow::Result<Filter> {
+    /// Resolves the filter's times. Fails if this source cannot answer what the filter asks for.
+    pub(crate) async fn resolve_filter(&mut self, mut filter: Filter) -> anyhow::Result<Filter> {
         match self {
             Self::Store(log) => return log.ready(&filter).map_err(|error| Usage::error(error.to_string())),
             Self::Bus(_) if filter.needs_outcomes() => {
@@ -62,13 +62,13 @@ impl Source {
             Self::Bus(_) => {}
         }
         if filter.needs_first() {
-            let first = self.ask(&Query { limit: 1, ..Query::default() }).await?;
+            let first = self.read_page(&Query { limit: 1, ..Query::default() }).await?;
             filter.resolve(first.events.first().map(|event| event.time).unwrap_or_default());
         }
         Ok(filter)
     }
 
-    /// Some if the filter's `after:` names a position that the log never had.
+    /// Returns `Some` if the filter's `after:` names a position that the log never had.
     pub(crate) async fn beyond_end(&mut self, filter: &Filter) -> anyhow::Result<Option<BeyondEnd>> {
         let (after, _) = filter.between();
         let bus = match self {
@@ -76,7 +76,7 @@ impl Source {
             Self::Bus(_) if after == Position::ZERO => return Ok(None),
             Self::Bus(bus) => bus,
         };
-        // No event lies before position 1, so the bus notes no type as read.
+        // This query returns no event, so the bus does not record any type as read.
         let nothing = Query { newest_first: true, cursor: Some(Position(1)), ..Query::default() };
         let end = bus.query(&nothing).await?.position;
         if end >= after {
@@ -90,9 +90,9 @@ impl Source {
         }
     }
 
-    /// Asks for one page, and keeps of it what the filter wants; it must be ready.
-    pub(crate) async fn wanted(&mut self, query: &Query, filter: &Filter) -> anyhow::Result<EventPage> {
-        let mut page = self.ask(query).await?;
+    /// Reads one page, and keeps the events that match the filter, which must come from `resolve_filter`.
+    pub(crate) async fn read_matching(&mut self, query: &Query, filter: &Filter) -> anyhow::Result<EventPage> {
+        let mut page = self.read_page(query).await?;
         match self {
             Self::Store(log) => page.events = log.wanted(filter, page.events)?,
             Self::Bus(_) => page.events.retain(|event| filter.matches(event, &EventOutcomes::default())),
@@ -100,12 +100,12 @@ impl Source {
         Ok(page)
     }
 
-    /// Asks for one page.
-    pub(crate) async fn ask(&mut self, query: &Query) -> anyhow::Result<EventPage> {
+    /// Reads one page, unfiltered.
+    pub(crate) async fn read_page(&mut self, query: &Query) -> anyhow::Result<EventPage> {
         match self {
             Self::Store(log) => {
-                let answer = log.ask(query).map_err(store::cli_error)?;
-                Ok(EventPage { events: answer.events, next: answer.next, read_at: answer.read_at })
+                let page = log.ask(query).map_err(store::cli_error)?;
+                Ok(EventPage { events: page.events, next: page.next, read_at: page.read_at })
             }
             Self::Bus(bus) => {
                 let page = bus.query(query).await?;

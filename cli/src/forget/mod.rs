@@ -1,4 +1,4 @@
-//! `dacapo personal` and `dacapo forget`: saying which fields are personal, and deleting those of a person.
+//! `dacapo personal` declares which fields are personal, and `dacapo forget` deletes a person's values in them.
 
 mod target;
 
@@ -12,11 +12,11 @@ use serde_json::json;
 use self::target::{Target, TargetArguments};
 use crate::{
     exit::{Exit, Usage},
-    sim_command::word,
+    sim_command::quote,
     terminal::{Terminal, bad, count, good, strong},
 };
 
-/// Places that are printed for people; `--json` has all that the search names.
+/// At most this many locations of values are printed for people. `--json` has all that the search returns.
 const PLACES_SHOWN: usize = 40;
 
 /// `personal`
@@ -61,16 +61,16 @@ pub(crate) struct ForgetArguments {
 /// Declares fields, or else lists the declarations.
 pub(crate) fn personal(terminal: &Terminal, arguments: PersonalArguments) -> anyhow::Result<Exit> {
     let PersonalArguments { event_type, fields, about, target } = arguments;
-    let mut target = Target::of(&target)?;
+    let mut target = Target::open(&target)?;
     let Some(event_type) = event_type else {
-        let declared = target.declared()?;
+        let declared = target.read_rules()?;
         terminal.object("personal", &declared);
         let rules = declared.rules();
         if rules.is_empty() {
             terminal.line("no field is personal; declare some, as in `dacapo personal UserCreated name email`");
         } else {
             for rule in &rules {
-                terminal.line(in_words(rule));
+                terminal.line(describe(rule));
             }
             terminal.line(format_args!("{} forgotten", count(declared.forgotten, "person is", "persons are")));
         }
@@ -80,7 +80,7 @@ pub(crate) fn personal(terminal: &Terminal, arguments: PersonalArguments) -> any
     rule.about = about;
     rule.check().map_err(Usage::error)?;
     terminal.object("declared", &target.commit(Change::Declared(rule.clone()))?);
-    terminal.line(format_args!("{} {}", strong("personal"), in_words(&rule)));
+    terminal.line(format_args!("{} {}", strong("personal"), describe(&rule)));
     terminal
         .line("This holds for new events. Earlier ones stay in clear until `dacapo fork --personal` moves them out.");
     Ok(Exit::Passed)
@@ -88,7 +88,7 @@ pub(crate) fn personal(terminal: &Terminal, arguments: PersonalArguments) -> any
 
 /// Searches, then forgets. The places are printed first, since they cannot be found again afterwards.
 pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow::Result<Exit> {
-    let (mut target, persons) = (Target::of(&arguments.target)?, &arguments.persons);
+    let (mut target, persons) = (Target::open(&arguments.target)?, &arguments.persons);
     if arguments.lift {
         for person in persons {
             terminal.object("lifted", &target.commit(Change::Lifted(vec![person.clone()]))?);
@@ -100,7 +100,7 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     if let Some(found) = &found {
         print_findings(terminal, found);
     }
-    let unsearched_rules = if arguments.no_search { target.declared()?.rules() } else { Vec::new() };
+    let unsearched_rules = if arguments.no_search { target.read_rules()?.rules() } else { Vec::new() };
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
@@ -113,12 +113,12 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
         &json!({"persons": persons, "position": outcome.position, "not_reached": outcome.not_reached}),
     );
     let who = if let [person] = &persons[..] { person.to_string() } else { format!("{} persons", persons.len()) };
-    let but = match &found {
+    let caveat = match &found {
         Some(found) if !found.places.is_empty() => ", except in the places above",
         Some(found) if found.values == 0 && found.copies.is_empty() => ", but this log had no value to delete",
         _ => "",
     };
-    terminal.line(format_args!("{} {who}{but}", good("forgotten  ")));
+    terminal.line(format_args!("{} {who}{caveat}", good("forgotten  ")));
     for place in &outcome.not_reached {
         terminal.line(format_args!("{} {place}", strong("not reached")));
     }
@@ -133,7 +133,7 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     Ok(Exit::Passed)
 }
 
-fn in_words(rule: &Rule) -> String {
+fn describe(rule: &Rule) -> String {
     let about = rule.about.as_ref().map_or_else(String::new, |about| format!("its field {about}, or else "));
     let keys = match rule.prefix() {
         "" => String::new(),
@@ -143,10 +143,10 @@ fn in_words(rule: &Rule) -> String {
 }
 
 /// The command that declares a rule for all keys.
-fn command_of(rule: &Rule) -> String {
-    let fields: Vec<String> = rule.fields.iter().map(word).collect();
-    let about = rule.about.as_ref().map(|about| format!(" --about {}", word(about))).unwrap_or_default();
-    format!("dacapo personal {} {}{about}", word(&rule.event_type), fields.join(" "))
+fn command_for(rule: &Rule) -> String {
+    let fields: Vec<String> = rule.fields.iter().map(quote).collect();
+    let about = rule.about.as_ref().map(|about| format!(" --about {}", quote(about))).unwrap_or_default();
+    format!("dacapo personal {} {}{about}", quote(&rule.event_type), fields.join(" "))
 }
 
 fn print_findings(terminal: &Terminal, found: &Findings) {
@@ -165,7 +165,7 @@ fn print_findings(terminal: &Terminal, found: &Findings) {
         terminal.line(format_args!("            and {} more", places - PLACES_SHOWN as u64));
     }
     for rule in &found.needed_on_all_keys {
-        terminal.line(format_args!("{} declare it for all keys: `{}`", strong("to erase   "), command_of(rule)));
+        terminal.line(format_args!("{} declare it for all keys: `{}`", strong("to erase   "), command_for(rule)));
     }
     if !found.needed_on_all_keys.is_empty() {
         let fork = "dacapo fork STORE NEW --personal --redeliver --keep-tokens";

@@ -43,22 +43,22 @@ pub(super) struct TargetArguments {
     client: ClientArguments,
 }
 
-/// What `GET /v1/personal` answers.
+/// The response to `GET /v1/personal`.
 #[derive(Serialize, Deserialize)]
 pub(super) struct PersonalRules {
     personal: Vec<Rule>,
-    /// The prefix of each rule. A bus of 0.7.0 or before does not tell them.
+    /// The key prefix of each rule. A bus of version 0.7.0 or earlier does not report them.
     #[serde(default)]
     prefixes: Vec<String>,
     pub(super) forgotten: u64,
 }
 
 impl PersonalRules {
-    /// The rules, each with its prefix. One that rules for all keys have made needless is left out.
+    /// The rules, each with its key prefix. A rule whose fields are all covered by rules for all keys is left out.
     pub(super) fn rules(&self) -> Vec<Rule> {
-        let prefix = |place: usize| self.prefixes.get(place).map_or("", String::as_str);
+        let prefix = |index: usize| self.prefixes.get(index).map_or("", String::as_str);
         let all: Vec<Rule> =
-            self.personal.iter().enumerate().map(|(place, rule)| rule.clone().on_prefix(prefix(place))).collect();
+            self.personal.iter().enumerate().map(|(index, rule)| rule.clone().on_prefix(prefix(index))).collect();
         let holds_on_all_keys = |rule: &Rule, field: &String| {
             let mut alike = all.iter().filter(|it| (&it.event_type, &it.about) == (&rule.event_type, &rule.about));
             alike.any(|it| it.prefix().is_empty() && it.fields.contains(field))
@@ -80,7 +80,7 @@ enum Log {
 }
 
 impl Target {
-    pub(super) fn of(arguments: &TargetArguments) -> anyhow::Result<Self> {
+    pub(super) fn open(arguments: &TargetArguments) -> anyhow::Result<Self> {
         let log = match &arguments.db {
             Some(path) if dacapo_backends::location::is_address(path) => {
                 return Err(Usage::error(
@@ -101,7 +101,7 @@ impl Target {
         Ok(Self { log, list: arguments.list.as_ref().map(open).transpose()? })
     }
 
-    pub(super) fn declared(&self) -> anyhow::Result<PersonalRules> {
+    pub(super) fn read_rules(&self) -> anyhow::Result<PersonalRules> {
         match &self.log {
             Log::Bus(bus, runtime) => {
                 runtime.block_on(bus.call(Method::Get, &["v1", "personal"], &Value::Null)).map_err(cli_error)
@@ -121,10 +121,10 @@ impl Target {
         match &self.log {
             Log::Bus(bus, runtime) => {
                 // This waits for a bus that recovers, and finds the leader among several.
-                self.declared()?;
-                let asked = json!({"persons": persons, "dry_run": true});
+                self.read_rules()?;
+                let request = json!({"persons": persons, "dry_run": true});
                 let outcome: Outcome =
-                    runtime.block_on(bus.post_and_wait(&["v1", "forgotten"], &asked)).map_err(cli_error)?;
+                    runtime.block_on(bus.post_and_wait(&["v1", "forgotten"], &request)).map_err(cli_error)?;
                 outcome.found.context("the bus did not search")
             }
             Log::File(path) => {
@@ -140,7 +140,7 @@ impl Target {
         }
     }
 
-    /// A lifting names one person.
+    /// Applies a change, and appends it to the `--list` file. A `Change::Lifted` must name exactly one person.
     pub(super) fn commit(&mut self, change: Change) -> anyhow::Result<Outcome> {
         let outcome = match &self.log {
             Log::Bus(bus, runtime) => {
@@ -167,7 +167,7 @@ impl Target {
 fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     change.check().map_err(Usage::error)?;
     if !matches!(change, Change::Declared(_)) {
-        // Only a valid declaration makes a new store.
+        // Fail if the store is missing, since only a valid declaration may create one.
         SqliteReader::open_read_only(path).map_err(store::cli_error)?;
     }
     let mut store =

@@ -1,17 +1,17 @@
-//! The manual's reference of commands, made from the command line's types. Nothing in it depends on the terminal, the
+//! Generates the manual's reference of commands from the command line's types. Nothing in it depends on the terminal, the
 //! environment or the version. The part of the page above its marker is not generated.
 //!
-//! The page says nothing twice: a flag or a note that an earlier verb has word for word becomes a link to that verb.
+//! The page repeats nothing: a flag or a note that an earlier verb has word for word becomes a link to that verb.
 
 use std::{collections::BTreeMap, env, fs, path::Path};
 
 use clap::{Arg, Command, CommandFactory as _};
 
-use super::{GROUPS, in_full};
+use super::{GROUPS, full_layout};
 use crate::{arguments::Arguments, client::default_bus};
 
 const PAGE: &str = "docs/reference/commands.md";
-const REWRITE: &str = "DACAPO_UPDATE_README=1 tools/test dacapo help::reference";
+const REWRITE_CMD: &str = "DACAPO_UPDATE_README=1 tools/test dacapo help::reference";
 
 /// The verbs that only contributors need. The page leaves their flags to `--help`.
 const SELF_TESTS: [&str; 3] = ["dacapo search", "dacapo crash", "dacapo bugs planted"];
@@ -23,14 +23,14 @@ type Anchors = BTreeMap<String, String>;
 fn the_page_of_commands_is_current() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(PAGE);
     let page = fs::read_to_string(&path).unwrap().replace("\r\n", "\n");
-    let marker = format!("<!-- The rest is generated: {REWRITE} -->");
+    let marker = format!("<!-- The rest is generated: {REWRITE_CMD} -->");
     let (introduction, _) = page.split_once(&marker).expect("the page has its marker");
     let current = format!("{introduction}{marker}\n\n{}\n", blocks().join("\n\n"));
     if env::var_os("DACAPO_UPDATE_README").is_some() {
         return fs::write(path, current).unwrap();
     }
     let difference = page.lines().zip(current.lines()).find(|(old, new)| old != new);
-    assert!(page == current, "{PAGE} is out of date; run `{REWRITE}`\n{difference:#?}");
+    assert!(page == current, "{PAGE} is out of date; run `{REWRITE_CMD}`\n{difference:#?}");
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn help_texts_stay_text_in_markdown() {
 
 /// The headings, paragraphs and tables of the page.
 fn blocks() -> Vec<String> {
-    let mut root = in_full(Arguments::command()).disable_help_subcommand(true);
+    let mut root = full_layout(Arguments::command()).disable_help_subcommand(true);
     root.build();
     let groups = GROUPS.iter().copied().chain([("Migrate", ["serviced"].as_slice())]);
     let mut overview = vec![row("task", "commands"), "|---|---|".to_owned()];
@@ -172,11 +172,11 @@ fn meaning(flag: &Arg) -> String {
 
 fn declared_default(flag: &Arg) -> Option<String> {
     let value = flag.get_default_values().first().filter(|_| flag.get_action().takes_values())?.to_string_lossy();
-    let is_of_environment = flag.get_id() == "bus" && ["http", "ws"].iter().any(|scheme| value == default_bus(scheme));
-    Some(if is_of_environment { "port 7171 of `127.0.0.1`".to_owned() } else { format!("`{value}`") })
+    let is_default_bus = flag.get_id() == "bus" && ["http", "ws"].iter().any(|scheme| value == default_bus(scheme));
+    Some(if is_default_bus { "port 7171 of `127.0.0.1`".to_owned() } else { format!("`{value}`") })
 }
 
-/// The paragraphs below the flags. One with an indented line keeps its layout.
+/// The paragraphs below the flags. A paragraph with an indented line keeps its layout.
 fn notes(command: &Command) -> Vec<String> {
     let Some(text) = command.get_after_long_help().or(command.get_after_help()) else { return Vec::new() };
     let block = |paragraph: &str| {

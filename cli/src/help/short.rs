@@ -1,16 +1,16 @@
-//! What `-h` shows. A verb whose whole help fits a screen shows that; any other needs a [`Summary`].
+//! The short help that `-h` shows. A verb whose whole help fits a screen shows all of it; any other needs a [`Summary`].
 
 use std::fmt::Write as _;
 
 use clap::{Arg, Command};
 
-use super::{GROUPS, OPENING, described};
+use super::{GROUPS, TEMPLATE_START, format_group};
 
 /// Gives the command and all its verbs their short help.
-pub(super) fn for_one_screen(command: Command) -> Command {
+pub(super) fn short_layout(command: Command) -> Command {
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
     let (title, verbs) = GROUPS[0];
-    let mut template = format!("{OPENING}{}", described(&command, title, verbs).trim_start());
+    let mut template = format!("{TEMPLATE_START}{}", format_group(&command, title, verbs).trim_start());
     writeln!(template, "\n{header}More commands{header:#} (`dacapo --help` describes them):").expect("texts take all");
     let width = GROUPS.iter().map(|(title, _)| title.len()).max().unwrap_or_default();
     for (title, verbs) in &GROUPS[1..] {
@@ -19,9 +19,9 @@ pub(super) fn for_one_screen(command: Command) -> Command {
     command.help_template(template).mut_subcommands(|verb| shortened(verb, ""))
 }
 
-/// Applies the summaries of a verb and of those below it. `above` has the words between `dacapo` and the verb.
-fn shortened(verb: Command, above: &str) -> Command {
-    let path = format!("{above}{}", verb.get_name());
+/// Applies the summaries of a verb and its subcommands. `prefix` has the words between `dacapo` and the verb.
+fn shortened(verb: Command, prefix: &str) -> Command {
+    let path = format!("{prefix}{}", verb.get_name());
     let verb = verb.mut_subcommands(|below| shortened(below, &format!("{path} ")));
     let Some(summary) = SUMMARIES.iter().find(|summary| summary.verb == path) else { return verb };
     let example = format!("Example: {}", summary.example);
@@ -40,14 +40,14 @@ pub(super) struct Summary {
 impl Summary {
     fn applied_to(&self, flag: Arg) -> Arg {
         match self.flags.iter().position(|(name, _)| flag.get_id() == name) {
-            Some(place) => flag.help(self.flags[place].1).help_heading(None::<&str>).display_order(place),
+            Some(index) => flag.help(self.flags[index].1).help_heading(None::<&str>).display_order(index),
             None if flag.is_positional() => flag,
             None => flag.hide_short_help(true),
         }
     }
 }
 
-/// A flag's name in the code, and a text for one line.
+/// A flag's field name, and its one-line help.
 type Flag = (&'static str, &'static str);
 
 const BUS: Flag = ("bus", "The bus");

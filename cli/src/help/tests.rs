@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ffi::OsString};
 
 use clap::{Command, CommandFactory as _, error::ErrorKind};
 
-use super::{EXAMPLES, GROUPS, TASKS, as_asked_in, short::SUMMARIES};
+use super::{EXAMPLES, GROUPS, TASKS, short::SUMMARIES, with_layout};
 use crate::arguments::Arguments;
 
 const COLUMNS: usize = 80;
@@ -25,7 +25,7 @@ fn all_commands() -> Vec<(String, Command)> {
 /// What a command prints for `-h` or `--help` in a terminal of this width. With 0, no line is wrapped.
 fn printed(path: &str, flag: &str, columns: usize) -> String {
     let words: Vec<OsString> = path.split(' ').chain([flag]).map(OsString::from).collect();
-    let help = as_asked_in(&words, Arguments::command()).term_width(columns).try_get_matches_from(words).unwrap_err();
+    let help = with_layout(&words, Arguments::command()).term_width(columns).try_get_matches_from(words).unwrap_err();
     assert_eq!(help.kind(), ErrorKind::DisplayHelp, "{help}");
     help.to_string()
 }

@@ -1,4 +1,4 @@
-//! `dacapo new`: a new service or program from a template.
+//! `dacapo new`: creates a new service or program from a template.
 
 use std::{fs, path::Path};
 
@@ -12,8 +12,8 @@ use crate::{
     terminal::{Terminal, strong},
 };
 
-/// The files of a service; `NAME` in them is its name.
-const SERVICE: &[(&str, &str)] = &[
+/// The template of a Lua service, as `(path, content)` pairs. `NAME` in both is replaced by the service's name.
+const LUA_SERVICE: &[(&str, &str)] = &[
     ("services/NAME.lua", include_str!("service/service.lua")),
     ("workload.lua", include_str!("service/workload.lua")),
     ("invariants.lua", include_str!("service/invariants.lua")),
@@ -58,8 +58,8 @@ const RUST_SERVICE: &[(&str, &str)] = &[
     ("README.md", include_str!("rust/README.md")),
 ];
 
-/// Where a service in Python or TypeScript has its copy of the client, which is in no registry.
-const CLIENT: &str = "dacapo-client";
+/// The directory in which a Python or TypeScript service gets a copy of the client library, which is in no registry.
+const CLIENT_DIRECTORY: &str = "dacapo-client";
 
 const PYTHON_CLIENT: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/python.rs"));
 const TYPESCRIPT_CLIENT: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/typescript.rs"));
@@ -76,22 +76,22 @@ pub(crate) enum Language {
     Rust,
 }
 
-/// The files of a program; `PYTHON` in them is its interpreter.
+/// The template of a program. `PYTHON` in its files is replaced by the interpreter's command.
 const PROGRAM: &[(&str, &str)] = &[
     ("app.py", include_str!("program/app.py")),
     ("workload.lua", include_str!("program/workload.lua")),
     ("README.md", include_str!("program/README.md")),
 ];
 
-/// It is preferred to the `python3` in `PATH`, which may be a script that starts another program.
+/// This interpreter is preferred to the `python3` in `PATH`, which may be a script that starts another program.
 const SYSTEM_PYTHON: &str = "/usr/bin/python3";
 
-/// Writes them into a new directory of that name.
+/// Writes the files of the chosen template into a new directory, which is named after the service or program.
 pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
     let name = &arguments.name;
-    let plain = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
     // A folder that begins with - is taken for an option by other programs.
-    if name.starts_with('-') || !name.chars().all(plain) {
+    if name.starts_with('-') || !name.chars().all(is_allowed) {
         return Err(Usage::error(format!(
             "{name:?} cannot be the name of a service; use letters, digits, - and _, and no - at the beginning"
         )));
@@ -102,14 +102,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
         return Err(Usage::error(format!("{name} exists already; choose another name, or remove it")));
     }
     let python = if Path::new(SYSTEM_PYTHON).exists() { SYSTEM_PYTHON } else { "python3" };
-    let (simulate, read) = ("dacapo sim", "and follow README.md, which begins with installing the client");
-    let (files, next) = match (arguments.what, arguments.language) {
-        (NewWhat::Service, None | Some(Language::Lua)) => (SERVICE, simulate),
+    let (simulate, follow_readme) = ("dacapo sim", "and follow README.md, which begins with installing the client");
+    let (files, next_step) = match (arguments.what, arguments.language) {
+        (NewWhat::Service, None | Some(Language::Lua)) => (LUA_SERVICE, simulate),
         (NewWhat::Service, Some(Language::Python | Language::Typescript | Language::Rust)) if name == "bus" => {
             return Err(Usage::error("`bus` is the name of the simulated bus; choose another name"));
         }
-        (NewWhat::Service, Some(Language::Python)) => (PYTHON_SERVICE, read),
-        (NewWhat::Service, Some(Language::Typescript)) => (TYPESCRIPT_SERVICE, read),
+        (NewWhat::Service, Some(Language::Python)) => (PYTHON_SERVICE, follow_readme),
+        (NewWhat::Service, Some(Language::Typescript)) => (TYPESCRIPT_SERVICE, follow_readme),
         (NewWhat::Service, Some(Language::Rust)) if name.starts_with(|first: char| first.is_ascii_digit()) => {
             return Err(Usage::error(format!("{name:?} cannot be the name of a crate; begin it with a letter")));
         }
@@ -134,17 +134,17 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
         write(&path, &text.replace("PYTHON", python).replace("NAME", name))?;
         terminal.line(format_args!("{} {}", strong("wrote"), path.display()));
     }
-    let client = match (arguments.what, arguments.language) {
+    let client_files = match (arguments.what, arguments.language) {
         (NewWhat::Service, Some(Language::Python)) => [PYTHON_CLIENT, LICENSES].concat(),
         (NewWhat::Service, Some(Language::Typescript)) => {
             [TYPESCRIPT_CLIENT, &[("package.json", include_str!("typescript/client.json"))], LICENSES].concat()
         }
         _ => Vec::new(),
     };
-    client.iter().try_for_each(|(file, text)| write(&folder.join(CLIENT).join(file), text))?;
-    if !client.is_empty() {
-        terminal.line(format_args!("{} {name}/{CLIENT}/", strong("wrote")));
+    client_files.iter().try_for_each(|(file, text)| write(&folder.join(CLIENT_DIRECTORY).join(file), text))?;
+    if !client_files.is_empty() {
+        terminal.line(format_args!("{} {name}/{CLIENT_DIRECTORY}/", strong("wrote")));
     }
-    terminal.line(format_args!("\nnext:  cd {name}\n       {next}"));
+    terminal.line(format_args!("\nnext:  cd {name}\n       {next_step}"));
     Ok(Exit::Passed)
 }

@@ -1,4 +1,4 @@
-//! Today's code on a recorded log: `dacapo state`, `dacapo rehearse`, `sim --from` and `view --services`.
+//! Runs current code on a recorded log: `dacapo state`, `dacapo rehearse`, `sim --from` and `view --services`.
 
 pub(crate) mod recorded;
 pub(crate) mod rehearse;
@@ -17,20 +17,20 @@ use dacapo_service::{
 
 use crate::exit::Usage;
 
-/// For `--help`.
+/// The part of `--help` that explains how to write a moment.
 const MOMENTS: &str = "\
 A MOMENT is a time with its zone (2026-03-01T12:00Z), a position (4711), or a
 version of a key (acc-3@7).";
 
-/// For `--help`, and for whoever names a program in another language.
+/// Shown by `--help`, and in the error for a program that is not in Lua.
 const LANGUAGES: &str = "\
 `state` and `rehearse` take a service in Lua; one in Rust calls them as a
 library. They cannot run Python or TypeScript. For such a service,
 `dacapo events --db STORE key:KEY` lists what a state is folded from, and
 `dacapo fork` makes a store up to a moment, on which new code can run.";
 
-/// The endings of programs that are no scripts in Lua.
-const OTHER_LANGUAGES: [&str; 8] = ["py", "ts", "mts", "cts", "js", "mjs", "cjs", "rs"];
+/// The file extensions of programs that are not in Lua.
+const NON_LUA_EXTENSIONS: [&str; 8] = ["py", "ts", "mts", "cts", "js", "mjs", "cjs", "rs"];
 
 /// What `state` and `rehearse` share.
 #[derive(Debug, Args)]
@@ -44,17 +44,17 @@ struct PastArguments {
 }
 
 impl PastArguments {
-    /// A script, or a service of the demonstration bank.
-    fn code(&self, service: &Path) -> anyhow::Result<Code> {
+    /// Loads `service`, which is a Lua script, or `bank:NAME` for a service of the demonstration bank.
+    fn load(&self, service: &Path) -> anyhow::Result<Code> {
         if let Some(name) = service.to_str().and_then(|name| name.strip_prefix("bank:")) {
             let unknown = || {
                 usage(format!("the bank has no service {name:?}; use bank:accounts, bank:users or bank:transactions"))
             };
-            return bank().into_iter().find(|code| code.name().as_str() == name).ok_or_else(unknown);
+            return bank_services().into_iter().find(|code| code.name().as_str() == name).ok_or_else(unknown);
         }
-        let ending = service.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
-        // The name of a service, a folder or a command line is no script either.
-        if OTHER_LANGUAGES.contains(&ending) || (ending != "lua" && (service.is_dir() || !service.exists())) {
+        let extension = service.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+        // A service's name, a folder or a command line is not a script either.
+        if NON_LUA_EXTENSIONS.contains(&extension) || (extension != "lua" && (service.is_dir() || !service.exists())) {
             return Err(usage(format!("{} is no script in Lua. {}", service.display(), LANGUAGES.replace('\n', " "))));
         }
         let script = Script::read(service).map_err(usage)?;
@@ -63,10 +63,11 @@ impl PastArguments {
     }
 }
 
-fn bank() -> [Code; 3] {
+fn bank_services() -> [Code; 3] {
     [Code::of(Accounts), Code::of(Transactions), Code::of(Users)]
 }
 
+/// Opens the log of a store, or of a recorded run.
 fn open(store: &Path) -> anyhow::Result<Log> {
     let log = if Run::is_at(store) { Log::of_run(&Run::open(store).map_err(usage)?) } else { Log::open(store) };
     log.map_err(cli_error)

@@ -1,7 +1,7 @@
-//! `dacapo sim --from`: recorded requests as the workload.
+//! `dacapo sim --from`: uses the requests that a store has recorded as the workload.
 //!
-//! What is taken from the store goes into a file, and the scenario's name holds its path: `from:FILE:bank`. So workers
-//! and replays need no store, and no plan holds the address of one.
+//! What is taken from the store, the *excerpt*, is written to a file. The scenario's name holds that file's path
+//! (`from:FILE:bank`), so workers and replays need no store, and no plan holds a store's address.
 
 use std::{
     fs,
@@ -25,7 +25,7 @@ use crate::{
     terminal::{Terminal, count},
 };
 
-const DIRECTORY: &str = ".dacapo/excerpts";
+const EXCERPTS_DIRECTORY: &str = ".dacapo/excerpts";
 
 /// Which requests `sim` takes from a store.
 #[derive(Debug, Args)]
@@ -47,18 +47,18 @@ pub(crate) struct FromArguments {
 }
 
 impl FromArguments {
-    /// This subject with the recorded requests, if they are asked for.
+    /// With `--from`, writes the excerpt and makes it the workload of `subject`. Otherwise returns `subject` unchanged.
     pub(crate) fn applied_to(&self, terminal: &Terminal, subject: Subject) -> anyhow::Result<Subject> {
         let Some(store) = &self.from else { return Ok(subject) };
         let wanted = Wanted { at: self.at.clone(), requests: self.requests as usize, personal: self.with_personal };
-        let excerpt = Excerpt::of(open(store)?.reader(), &*services(&subject)?, &wanted).map_err(cli_error)?;
+        let excerpt = Excerpt::of(open(store)?.reader(), &*base_scenario(&subject)?, &wanted).map_err(cli_error)?;
         let text = serde_json::to_string(&excerpt)?;
-        let file = format!("{DIRECTORY}/{:016x}.json", digest_of(0, &text));
-        // Another campaign may be reading the same excerpt.
-        let unfinished = format!("{file}.{}", std::process::id());
-        dacapo_harness::secrets::create_directory(DIRECTORY)
-            .and_then(|()| files::write_like(store, Path::new(&unfinished), &text))
-            .and_then(|()| fs::rename(&unfinished, &file))
+        let file = format!("{EXCERPTS_DIRECTORY}/{:016x}.json", digest_of(0, &text));
+        // The file is replaced atomically, because another campaign may be reading the same excerpt.
+        let temporary = format!("{file}.{}", std::process::id());
+        dacapo_harness::secrets::create_directory(EXCERPTS_DIRECTORY)
+            .and_then(|()| files::write_like(store, Path::new(&temporary), &text))
+            .and_then(|()| fs::rename(&temporary, &file))
             .with_context(|| format!("cannot write {file}; use a working directory that you may write to"))?;
         let (position, requests, passed_over) =
             (excerpt.past.events.len(), excerpt.requests.len(), excerpt.passed_over);
@@ -72,15 +72,15 @@ impl FromArguments {
     }
 }
 
-/// The scenario of this name: a subject with the requests in a file.
+/// Builds the scenario `name`, which sends the recorded requests in `file` to the services of `subject`.
 pub(crate) fn scenario(name: &str, file: &Path, subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {
     let excerpt = serde_json::from_str(&files::read(file, "the recorded requests")?).map_err(|error| {
         usage(format!("{} is no excerpt of a log: {error}; take it anew with `sim --from`", file.display()))
     })?;
-    Ok(Box::new(Recorded::new(intern(name), services(subject)?, excerpt).map_err(cli_error)?))
+    Ok(Box::new(Recorded::new(intern(name), base_scenario(subject)?, excerpt).map_err(cli_error)?))
 }
 
-fn services(subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {
+fn base_scenario(subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {
     let Subject::Scripts { services, workload } = subject else { return subject.scenario() };
     Ok(Box::new(LuaScenario::without_requests(services, workload.as_deref()).map_err(usage)?))
 }

@@ -1,4 +1,4 @@
-//! `dacapo rehearse`: takes the recorded decisions of a service again, with new code.
+//! `dacapo rehearse`: runs new code on the events and requests that a service has handled, and compares its decisions.
 
 use std::{
     fs,
@@ -33,51 +33,51 @@ pub(crate) struct RehearseArguments {
     past: PastArguments,
 }
 
-/// Prints what differs.
+/// Rehearses the service, and prints the decisions that differ from the log.
 pub(crate) fn run(terminal: &Terminal, arguments: &RehearseArguments) -> anyhow::Result<Exit> {
-    let (code, mut log) = (arguments.past.code(&arguments.service)?, open(&arguments.past.db)?);
+    let (code, mut log) = (arguments.past.load(&arguments.service)?, open(&arguments.past.db)?);
     let mut accepted = Accepted::default();
     if let Some(file) = arguments.accept.as_deref().filter(|file| file.exists()) {
         accepted.add(&files::read(file, "the wanted differences")?);
     }
     let after = arguments.since.position(log.reader(), None).map_err(cli_error)?;
-    let found = code.rehearse(log.reader(), after, &accepted).map_err(cli_error)?;
-    print(terminal, &found);
-    if let Some(file) = arguments.accept.as_deref().filter(|file| !file.exists() && found.different > 0) {
-        keep(&found, file)?;
+    let report = code.rehearse(log.reader(), after, &accepted).map_err(cli_error)?;
+    print_report(terminal, &report);
+    if let Some(file) = arguments.accept.as_deref().filter(|file| !file.exists() && report.different > 0) {
+        write_accept_file(&report, file)?;
         terminal.aside(format_args!(
             "{} now holds these differences; delete those that you do not want, and rehearse again",
             file.display()
         ));
     }
-    Ok(match found.verdict() {
+    Ok(match report.verdict() {
         Verdict::Same => Exit::Passed,
         Verdict::Different => Exit::Differ,
         Verdict::CannotTell => Exit::Inconclusive,
     })
 }
 
-fn print(terminal: &Terminal, found: &Rehearsed) {
-    terminal.object("rehearsed", found);
-    let Rehearsed { service, code, position, decisions, requests, .. } = found;
+fn print_report(terminal: &Terminal, report: &Rehearsed) {
+    terminal.object("rehearsed", report);
+    let Rehearsed { service, code, position, decisions, requests, .. } = report;
     terminal.line(format_args!(
         "{} code {code} of {service} up to position {position}: {}, {}",
         strong("rehearsed"),
         count(decisions - requests, "handled event", "handled events"),
         count(*requests, "request", "requests"),
     ));
-    for findings in found.findings.chunk_by(|one, next| one.verdict == next.verdict) {
-        let (title, some) = match findings[0].verdict {
-            Verdict::Different => (bad("different"), found.different),
-            Verdict::CannotTell => (strong("cannot tell"), found.cannot_tell),
-            Verdict::Same => (good("accepted"), found.accepted),
+    for findings in report.findings.chunk_by(|one, next| one.verdict == next.verdict) {
+        let (title, total) = match findings[0].verdict {
+            Verdict::Different => (bad("different"), report.different),
+            Verdict::CannotTell => (strong("cannot tell"), report.cannot_tell),
+            Verdict::Same => (good("accepted"), report.accepted),
         };
-        terminal.line(format_args!("{title}: {} of {}", grouped(some), count(*decisions, "decision", "decisions")));
+        terminal.line(format_args!("{title}: {} of {}", grouped(total), count(*decisions, "decision", "decisions")));
         for finding in findings {
             terminal.line(format_args!("{:>9} {finding}", grouped(finding.count)));
         }
     }
-    for warning in &found.warnings {
+    for warning in &report.warnings {
         terminal.line(format_args!("{}: {warning}", strong("warning")));
     }
     if *decisions == 0 {
@@ -85,7 +85,7 @@ fn print(terminal: &Terminal, found: &Rehearsed) {
             "{}: {service} has decided nothing there; check its name and the store",
             strong("cannot tell")
         ));
-    } else if found.findings.is_empty() {
+    } else if report.findings.is_empty() {
         terminal.line(format_args!(
             "{}: 0 differences in {}",
             good("the same"),
@@ -94,9 +94,9 @@ fn print(terminal: &Terminal, found: &Rehearsed) {
     }
 }
 
-fn keep(found: &Rehearsed, file: &Path) -> anyhow::Result<()> {
-    let different = found.findings.iter().filter(|finding| finding.verdict == Verdict::Different);
+fn write_accept_file(report: &Rehearsed, file: &Path) -> anyhow::Result<()> {
+    let different = report.findings.iter().filter(|finding| finding.verdict == Verdict::Different);
     let lines: Vec<&str> = different.map(|finding| finding.what.as_str()).collect();
-    let text = format!("# What {} may decide otherwise than the log says.\n{}\n", found.service, lines.join("\n"));
+    let text = format!("# What {} may decide otherwise than the log says.\n{}\n", report.service, lines.join("\n"));
     fs::write(file, text).map_err(|error| usage(format!("cannot write {}: {error}; name another file", file.display())))
 }

@@ -1,4 +1,4 @@
-//! `dacapo state`: what a key held at some moment.
+//! `dacapo state`: computes the state that a key had at a given moment.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -38,21 +38,21 @@ pub(crate) struct StateArguments {
     past: PastArguments,
 }
 
-/// Prints it.
+/// Prints the key's state and, with `--changes`, what each event changed.
 pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Result<Exit> {
-    let (code, mut log, key) = (arguments.past.code(&arguments.service)?, open(&arguments.past.db)?, &arguments.key);
+    let (code, mut log, key) = (arguments.past.load(&arguments.service)?, open(&arguments.past.db)?, &arguments.key);
     let code = if arguments.own_events { code.own_events_only() } else { code };
     let each: &mut EachStep<'_, Arc<Value>> = &mut |event, before, after| {
         if event.key == *key || before != after {
-            step(terminal, event, before, after);
+            print_changes(terminal, event, before, after);
         }
     };
-    let held = code.state(log.reader(), key, &arguments.at, arguments.changes.then_some(each)).map_err(cli_error)?;
-    let StateAt { service, code, version, position, time, state, .. } = &held;
+    let result = code.state(log.reader(), key, &arguments.at, arguments.changes.then_some(each)).map_err(cli_error)?;
+    let StateAt { service, code, version, position, time, state, .. } = &result;
     if state.is_null() && arguments.at == Moment::Now && *version == Version::ZERO {
         return Err(usage(format!("{key} has no event, and {service} holds nothing under that name; check the key")));
     }
-    terminal.object("state", &held);
+    terminal.object("state", &result);
     let time = time.map(|time| format!(" ({})", calendar::show(time))).unwrap_or_default();
     terminal.line(format_args!(
         "{} at position {position}{time}, by code {code} of {service}",
@@ -62,7 +62,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Re
     Ok(Exit::Passed)
 }
 
-fn step(terminal: &Terminal, event: &Event, before: &Value, after: &Value) {
+fn print_changes(terminal: &Terminal, event: &Event, before: &Value, after: &Value) {
     let (Event { position, time, event_type, key, version, .. }, changes) = (event, changes(before, after));
     terminal.object("changed", &json!({ "position": position, "time": time, "event": event_type, "key": key, "version": version, "changes": changes }));
     terminal.line(format_args!("{position:>7}  {}  {event_type} {key}@{version}", faint(calendar::show(*time))));

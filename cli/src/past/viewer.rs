@@ -1,4 +1,4 @@
-//! `dacapo view --services`: the code of services, as the viewer asks it.
+//! `dacapo view --services`: lets the viewer run the code of services, to compute states and to rehearse.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -13,20 +13,20 @@ use serde_json::Value;
 
 use super::usage;
 
-/// Those of the demonstration bank.
+/// The services of the demonstration bank.
 pub(crate) fn bank() -> Services {
-    super::bank().map(|code| -> Arc<dyn ServiceCode> { Arc::new(ViewerCode(code)) }).into()
+    super::bank_services().map(|code| -> Arc<dyn ServiceCode> { Arc::new(ViewerCode(code)) }).into()
 }
 
-/// The scripts of a directory, or `bank:`.
-pub(crate) fn read(directory: &Path) -> anyhow::Result<Services> {
+/// Loads the services among the scripts in `directory`, or the bank's services if `directory` is `bank:`.
+pub(crate) fn load_services(directory: &Path) -> anyhow::Result<Services> {
     if directory == Path::new("bank:") {
         return Ok(bank());
     }
     let mut services = Services::new();
     for script in scripts_in(directory, Path::new("")).map_err(usage)? {
         match LuaService::load(&script, &LuaSettings::default()) {
-            // A workload or a module.
+            // A script without a service name is a workload or a module.
             Err(ScriptError::Nameless(_)) => {}
             loaded => services.push(Arc::new(ViewerCode(loaded.map_err(usage)?.into_code()))),
         }
@@ -45,30 +45,30 @@ impl ServiceCode for ViewerCode {
     fn held(&self, log: &mut dyn Reader, key: &Key, at: Position, shown: &[Position], gathers: bool) -> Held {
         let code = if gathers { self.0.clone() } else { self.0.clone().own_events_only() };
         let (mut steps, mut changed) = (BTreeMap::new(), false);
-        let each: &mut EachStep<'_, Arc<Value>> = &mut |event, before, after| {
+        let on_step: &mut EachStep<'_, Arc<Value>> = &mut |event, before, after| {
             changed = changed || before != after;
             if shown.contains(&event.position) {
                 let lines = changes(before, after).iter().map(ToString::to_string).collect();
                 steps.insert(event.position, (lines, after.to_string()));
             }
         };
-        let state = code.state(log, key, &Moment::Position(at), Some(each)).map_err(|error| error.to_string());
+        let state = code.state(log, key, &Moment::Position(at), Some(on_step)).map_err(|error| error.to_string());
         Held { state: state.map(|held| (held.code, held.state.to_string())), changed, steps }
     }
 
     fn rehearse(&self, log: &mut dyn Reader, after: Position) -> Result<Rehearsal, String> {
-        let found = self.0.rehearse(log, after, &Accepted::default()).map_err(|error| error.to_string())?;
-        let shown = |past::Finding { verdict, what, example, count, positions, .. }| Finding {
+        let report = self.0.rehearse(log, after, &Accepted::default()).map_err(|error| error.to_string())?;
+        let to_viewer_finding = |past::Finding { verdict, what, example, count, positions, .. }| Finding {
             is_different: verdict == Verdict::Different,
             what: example.map(|example| format!("{what} ({example})")).unwrap_or(what),
             count,
             positions: positions.into_iter().collect(),
         };
-        let findings = found.findings.into_iter().map(shown).collect();
+        let findings = report.findings.into_iter().map(to_viewer_finding).collect();
         Ok(Rehearsal {
-            decisions: found.decisions,
-            different: found.different,
-            cannot_tell: found.cannot_tell,
+            decisions: report.decisions,
+            different: report.different,
+            cannot_tell: report.cannot_tell,
             findings,
         })
     }

@@ -11,27 +11,27 @@ const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "
 const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
-/// Those of `COMPOSE_FILE`; or else the first in this folder or above it, with its override.
+/// Returns the files that `COMPOSE_FILE` names, or else the nearest compose file in or above this folder, and its override.
 pub(crate) fn compose_files(env_files: &[String]) -> Vec<String> {
-    let variable = |name| variable(name, env_files);
+    let variable = |name| env_variable(name, env_files);
     if let Some(files) = variable("COMPOSE_FILE") {
         return files.split(&variable("COMPOSE_PATH_SEPARATOR").unwrap_or(":".to_owned())).map(str::to_owned).collect();
     }
-    let first = |folder: &Path, names: [&str; 4]| {
+    let first_file = |folder: &Path, names: [&str; 4]| {
         names.iter().map(|name| folder.join(name)).find(|file| file.is_file()).map(|file| file.display().to_string())
     };
     let depth = env::current_dir().map_or(1, |folder| folder.ancestors().count());
     let mut folders = (0..depth).map(|up| std::iter::repeat_n("..", up).collect::<PathBuf>());
-    let found = folders.find_map(|folder| Some([Some(first(&folder, NAMES)?), first(&folder, OVERRIDES)]));
+    let found = folders.find_map(|folder| Some([Some(first_file(&folder, NAMES)?), first_file(&folder, OVERRIDES)]));
     found.into_iter().flatten().flatten().collect()
 }
 
-/// Of this process, or of the last of these files that has it. Without any, that is `.env`.
-fn variable(name: &str, env_files: &[String]) -> Option<String> {
+/// Looks up a variable in the environment, and then in `env_files` (by default `.env`), of which the last one wins.
+fn env_variable(name: &str, env_files: &[String]) -> Option<String> {
     let in_file = |file: &str| {
         let text = text_file::decode(&fs::read(file).ok()?).ok()?;
         let mut lines = text.lines().rev().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
-        let (_, value) = lines.find(|(own, _)| own.trim() == name)?;
+        let (_, value) = lines.find(|(key, _)| key.trim() == name)?;
         Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']).to_owned())
     };
     let in_files = || match env_files {

@@ -1,7 +1,7 @@
 //! The flags of programs, and what each does to a program or a plan.
 //!
-//! A new flag is a field of [`ProgramArguments`], and a few lines in `apply` or `set_waiting`. Names of scenarios follow the
-//! order of the fields, so released fields keep their order.
+//! To add a flag, add a field to [`ProgramArguments`] and a few lines to `apply` or `set_timing`. A scenario's name lists
+//! the flags in the order of the fields, so released fields keep their order.
 
 use std::path::{Path, PathBuf};
 
@@ -135,7 +135,7 @@ pub(crate) struct ProgramArguments {
 
 impl ProgramArguments {
     /// Whether any program is named.
-    pub(crate) fn are_given(&self) -> bool {
+    pub(crate) fn has_programs(&self) -> bool {
         !(self.program.is_empty() && self.compose.is_empty())
     }
 
@@ -153,10 +153,10 @@ impl ProgramArguments {
             }
         };
         for flag in &self.prepare {
-            let wrong =
+            let invalid =
                 |why: &str| format!("--prepare {flag}: {why}; use NAME:COMMAND, such as db:\"initdb -D /data\"");
-            let (name, text) = flag.split_once(':').ok_or_else(|| wrong("there is no :"))?;
-            let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(wrong)?;
+            let (name, text) = flag.split_once(':').ok_or_else(|| invalid("there is no :"))?;
+            let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(invalid)?;
             try_change("--prepare", name, &|it| {
                 let prepared = match shlex::split(text).unwrap_or_default().split_first() {
                     Some((file, words)) if it.has_image() => it.try_prepare(file.as_ref(), words.to_vec()),
@@ -165,15 +165,15 @@ impl ProgramArguments {
                 prepared.map_err(|error| error.to_string())
             })?;
         }
-        for (turn, flag) in self.former.iter().enumerate() {
-            let wrong =
+        for (update_order, flag) in self.former.iter().enumerate() {
+            let invalid =
                 |why: &str| format!("--former {flag}: {why}; use NAME=COMMAND, such as shop=\"python3 old/shop.py\"");
-            let (name, text) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
-            let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(wrong)?;
+            let (name, text) = flag.split_once('=').ok_or_else(|| invalid("there is no ="))?;
+            let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(invalid)?;
             try_change("--former", name, &|it| {
                 let updated = match shlex::split(text).unwrap_or_default().split_first() {
-                    Some((file, words)) if it.has_image() => it.try_former(turn, file.as_ref(), words.to_vec()),
-                    _ => it.try_former(turn, &file, words.clone()),
+                    Some((file, words)) if it.has_image() => it.try_former(update_order, file.as_ref(), words.to_vec()),
+                    _ => it.try_former(update_order, &file, words.clone()),
                 };
                 updated.map_err(|error| error.to_string())
             })?;
@@ -212,7 +212,7 @@ impl ProgramArguments {
             change("--directory", name, &|program| program.directory(directory))?;
         }
         for flag in &self.file {
-            let Some((name, path, source)) = file_parts(flag) else {
+            let Some((name, path, source)) = parse_file_flag(flag) else {
                 return Err(format!("--file {flag}: use NAME:PATH=SOURCE, such as shop:/etc/shop.toml=test.toml"));
             };
             std::fs::metadata(source).map_err(|error| format!("--file {flag}: cannot read {source}: {error}"))?;
@@ -233,12 +233,12 @@ impl ProgramArguments {
         Ok(())
     }
 
-    /// Tells the programs, the bus among them, which kinds of faults they do not meet.
+    /// Applies `--without`: exempts the programs, including the bus, from the given kinds of faults.
     #[cfg(target_os = "linux")]
-    pub(super) fn leave_out(&self, programs: &mut [Program]) -> Result<(), String> {
+    pub(super) fn exclude_faults(&self, programs: &mut [Program]) -> Result<(), String> {
         for flag in &self.without {
             let (name, kinds) = flag.split_once(':').map_or((None, flag.as_str()), |(name, kinds)| (Some(name), kinds));
-            let kinds = kinds.split(',').map(crate::sim_command::profile::family).collect::<Result<Vec<_>, _>>();
+            let kinds = kinds.split(',').map(crate::sim_command::profile::parse_family).collect::<Result<Vec<_>, _>>();
             let kinds = kinds.map_err(|error| format!("--without {flag}: {error}"))?;
             let known: Vec<&str> = programs.iter().map(Program::written_name).collect();
             if let Some(name) = name.filter(|name| !known.contains(name)) {
@@ -251,16 +251,16 @@ impl ProgramArguments {
         Ok(())
     }
 
-    /// Puts into a plan how long to wait, for programs and for answers, and its date.
-    pub(crate) fn set_waiting(&self, plan: &mut Plan) -> anyhow::Result<()> {
-        let us = |flag: &str, value: &Option<String>| {
+    /// Stores `--ready-within`, `--patience` and `--date` in the plan.
+    pub(crate) fn set_timing(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        let parse_us = |flag: &str, value: &Option<String>| {
             let value =
                 value.as_deref().map(duration).transpose().map_err(|error| Usage::error(format!("{flag}: {error}")));
             value.map(|value| value.map(|value| u64::try_from(value.as_micros()).unwrap_or(u64::MAX)))
         };
         let mut details = plan.details();
-        details.ready_within_us = us("--ready-within", &self.ready_within)?.or(details.ready_within_us);
-        details.patience_us = us("--patience", &self.patience)?.or(details.patience_us);
+        details.ready_within_us = parse_us("--ready-within", &self.ready_within)?.or(details.ready_within_us);
+        details.patience_us = parse_us("--patience", &self.patience)?.or(details.patience_us);
         details.date_us = self.date_us().or(details.date_us);
         plan.set_details(&details);
         Ok(())
@@ -275,13 +275,13 @@ impl ProgramArguments {
     }
 }
 
-/// Printed commands and saved plans mean the same date on another day.
+/// Validates a date and resolves `today`, so that printed commands and saved plans mean the same date on another day.
 fn fixed_date(text: &str) -> Result<String, String> {
     parse_date(text).map(|us| if text == "today" { show_date(Some(us)) } else { text.to_owned() })
 }
 
-/// The program, the path and the source in a value of `--file`.
-pub(super) fn file_parts(flag: &str) -> Option<(&str, &str, &str)> {
+/// Splits a value of `--file` into the program, the path and the source.
+pub(super) fn parse_file_flag(flag: &str) -> Option<(&str, &str, &str)> {
     let (name, rest) = flag.split_once(':')?;
     let (path, source) = rest.split_once('=')?;
     (!path.is_empty() && !source.is_empty()).then_some((name, path, source))

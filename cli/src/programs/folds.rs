@@ -1,4 +1,4 @@
-//! A hosted service reports what it folds and handles in the lines that other programs write.
+//! Makes a hosted service report what it folds and handles, in the JSON lines that other programs write for this purpose.
 
 use std::{collections::VecDeque, fs::File, io::Write as _, sync::Arc};
 
@@ -16,18 +16,19 @@ use serde_json::{Value, json};
 
 const STATE_CHARS_MAX: usize = 400;
 
-/// An instance whose records of folds are written to a file.
-pub(super) struct Reporting {
+/// Wraps an instance's machine, and writes its records of folds to a file.
+pub(super) struct ReportingMachine {
     machine: Box<dyn Machine>,
     file: Arc<File>,
     outputs: VecDeque<Output>,
     has_begun: bool,
     reports_steps: bool,
-    forgetting: Position,
+    /// The position of the latest forgetting in the bus's last notice.
+    last_forgetting: Position,
 }
 
-impl Reporting {
-    /// The machine has to make records.
+impl ReportingMachine {
+    /// `machine` must be configured to emit `Output::Record`.
     pub(super) fn new(machine: Box<dyn Machine>, file: File) -> Self {
         let reports_steps = std::env::var_os("DACAPO_STEPS").is_some();
         Self {
@@ -36,20 +37,20 @@ impl Reporting {
             outputs: VecDeque::new(),
             has_begun: false,
             reports_steps,
-            forgetting: Position::ZERO,
+            last_forgetting: Position::ZERO,
         }
     }
 
-    fn report_step(&mut self, mut run: Invocation) {
-        // The simulator takes the text of a line from the checkout.
-        for source in run.stacks_mut().into_iter().flatten() {
+    fn report_step(&mut self, mut invocation: Invocation) {
+        // The source text is left out, because the simulator reads it from the checkout.
+        for source in invocation.stacks_mut().into_iter().flatten() {
             *source = Source::new(&source.path, source.line, "", "");
         }
-        // The other end is memory.
-        let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_step": run })).as_bytes());
+        // The file is in memory, so errors are ignored.
+        let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_step": invocation })).as_bytes());
     }
 
-    fn report(&mut self, output: &Output) -> Option<Value> {
+    fn fold_report(&mut self, output: &Output) -> Option<Value> {
         Some(match output {
             Output::Send(ToBus::Hello(hello)) if !self.has_begun => {
                 self.has_begun = true;
@@ -66,7 +67,7 @@ impl Reporting {
                     underway::value_of(*digest).unwrap_or_default().chars().take(STATE_CHARS_MAX).collect();
                 json!({
                     "kind": "applied", "key": key, "position": position, "version": version, "after": after, "how": how,
-                    "forgetting": self.forgetting, "digest": format!("{digest:016x}"), "state": state,
+                    "forgetting": self.last_forgetting, "digest": format!("{digest:016x}"), "state": state,
                 })
             }
             Output::Record(What::Forgotten { key, .. }) if self.has_begun => json!({ "kind": "dropped", "key": key }),
@@ -76,7 +77,7 @@ impl Reporting {
 }
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the machine says")]
-impl Machine for Reporting {
+impl Machine for ReportingMachine {
     dacapo_service::forward_to! {
         machine: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
         failing_timers, has_failing_read_model, has_read_models, header_names, incarnation, keep_data_in, key_lifetime,
@@ -89,7 +90,7 @@ impl Machine for Reporting {
             && notice.request == NOTICE
         {
             let latest = notice.events.iter().rfind(|event| matches!(Change::of(event), Some(Change::Forgotten(_))));
-            self.forgetting = latest.map_or(Position::ZERO, |event| event.position);
+            self.last_forgetting = latest.map_or(Position::ZERO, |event| event.position);
         }
         underway::keeping_values(|| {
             if self.reports_steps {
@@ -101,10 +102,10 @@ impl Machine for Reporting {
                 self.machine.handle_input(now, input);
             }
             while let Some(output) = self.machine.poll_output() {
-                if let Some(mut report) = self.report(&output) {
-                    // A process has one cache, and `begun` empties that of the host's former life.
+                if let Some(mut report) = self.fold_report(&output) {
+                    // A process has only one cache, and `begun` empties the cache of the host's previous incarnation.
                     report["cache"] = 0.into();
-                    // The other end is memory.
+                    // The file is in memory, so errors are ignored.
                     let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_fold": report })).as_bytes());
                 }
                 if !matches!(output, Output::Record(_)) {
@@ -118,7 +119,7 @@ impl Machine for Reporting {
         self.outputs.pop_front()
     }
 
-    /// A simulation fails for every panic.
+    /// Does nothing, because every panic must fail a simulation.
     fn catch_panics(&mut self) {}
 
     fn boxed_clone(&self) -> Box<dyn Machine> {

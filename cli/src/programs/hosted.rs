@@ -1,5 +1,5 @@
-//! Services of ours beside programs on a bus: scripts in Lua, or those of the bank. Each instance is a program that runs as
-//! `dacapo service` does.
+//! Hosts Dacapo's own services (Lua scripts, or those of the bank) beside the programs on a bus. Each instance is a
+//! simulated program that behaves like `dacapo service`.
 
 use std::{fs::File, path::Path, process::ExitCode, sync::Arc};
 
@@ -15,17 +15,17 @@ use dacapo_service::{
 };
 use dacapo_sim::lua::LuaScenario;
 
-use super::{ProgramArguments, Programs, folds::Reporting, mocks};
+use super::{ProgramArguments, Programs, folds::ReportingMachine, mocks};
 use crate::{client::default_bus, exit::Usage, terminal::Terminal};
 
-/// The variables that tell such a program what it is.
+/// The environment variables that tell such a program which service of which scenario it runs.
 const SCENARIO: &str = "DACAPO_SCENARIO";
 const PROGRAMS: &str = "DACAPO_PROGRAMS";
 const SERVICE: &str = "DACAPO_SERVICE";
 
 /// What `--with-bus` adds.
 pub(super) struct OnBus {
-    /// The requests of customers, and what must hold.
+    /// The customers' requests, and the properties that must hold.
     pub(super) workload: Box<dyn Scenario>,
     /// The services that are hosted.
     pub(super) services: Vec<ServiceSpec>,
@@ -33,14 +33,14 @@ pub(super) struct OnBus {
 
 impl OnBus {
     /// Adds the mocks, the hosted services and the bus to the programs of a scenario.
-    pub(super) fn join(named: &Programs, programs: &mut Vec<Program>) -> anyhow::Result<Self> {
-        let Programs { name, arguments, workload, .. } = named;
-        let mocks = workload.as_deref().map(|file| mocks::join(file, programs)).transpose()?.unwrap_or_default();
+    pub(super) fn add_to(scenario: &Programs, programs: &mut Vec<Program>) -> anyhow::Result<Self> {
+        let Programs { name, arguments, workload, .. } = scenario;
+        let mocks = workload.as_deref().map(|file| mocks::add_mocks(file, programs)).transpose()?.unwrap_or_default();
         let names: Vec<&str> = programs.iter().map(Program::name).collect();
         if names.contains(&cast::bus().as_str()) {
             return Err(Usage::error("--with-bus adds the host `bus`, and a program has that name; rename it"));
         }
-        let on_bus = Self::of(arguments, workload.as_deref(), &names)?;
+        let on_bus = Self::load(arguments, workload.as_deref(), &names)?;
         for service in &on_bus.services {
             if let Some(outside) = service.sample().outsides().into_iter().find(|it| !mocks.contains(it)) {
                 return Err(Usage::error(format!(
@@ -58,12 +58,13 @@ impl OnBus {
         Ok(on_bus)
     }
 
-    fn of(arguments: &ProgramArguments, workload: Option<&Path>, programs: &[&str]) -> anyhow::Result<Self> {
+    /// Loads the workload, and selects the services to host: all that are neither programs nor couriers.
+    fn load(arguments: &ProgramArguments, workload: Option<&Path>, programs: &[&str]) -> anyhow::Result<Self> {
         let workload: Box<dyn Scenario> = match arguments.with_bus.as_deref().unwrap_or_default() {
             "" => {
                 let bus = cast::bus();
-                let asked = programs.iter().copied().chain([bus.as_str()]).map(ServiceName::of).collect();
-                let scenario = LuaScenario::beside(asked, arguments.services.as_deref(), workload);
+                let targets = programs.iter().copied().chain([bus.as_str()]).map(ServiceName::of).collect();
+                let scenario = LuaScenario::beside(targets, arguments.services.as_deref(), workload);
                 Box::new(scenario.map_err(|error| Usage::error(error.to_string()))?)
             }
             "bank" if workload.is_none() && arguments.services.is_none() => Box::new(dacapo_bank::bank()),
@@ -89,7 +90,7 @@ fn main() -> ExitCode {
     exit_code(run())
 }
 
-/// Prints the error with which a host of ours has ended.
+/// Converts the result of a hosted service or mock to an exit code, and prints its error.
 pub(super) fn exit_code(result: anyhow::Result<()>) -> ExitCode {
     result.map_or_else(
         |error| {
@@ -100,16 +101,17 @@ pub(super) fn exit_code(result: anyhow::Result<()>) -> ExitCode {
     )
 }
 
+/// Runs, inside the simulated program, the service that the environment variables name.
 fn run() -> anyhow::Result<()> {
     let Programs { arguments, workload, .. } =
-        Programs::named(&std::env::var(SCENARIO)?)?.context("its scenario has no programs")?;
+        Programs::from_name(&std::env::var(SCENARIO)?)?.context("its scenario has no programs")?;
     let (programs, name) = (std::env::var(PROGRAMS)?, std::env::var(SERVICE)?);
     let OnBus { workload, services } =
-        OnBus::of(&arguments, workload.as_deref(), &programs.split(' ').collect::<Vec<_>>())?;
+        OnBus::load(&arguments, workload.as_deref(), &programs.split(' ').collect::<Vec<_>>())?;
     let service = services.iter().find(|it| it.name.as_str() == name).context("its script has changed")?;
     let make = Arc::clone(&service.make);
     let folds = File::options().append(true).open(std::env::var("DACAPO_FOLDS")?)?;
-    let reporting = move |config| Reporting::new(make(InstanceConfig { record: true, ..config }), folds);
+    let reporting = move |config| ReportingMachine::new(make(InstanceConfig { record: true, ..config }), folds);
     let runner =
         ServiceRunner::of(service.name.clone(), move |config| Box::new(reporting(config)), &default_bus("http"));
     let runner = runner.without_count_of_passed_over();

@@ -1,4 +1,5 @@
-//! What a `.dockerignore` or a `.gitignore` names stays out of a report, too. In doubt, a file stays out.
+//! Matches paths against `.dockerignore` and `.gitignore`. Files that they exclude are left out of a report, as are
+//! files for which the match is in doubt.
 
 use std::{
     collections::BTreeMap,
@@ -6,33 +7,33 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Its patterns, each with whether it is an exception.
+/// The patterns of one ignore file. The `bool` is true for an exception (`!pattern`).
 pub(super) struct IgnoreFile(Vec<(String, bool)>);
 
 impl IgnoreFile {
-    pub(super) fn of(text: &str) -> Self {
+    pub(super) fn parse(text: &str) -> Self {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.starts_with('#'));
         let pattern = |line: &str| line.trim_start_matches('!').trim_start_matches("./").trim_matches('/').to_owned();
         Self(lines.map(|line| (pattern(line), line.starts_with('!'))).collect())
     }
 
-    /// Whether the last pattern that fits this path within the context excludes it.
+    /// Whether the last pattern that matches `path` excludes it. The path is relative to the ignore file's folder.
     pub(super) fn has(&self, path: &Path) -> bool {
         let last = self.0.iter().rfind(|(pattern, _)| fits(pattern.as_bytes(), path.as_os_str().as_encoded_bytes()));
         last.is_some_and(|(_, is_exception)| !is_exception)
     }
 }
 
-/// The `.gitignore` of each folder that was asked about.
+/// Caches the parsed `.gitignore` of each folder.
 #[derive(Default)]
 pub(super) struct GitIgnoreFiles(BTreeMap<PathBuf, IgnoreFile>);
 
 impl GitIgnoreFiles {
-    /// Whether that of any folder above a path excludes it.
+    /// Whether the `.gitignore` of any folder above `path` excludes it.
     pub(super) fn has(&mut self, path: &Path) -> bool {
         let path = std::path::absolute(path).unwrap_or_default();
         path.ancestors().skip(1).any(|folder| {
-            let read = || IgnoreFile::of(&fs::read_to_string(folder.join(".gitignore")).unwrap_or_default());
+            let read = || IgnoreFile::parse(&fs::read_to_string(folder.join(".gitignore")).unwrap_or_default());
             let file = self.0.entry(folder.to_owned()).or_insert_with(read);
             // A pattern without a slash holds at any depth.
             [path.strip_prefix(folder).ok(), path.file_name().map(Path::new)]
@@ -43,6 +44,7 @@ impl GitIgnoreFiles {
     }
 }
 
+/// Whether the glob `pattern` matches the whole of `path`.
 fn fits(pattern: &[u8], path: &[u8]) -> bool {
     match (pattern, path) {
         ([], _) => path.is_empty(),
@@ -51,7 +53,7 @@ fn fits(pattern: &[u8], path: &[u8]) -> bool {
         }
         ([b'*', b'*', rest @ ..], _) => (0..=path.len()).any(|at| fits(rest, &path[at..])),
         ([b'*', rest @ ..], _) => (0..=path.len()).any(|at| !path[..at].contains(&b'/') && fits(rest, &path[at..])),
-        // A class of letters is taken for any letter.
+        // A character class such as `[a-z]` is treated as matching any character.
         ([b'[', rest @ ..], [_, path @ ..]) => {
             rest.iter().position(|it| *it == b']').is_some_and(|end| fits(&rest[end + 1..], path))
         }

@@ -1,5 +1,5 @@
-//! The mocks of programs on a bus. Each `bus:outside` of the workload is a host: one that serves its function, or else the
-//! program of its name.
+//! Runs the mocks for programs on a bus. Each `bus:outside` of the workload becomes a host, which serves the Lua function
+//! that was given. Without a function, the program of that name is the mock.
 
 use std::{path::Path, process::ExitCode};
 
@@ -10,16 +10,16 @@ use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
 use super::hosted::exit_code;
 use crate::exit::Usage;
 
-/// The variables that tell the host of a function what it is.
+/// The environment variables that tell a mock's host which function of which workload it serves.
 const WORKLOAD: &str = "DACAPO_WORKLOAD";
 const OUTSIDE: &str = "DACAPO_MOCK";
 
 /// Adds the mocks of a workload to the programs, and returns their names.
-pub(super) fn join(file: &Path, programs: &mut Vec<Program>) -> anyhow::Result<Vec<ServiceName>> {
-    let workload = load(file).map_err(|error| Usage::error(error.to_string()))?;
+pub(super) fn add_mocks(file: &Path, programs: &mut Vec<Program>) -> anyhow::Result<Vec<ServiceName>> {
+    let workload = load_workload(file).map_err(|error| Usage::error(error.to_string()))?;
     for name in workload.outsides() {
         match (programs.iter_mut().find(|it| it.written_name() == name.as_str()), workload.serves(&name)) {
-            (Some(own), false) => *own = own.clone().mock(),
+            (Some(existing), false) => *existing = existing.clone().mock(),
             (None, true) => {
                 let host = program(name.as_str(), 1, main).serving_mock().directory(".");
                 programs.push(host.variable(WORKLOAD, file.to_string_lossy()).variable(OUTSIDE, name.as_str()));
@@ -39,7 +39,7 @@ pub(super) fn join(file: &Path, programs: &mut Vec<Program>) -> anyhow::Result<V
     Ok(workload.outsides())
 }
 
-fn load(file: &Path) -> Result<LuaWorkload, ScriptError> {
+fn load_workload(file: &Path) -> Result<LuaWorkload, ScriptError> {
     LuaWorkload::on_bus(&Script::read(file)?, &LuaSettings::default())
 }
 
@@ -48,7 +48,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> anyhow::Result<()> {
-    let workload = load(Path::new(&std::env::var(WORKLOAD)?))?;
+    let workload = load_workload(Path::new(&std::env::var(WORKLOAD)?))?;
     let name = ServiceName::of(std::env::var(OUTSIDE)?);
     Ok(serve_mock(&|request| workload.respond(&name, request))?)
 }

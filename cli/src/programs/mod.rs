@@ -1,4 +1,4 @@
-//! Finished programs as the services of a simulation: `--program NAME=COMMAND`, and `--compose FILE`.
+//! Runs unmodified programs as the services of a simulation: `--program NAME=COMMAND`, and `--compose FILE`.
 
 mod discovery;
 mod files;
@@ -33,20 +33,20 @@ pub(crate) use setup::{
 
 use crate::sim_command::ShapeArguments;
 
-/// Images by the names of their services.
+/// The pinned image of each service, by the service's name.
 pub(crate) type Pins = BTreeMap<String, ImagePin>;
 
-/// Which images programs run. By default those that their compose files name today.
+/// Selects the images that programs run. The default is the images that their compose files currently name.
 #[derive(Debug, Clone, Default)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "no program runs"))]
 pub(crate) struct ImageChoice {
-    /// Those of a saved plan.
+    /// The images that a saved plan has pinned.
     pub(crate) pins: Option<Pins>,
-    /// The services of `pins` run today's images instead.
-    pub(crate) renews: bool,
-    /// Further archives, which are no part of the scenario.
+    /// Whether the services in `pins` run their current images instead of the pinned ones.
+    pub(crate) renews_pins: bool,
+    /// Additional image archives, which are not part of the scenario.
     pub(crate) archives: Vec<PathBuf>,
-    /// None is fetched, since nothing will run.
+    /// Whether the scenario is only described and will not run, so that no image is fetched.
     pub(crate) is_outline: bool,
 }
 
@@ -59,34 +59,34 @@ impl ImageChoice {
 /// The programs of a scenario, as flags name them.
 #[derive(Debug, Clone)]
 pub(crate) struct Programs {
-    /// As it was read: a plan fits only the scenario of its very name.
+    /// The scenario's name, exactly as it was read, because a plan fits only a scenario with the identical name.
     pub(crate) name: String,
     pub(crate) arguments: ProgramArguments,
     pub(crate) workload: Option<PathBuf>,
     choice: ImageChoice,
     #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "no program runs"))]
     cache: setup::Cache,
-    has_composed_test: OnceLock<bool>,
+    compose_has_test: OnceLock<bool>,
 }
 
-/// What compose files say besides their programs.
+/// The settings in compose files, apart from the programs that they define.
 #[derive(Debug, Default)]
 pub(crate) struct ComposeSettings {
     /// The size of a run and its faults, where no flag says otherwise.
     pub(crate) shape: ShapeArguments,
-    /// Why they cannot be read. All else is empty then.
-    pub(crate) mistake: Option<String>,
+    /// Why the files cannot be read. All other fields are empty then.
+    pub(crate) error: Option<String>,
     pub(crate) accepted: Vec<Acceptance>,
-    /// The names of the variables that they read.
+    /// The names of the variables that the files read.
     pub(crate) variables: Vec<String>,
-    /// They name a test to record.
+    /// Whether the files name a test to record.
     has_test: bool,
-    /// They have an `x-dacapo`, at the top or in a service.
-    pub(crate) has_own_keys: bool,
+    /// Whether the files have an `x-dacapo` key, at the top or in a service.
+    pub(crate) has_dacapo_keys: bool,
     date_us: Option<u64>,
-    /// Notes on values that services get otherwise than they are written.
-    pub(crate) values: Vec<String>,
-    /// The name of their project.
+    /// Notes on values that reach a service in another form than they were written.
+    pub(crate) value_notes: Vec<String>,
+    /// The name of the compose project.
     pub(crate) name: Option<String>,
     files: Vec<PathBuf>,
     links: Vec<PathBuf>,
@@ -94,16 +94,16 @@ pub(crate) struct ComposeSettings {
 }
 
 impl Programs {
-    /// Whether a recorded test asks them. Flags that name others who ask count before the compose files.
+    /// Whether a recorded test sends the requests. A workload or a `--client` overrides a test in the compose files.
     pub(crate) fn has_test(&self) -> bool {
         self.arguments.test.is_some()
             || self.workload.is_none()
                 && self.arguments.client.is_empty()
-                && *self.has_composed_test.get_or_init(|| self.compose_settings().has_test)
+                && *self.compose_has_test.get_or_init(|| self.compose_settings().has_test)
     }
 
-    /// Whether others start the same programs, and have them asked in the same way. Variables and images may differ.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
+    /// Whether `other` starts the same programs, with the same clients and workload. Variables and images may differ.
+    pub(crate) fn has_same_setup(&self, other: &Self) -> bool {
         let files =
             |it: &Self| it.arguments.compose.iter().map(|file| std::path::absolute(file).ok()).collect::<Vec<_>>();
         let (own, others) = (&self.arguments, &other.arguments);
@@ -111,14 +111,14 @@ impl Programs {
             == (files(other), &others.program, &others.client, &others.with_bus, &others.services, &other.workload)
     }
 
-    /// The line that tells at which date their runs begin.
+    /// Returns the line of output that says at which date the runs begin.
     pub(crate) fn date_line(&self) -> String {
         let date =
             dacapo_harness::plan::show_date(self.arguments.date_us().or_else(|| self.compose_settings().date_us));
         format!("runs begin at {date}; --date sets another time")
     }
 
-    /// What its compose files say besides their programs. What is wrong with them is told when its scenario is made.
+    /// Returns the settings of the compose files. Errors in the files are reported later, when the scenario is built.
     pub(crate) fn compose_settings(&self) -> ComposeSettings {
         setup::compose_settings(self)
     }

@@ -1,5 +1,5 @@
-//! The name of a scenario of programs: `programs`, followed by the flags that make it. So a saved plan knows its programs,
-//! and a printed command can be copied.
+//! Formats and parses the name of a scenario of programs: `programs`, followed by the flags that define it. This way a
+//! saved plan knows its programs, and a printed command can be copied.
 
 use std::{
     path::{Path, PathBuf},
@@ -10,7 +10,7 @@ use clap::{CommandFactory as _, Parser};
 use serde_json::Value;
 
 use super::{ProgramArguments, Programs, setup::Cache};
-use crate::{exit::Usage, sim_command::word};
+use crate::{exit::Usage, sim_command::quote};
 
 /// How every such name begins.
 const PREFIX: &str = "programs ";
@@ -34,21 +34,21 @@ impl Flags {
 }
 
 impl Programs {
-    /// Those of these flags.
+    /// Creates the programs that these flags describe, and derives the scenario's name from the flags.
     pub(crate) fn new(arguments: ProgramArguments, workload: Option<PathBuf>) -> Self {
-        let last = workload.as_ref().map(|workload| format!(" --workload {}", word(workload.display())));
+        let workload_flag = workload.as_ref().map(|workload| format!(" --workload {}", quote(workload.display())));
         Self {
-            name: [PREFIX.trim_end(), &arguments.written(), &last.unwrap_or_default()].concat(),
+            name: [PREFIX.trim_end(), &arguments.to_flags(), &workload_flag.unwrap_or_default()].concat(),
             arguments,
             workload,
             choice: super::ImageChoice::default(),
             cache: Cache::default(),
-            has_composed_test: OnceLock::new(),
+            compose_has_test: OnceLock::new(),
         }
     }
 
-    /// Reads a name; none if it is that of another kind of scenario.
-    pub(crate) fn named(name: &str) -> anyhow::Result<Option<Self>> {
+    /// Parses a scenario's name. Returns `None` if it names another kind of scenario.
+    pub(crate) fn from_name(name: &str) -> anyhow::Result<Option<Self>> {
         let Some(flags) = name.strip_prefix(PREFIX) else { return Ok(None) };
         let (arguments, workload) = parse(flags).map_err(|_| {
             Usage::error(format!("{name:?} does not name programs; use --program NAME=COMMAND --workload FILE.lua"))
@@ -59,11 +59,11 @@ impl Programs {
             workload,
             choice: super::ImageChoice::default(),
             cache: Cache::default(),
-            has_composed_test: OnceLock::new(),
+            compose_has_test: OnceLock::new(),
         }))
     }
 
-    /// Those of the flags that stand in this workload. The error says what is wrong with them.
+    /// Parses the flags that are written in the file `workload`. The error says what is wrong with them.
     pub(crate) fn of_workload(flags: &str, workload: &Path) -> Result<Self, String> {
         match parse(flags)? {
             (_, Some(_)) => Err("this file is the workload; leave out --workload".to_owned()),
@@ -71,9 +71,9 @@ impl Programs {
         }
     }
 
-    /// These programs with further flags behind their own.
-    pub(crate) fn with(&self, added: &ProgramArguments) -> anyhow::Result<Self> {
-        let (arguments, workload) = parse(&[self.flags(), &added.written()].concat()).map_err(Usage::error)?;
+    /// Returns these programs with the flags of `added` appended to their own.
+    pub(crate) fn with_flags(&self, added: &ProgramArguments) -> anyhow::Result<Self> {
+        let (arguments, workload) = parse(&[self.flags(), &added.to_flags()].concat()).map_err(Usage::error)?;
         Ok(Self::new(arguments, workload))
     }
 
@@ -88,38 +88,38 @@ impl Programs {
         Self { name, arguments, workload, ..self.clone() }
     }
 
-    /// Its flags as one types them.
+    /// Returns the flags as they are typed on a command line.
     pub(crate) fn flags(&self) -> &str {
         &self.name[PREFIX.len()..]
     }
 }
 
 impl ProgramArguments {
-    /// Whether there are flags for programs that are named elsewhere: by a project or a saved plan.
+    /// Whether these flags name no program, but add to programs that a project or a saved plan names.
     pub(crate) fn are_additions(&self) -> bool {
-        !self.are_given() && !self.written().is_empty()
+        !self.has_programs() && !self.to_flags().is_empty()
     }
 
-    /// The flags as one types them, with a space before each: those of the bus, the repeatable ones, the others.
-    pub(crate) fn written(&self) -> String {
+    /// Formats the flags, with a space before each: first those of the bus, then the repeatable ones, then the rest.
+    pub(crate) fn to_flags(&self) -> String {
         let mut text = String::new();
         match self.with_bus.as_deref() {
             None => {}
             Some("") => text.push_str(" --with-bus"),
-            Some(scenario) => text.extend([" --with-bus=", word(scenario).as_str()]),
+            Some(scenario) => text.extend([" --with-bus=", quote(scenario).as_str()]),
         }
         if let Some(services) = &self.services {
-            text.extend([" --services ", word(services.to_string_lossy()).as_str()]);
+            text.extend([" --services ", quote(services.to_string_lossy()).as_str()]);
         }
         let (command, fields) = (Flags::command(), serde_json::to_value(self).expect("flags are plain data"));
         let given = command.get_arguments().filter_map(|flag| flag.get_long().zip(fields.get(flag.get_id().as_str())));
         let (repeatable, others): (Vec<_>, Vec<_>) = given.partition(|(_, value)| value.is_array());
-        text.extend(repeatable.into_iter().chain(others).map(|(flag, value)| typed(flag, value)));
+        text.extend(repeatable.into_iter().chain(others).map(|(flag, value)| format_flag(flag, value)));
         text
     }
 }
 
-/// A shell's `$PWD` may lead here through a link.
+/// Makes `path` relative if it is below the current directory, even through a symbolic link, as `$PWD` may be.
 fn relative(path: &Path) -> PathBuf {
     let here = std::env::current_dir().unwrap_or_default();
     let is_here = |folder: &&Path| folder.is_absolute() && folder.canonicalize().is_ok_and(|it| it == here);
@@ -129,22 +129,22 @@ fn relative(path: &Path) -> PathBuf {
     }
 }
 
-fn typed(flag: &str, value: &Value) -> String {
+fn format_flag(flag: &str, value: &Value) -> String {
     match value {
         Value::Null | Value::Bool(false) => String::new(),
         Value::Bool(true) => format!(" --{flag}"),
-        Value::Array(values) => values.iter().map(|value| typed(flag, value)).collect(),
-        Value::String(text) => format!(" --{flag} {}", word(text)),
-        Value::Number(_) | Value::Object(_) => format!(" --{flag} {}", word(value)),
+        Value::Array(values) => values.iter().map(|value| format_flag(flag, value)).collect(),
+        Value::String(text) => format!(" --{flag} {}", quote(text)),
+        Value::Number(_) | Value::Object(_) => format!(" --{flag} {}", quote(value)),
     }
 }
 
 fn parse(flags: &str) -> Result<(ProgramArguments, Option<PathBuf>), String> {
     let words = shlex::split(flags).ok_or("a quotation mark is open")?;
-    let first_part =
+    let first_paragraph =
         |error: clap::Error| error.to_string().split("\n\n").next().unwrap_or_default().replace("error: ", "");
-    let flags = Flags::try_parse_from(words).map_err(first_part)?;
-    if !flags.programs.are_given() {
+    let flags = Flags::try_parse_from(words).map_err(first_paragraph)?;
+    if !flags.programs.has_programs() {
         return Err("they name no program; add --program NAME=COMMAND or --compose FILE".to_owned());
     }
     Ok(flags.into_parts())
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     fn named(name: &str) -> Programs {
-        Programs::named(name).unwrap().unwrap()
+        Programs::from_name(name).unwrap().unwrap()
     }
 
     #[test]
@@ -172,14 +172,15 @@ mod tests {
     #[test]
     fn flags_without_a_program_are_added_to_those_of_a_scenario() {
         let added = Flags::parse_from(["--settling", "9s", "--variable", "a:B=c d"]).programs;
-        let all = named("programs --program a=b --variable a:B=1 --settling 1s --workload w.lua").with(&added).unwrap();
+        let all =
+            named("programs --program a=b --variable a:B=1 --settling 1s --workload w.lua").with_flags(&added).unwrap();
         assert_eq!(all.flags(), "--program a=b --variable a:B=1 --variable 'a:B=c d' --settling 9s --workload w.lua");
     }
 
     #[test]
     fn a_name_without_programs_says_what_to_use() {
         for name in ["programs shop", "programs --workload a.lua", "programs --client a=b", "programs '"] {
-            let error = Programs::named(name).expect_err("it names none").to_string();
+            let error = Programs::from_name(name).expect_err("it names none").to_string();
             assert!(error.contains("--program NAME=COMMAND"), "{error}");
         }
     }

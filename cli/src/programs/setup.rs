@@ -1,4 +1,5 @@
-//! Makes programs and their scenario of the flags that name them.
+//! Builds programs, their scenario and their runner from the flags and compose files. Throughout this file, `named` is
+//! the `Programs` value that holds those flags.
 
 use std::{
     collections::BTreeSet,
@@ -24,20 +25,20 @@ use dacapo_service::lua::Script;
 use super::{ComposeSettings, ProgramArguments, Programs, hosted::OnBus};
 use crate::{arguments::duration, exit::Usage, sim_command::ShapeArguments};
 
-/// What programs do by themselves when all is over has this long.
-const SETTLING: Duration = Duration::from_secs(5);
+/// How long a run continues after the last response by default, so that background work can finish.
+const DEFAULT_SETTLING: Duration = Duration::from_secs(5);
 
-/// The most instances of a program: each is a process, and only one works at a time.
+/// The maximum number of instances of a program. Each is a process, and only one runs at a time.
 const INSTANCES_MAX: usize = 100;
 
 /// Where the recording of a test is saved.
 const RECORDING: &str = ".dacapo/test.har";
 
-pub(super) type Cache = Arc<Once>;
+pub(super) type Cache = Arc<CachedSetup>;
 
-/// What is made once, so that no seed reads files or records the test again.
+/// Values that are computed only once, so that no seed reads files or records the test again.
 #[derive(Debug, Default)]
-pub(super) struct Once {
+pub(super) struct CachedSetup {
     pub(super) compose: OnceLock<Result<Compose, ComposeError>>,
     programs: OnceLock<Vec<Program>>,
     date_us: OnceLock<Option<u64>>,
@@ -53,14 +54,14 @@ struct Setup {
     test: Test,
 }
 
-/// Their scenario.
+/// Builds the scenario of the programs.
 pub(crate) fn scenario(named: &Programs) -> anyhow::Result<Box<dyn Scenario>> {
-    Ok(Box::new(setup(named)?.scenario))
+    Ok(Box::new(build_setup(named)?.scenario))
 }
 
-/// Carries out its plans.
+/// Starts a runner that executes plans for the programs.
 pub(crate) fn runner(named: &Programs) -> anyhow::Result<Box<dyn Runner>> {
-    let Setup { scenario, programs, settling, recovery, .. } = setup(named)?;
+    let Setup { scenario, programs, settling, recovery, .. } = build_setup(named)?;
     let runner = ProgramRunner::start_recovering(scenario, &programs, settling, recovery)?;
     Ok(Box::new(if named.has_test() { runner.sharing(runs(named)?) } else { runner }))
 }
@@ -82,7 +83,7 @@ pub(crate) fn try_one() -> anyhow::Result<bool> {
     Ok(!first.records.iter().any(dacapo_programs::is_refused_filter))
 }
 
-/// The trials of their test. The first call records it, and gives `tell` labels and lines for people.
+/// Returns the trials of the test. The first call records the test, and passes labelled lines of output to `report`.
 pub(crate) fn suite<'a>(
     named: &'a Programs,
     profile: &Profile,
@@ -92,7 +93,7 @@ pub(crate) fn suite<'a>(
         return Ok(suite);
     }
     let save = |har: &str| {
-        // It has the test's passwords.
+        // Only the owner may read the file, because it holds the test's passwords.
         let open = |()| fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(RECORDING);
         match dacapo_harness::secrets::create_directory(".dacapo")
             .and_then(open)
@@ -102,32 +103,33 @@ pub(crate) fn suite<'a>(
             Err(error) => report("note", &format!("cannot save the recording as {RECORDING}: {error}")),
         }
     };
-    // What is wrong with those flags is told when a plan is drawn.
-    let change = |plan: &mut Plan| {
+    // Errors in the flags that `set_timing` reads are reported later, when a plan is drawn.
+    let adjust = |plan: &mut Plan| {
         set_date(named, plan);
-        drop(named.arguments.set_waiting(plan));
+        drop(named.arguments.set_timing(plan));
         plan.pin_images(&named.images());
     };
-    let suite = Suite::learn(runs(named)?, &named.name, profile, &change, report, &save).map_err(Usage::error)?;
+    let suite = Suite::learn(runs(named)?, &named.name, profile, &adjust, report, &save).map_err(Usage::error)?;
     Ok(named.cache.suite.get_or_init(|| suite))
 }
 
-/// Says how far [`suite`] is, once it has begun to run programs.
+/// Describes the progress of [`suite`], once it has begun to run programs.
 pub(crate) fn learning_progress(named: &Programs) -> Option<String> {
     named.cache.runs.get().map(|runs| runs.progress())
 }
 
-/// Has every branch of their test compared with its cold run.
+/// Turns on the comparison of every branch of the test with its cold run.
 pub(crate) fn verify_branches(named: &Programs) -> anyhow::Result<()> {
     runs(named)?.verify_branches();
     Ok(())
 }
 
+/// Returns the shared executor of the test's trials, which the first call creates.
 fn runs(named: &Programs) -> anyhow::Result<Arc<TrialRuns>> {
     if let Some(runs) = named.cache.runs.get() {
         return Ok(Arc::clone(runs));
     }
-    let Setup { programs, recovery, test, .. } = setup(named)?;
+    let Setup { programs, recovery, test, .. } = build_setup(named)?;
     let runs = TrialRuns::of(&programs, recovery, test)?;
     Ok(Arc::clone(named.cache.runs.get_or_init(|| runs)))
 }
@@ -137,12 +139,12 @@ pub(crate) fn visible(named: &Programs, plan: &Plan) -> anyhow::Result<BTreeSet<
     Ok(runs(named)?.visible(plan))
 }
 
-/// A kind of fault that a saved plan has, and that their campaign with this profile leaves out.
+/// Returns a kind of fault that the saved `plan` has, but that a campaign with `profile` leaves out, if there is one.
 pub(crate) fn left_out_of(named: &Programs, plan: &Plan, profile: &Profile) -> anyhow::Result<Option<Family>> {
-    Ok(dacapo_programs::left_out_of(plan, &setup(named)?.programs, profile))
+    Ok(dacapo_programs::left_out_of(plan, &build_setup(named)?.programs, profile))
 }
 
-/// What trials judge: names and sentences.
+/// The properties that trials check, as `(name, description)`.
 pub(crate) fn trial_properties() -> &'static [(&'static str, &'static str)] {
     ALL_TRIAL_PROPERTIES
 }
@@ -153,7 +155,7 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
         return suite(named, profile, &|_, _| {})?.plan(seed).map_err(Usage::error);
     }
     if named.cache.programs.get().is_none() {
-        setup(named)?;
+        build_setup(named)?;
     }
     let programs = named.cache.programs.get().map_or(&[][..], Vec::as_slice);
     let drawn = dacapo_programs::try_draw(scenario, programs, seed, profile).ok_or_else(|| {
@@ -176,28 +178,28 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
     Ok(plan)
 }
 
-/// Gives a new plan the date of the compose files. A saved one keeps its own.
+/// Gives a new plan the date from the compose files. A saved plan keeps its own date.
 fn set_date(named: &Programs, plan: &mut Plan) {
     let mut details = plan.details();
     details.date_us = *named.cache.date_us.get_or_init(|| named.compose_settings().date_us);
     plan.set_details(&details);
 }
 
-/// The properties that are checked only on demand: names and sentences.
+/// The properties that are checked only on demand, as `(name, description)`.
 pub(crate) fn warnings() -> Vec<(&'static str, &'static str)> {
     Warning::ALL.iter().map(|warning| warning.words()).collect()
 }
 
-/// What is checked in every run of programs: names and sentences.
+/// The properties that are checked in every run of programs, as `(name, description)`.
 pub(crate) fn properties() -> &'static [(&'static str, &'static str)] {
     &BUILT_IN_PROPERTIES
 }
 
-/// What compose files say besides their programs.
+/// Reads the settings of the compose files, without fetching any image.
 pub(super) fn compose_settings(named: &Programs) -> ComposeSettings {
     let compose = match named.outline() {
         Ok(compose) => compose,
-        Err(error) => return ComposeSettings { mistake: Some(error.to_string()), ..ComposeSettings::default() },
+        Err(error) => return ComposeSettings { error: Some(error.to_string()), ..ComposeSettings::default() },
     };
     let shape = ShapeArguments {
         customers: None,
@@ -208,10 +210,10 @@ pub(super) fn compose_settings(named: &Programs) -> ComposeSettings {
     ComposeSettings {
         shape,
         has_test: compose.test().is_named(),
-        has_own_keys: compose.has_own_keys(),
+        has_dacapo_keys: compose.has_own_keys(),
         date_us: compose.date_us(),
-        values: compose.notes_on_values(),
-        mistake: None,
+        value_notes: compose.notes_on_values(),
+        error: None,
         files: compose.files().to_vec(),
         links: compose.links().iter().cloned().collect(),
         name: Some(compose.name().to_owned()),
@@ -224,18 +226,19 @@ pub(super) fn compose_settings(named: &Programs) -> ComposeSettings {
 /// The executables of the programs, and their working directories.
 pub(super) fn places(named: &Programs) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let compose = named.compose().ok().flatten().cloned();
-    let programs = programs(&named.arguments, compose.as_ref().map_or(&[], Compose::programs)).unwrap_or_default();
+    let programs = all_programs(&named.arguments, compose.as_ref().map_or(&[], Compose::programs)).unwrap_or_default();
     let (files, folders): (Vec<_>, Vec<_>) = programs.iter().map(Program::places).unzip();
     let servers = compose.iter().flat_map(Compose::servers);
     (files.into_iter().flatten().chain(servers).collect(), folders.into_iter().flatten().collect())
 }
 
-fn setup(named: &Programs) -> anyhow::Result<Setup> {
+fn build_setup(named: &Programs) -> anyhow::Result<Setup> {
     let Programs { name, arguments, workload, .. } = named;
     let compose = named.compose()?.cloned();
-    let mut programs = programs(arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
+    let mut programs =
+        all_programs(arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
     let mut checkers: Vec<Checker> = compose.iter().flat_map(Compose::checkers).copied().collect();
-    let (has_test, test) = (named.has_test(), test(named, compose.as_ref())?);
+    let (has_test, test) = (named.has_test(), build_test(named, compose.as_ref())?);
     if has_test && !arguments.former.is_empty() {
         return Err(Usage::error(
             "the trials of a test have no rolling update; use --former with --workload or --client",
@@ -255,12 +258,12 @@ fn setup(named: &Programs) -> anyhow::Result<Setup> {
     }
     checkers.sort_unstable();
     checkers.dedup();
-    let on_bus = arguments.with_bus.as_ref().map(|_| OnBus::join(named, &mut programs)).transpose()?;
-    arguments.leave_out(&mut programs).map_err(Usage::error)?;
+    let on_bus = arguments.with_bus.as_ref().map(|_| OnBus::add_to(named, &mut programs)).transpose()?;
+    arguments.exclude_faults(&mut programs).map_err(Usage::error)?;
     let without = compose.iter().flat_map(Compose::without).copied();
     let programs: Vec<Program> = programs.into_iter().map(|program| program.without(without.clone())).collect();
     named.cache.programs.get_or_init(|| programs.clone());
-    let lua = |file: &Path| -> anyhow::Result<Box<dyn Scenario>> {
+    let load_lua = |file: &Path| -> anyhow::Result<Box<dyn Scenario>> {
         let workload = Script::read(file).map_err(|error| Usage::error(error.to_string()))?;
         Ok(Box::new(LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
     };
@@ -269,7 +272,7 @@ fn setup(named: &Programs) -> anyhow::Result<Setup> {
         Some(OnBus { workload, services }) => {
             ProgramScenario::of(name, &programs, &checkers, Some(workload)).hosting(services)
         }
-        None => ProgramScenario::of(name, &programs, &checkers, workload.as_deref().map(lua).transpose()?),
+        None => ProgramScenario::of(name, &programs, &checkers, workload.as_deref().map(load_lua).transpose()?),
     };
     if scenario.clients().is_empty() && !(has_workload && checkers.is_empty()) {
         return Err(Usage::error(if checkers.is_empty() {
@@ -278,23 +281,23 @@ fn setup(named: &Programs) -> anyhow::Result<Setup> {
             "a check judges what clients print, and there is none; add --client NAME=COMMAND"
         }));
     }
-    let time = |flag: &str, value: &Option<String>| {
+    let parse_duration = |flag: &str, value: &Option<String>| {
         value.as_deref().map(duration).transpose().map_err(|error| Usage::error(format!("{flag}: {error}")))
     };
-    let settling = time("--settling", &arguments.settling)?.unwrap_or(SETTLING);
-    let recovery = time("--recover-within", &arguments.recover_within)?.or_else(|| compose?.recover_within());
+    let settling = parse_duration("--settling", &arguments.settling)?.unwrap_or(DEFAULT_SETTLING);
+    let recovery = parse_duration("--recover-within", &arguments.recover_within)?.or_else(|| compose?.recover_within());
     let scenario = scenario.forbidding(forbidden.into_iter().collect());
     Ok(Setup { scenario, programs, settling, recovery: recovery.unwrap_or_default(), test })
 }
 
 /// The test as compose files and flags together describe it.
-fn test(named: &Programs, compose: Option<&Compose>) -> anyhow::Result<Test> {
+fn build_test(named: &Programs, compose: Option<&Compose>) -> anyhow::Result<Test> {
     let (arguments, composed) = (&named.arguments, compose.map(|it| it.test().clone()).unwrap_or_default());
-    // Compose files were read with the flag.
+    // If there are compose files, `--test` was already applied when they were read.
     let test = arguments.test.as_deref().filter(|_| compose.is_none()).map_or(composed, Test::new);
     let lists = [&arguments.test_read, &arguments.test_webhook, &arguments.test_ignore];
-    let is_meant = arguments.test.is_some() || lists.iter().any(|list| !list.is_empty());
-    if is_meant && !(test.is_named() && named.has_test()) {
+    let has_test_flags = arguments.test.is_some() || lists.iter().any(|list| !list.is_empty());
+    if has_test_flags && !(test.is_named() && named.has_test()) {
         return Err(Usage::error("no test is named; add --test COMMAND, such as --test \"pytest e2e\""));
     }
     let test = arguments.test_read.iter().fold(test, |test, route| test.read(route));
@@ -302,15 +305,15 @@ fn test(named: &Programs, compose: Option<&Compose>) -> anyhow::Result<Test> {
     Ok(arguments.test_ignore.iter().fold(test, |test, field| test.ignore(field)))
 }
 
-/// The programs of compose files and of flags, as all flags together say.
-fn programs(arguments: &ProgramArguments, composed: &[Program]) -> Result<Vec<Program>, String> {
+/// Returns the programs of the compose files, `--program` and `--client`, with all other flags applied.
+fn all_programs(arguments: &ProgramArguments, composed: &[Program]) -> Result<Vec<Program>, String> {
     if arguments.compose.is_empty() && !arguments.env_file.is_empty() {
         return Err("--env-file has the variables of compose files; add --compose FILE, or use --variable".to_owned());
     }
     let mut programs = composed.to_vec();
     let servers = arguments.program.iter().map(|flag| ("--program", flag));
     for (kind, flag) in servers.chain(arguments.client.iter().map(|flag| ("--client", flag))) {
-        let program = program(kind, flag, arguments)?;
+        let program = parse_program(kind, flag, arguments)?;
         let name = program.name();
         if programs.iter().any(|other| other.name() == name || other.written_name() == name) {
             return Err(format!("{kind} {flag}: there is a program {name} already; for two instances: {name}:2=…"));
@@ -321,36 +324,36 @@ fn programs(arguments: &ProgramArguments, composed: &[Program]) -> Result<Vec<Pr
     Ok(programs)
 }
 
-/// `shop:2=./shop --port 80`
-fn program(kind: &str, flag: &str, others: &ProgramArguments) -> Result<Program, String> {
-    let wrong = |why: &str| format!("{kind} {flag}: {why}; use NAME=COMMAND, such as shop=\"./shop --port 80\"");
-    let (name, text) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
+/// Parses a value of `--program` or `--client`, such as `shop:2=./shop --port 80`. `kind` is the flag's name.
+fn parse_program(kind: &str, flag: &str, others: &ProgramArguments) -> Result<Program, String> {
+    let invalid = |why: &str| format!("{kind} {flag}: {why}; use NAME=COMMAND, such as shop=\"./shop --port 80\"");
+    let (name, text) = flag.split_once('=').ok_or_else(|| invalid("there is no ="))?;
     let (name, instances) = name.split_once(':').unwrap_or((name, "1"));
-    ServiceName::new(name).map_err(|error| wrong(&error.to_string()))?;
-    // It is also the name of hosts.
+    ServiceName::new(name).map_err(|error| invalid(&error.to_string()))?;
+    // The name is also used in host names.
     if !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')) {
-        return Err(wrong("a name has letters, digits, -, _ and ."));
+        return Err(invalid("a name has letters, digits, -, _ and ."));
     }
     let instances = instances.parse().ok().filter(|instances| (1..=INSTANCES_MAX).contains(instances));
-    let instances = instances.ok_or_else(|| wrong(&format!("there can be 1 to {INSTANCES_MAX} instances")))?;
-    let (file, arguments) = command(text, others.directory_of(name)).map_err(wrong)?;
+    let instances = instances.ok_or_else(|| invalid(&format!("there can be 1 to {INSTANCES_MAX} instances")))?;
+    let (file, arguments) = command(text, others.directory_of(name)).map_err(invalid)?;
     let program = try_executable(name, instances, file).map_err(|error| format!("{kind} {name}: {error}"))?;
     Ok(arguments.into_iter().fold(program, Program::argument))
 }
 
-/// The file and the arguments of a command that starts in this directory.
+/// Splits a command that starts in `directory` into its executable and its arguments.
 pub(super) fn command(text: &str, directory: Option<&Path>) -> Result<(PathBuf, Vec<String>), &'static str> {
     let words = shlex::split(text).ok_or("a quotation mark is open")?;
     let (file, arguments) = words.split_first().ok_or("there is no command")?;
-    // As a shell would after `cd`; but what is only in the current directory is found, too.
-    let there = |word: &str| directory.map(|directory| directory.join(word)).filter(|path| path.exists());
-    let file = there(file).filter(|_| file.contains('/')).unwrap_or_else(|| file.into());
-    let arguments = arguments.iter().map(|word| if there(word).is_some() { word.clone() } else { whole(word) });
+    // Paths are resolved as by a shell after `cd`, but a file that exists only in the current directory is found too.
+    let in_dir = |word: &str| directory.map(|directory| directory.join(word)).filter(|path| path.exists());
+    let file = in_dir(file).filter(|_| file.contains('/')).unwrap_or_else(|| file.into());
+    let arguments = arguments.iter().map(|word| if in_dir(word).is_some() { word.clone() } else { absolute(word) });
     Ok((file, arguments.collect()))
 }
 
-/// A simulated program may start elsewhere, so what names a file of the current directory gets its whole path.
-fn whole(argument: &str) -> String {
+/// Makes an argument absolute if it names an existing file, because a simulated program may start in another directory.
+fn absolute(argument: &str) -> String {
     let path = Path::new(argument);
     let path = std::path::absolute(path).ok().filter(|_| path.is_file());
     path.map_or_else(|| argument.to_owned(), |path| path.to_string_lossy().into_owned())
@@ -369,7 +372,7 @@ mod tests {
             port: list(port).into_iter().collect(),
             ..ProgramArguments::default()
         };
-        programs(&arguments, &[]).err().unwrap_or_default()
+        all_programs(&arguments, &[]).err().unwrap_or_default()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The files that programs may read although no flag names them: modules that a script imports, the context of a build.
+//! Finds the files that programs may read although no flag names them, such as imported modules and build contexts.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -8,35 +8,35 @@ use std::{
 
 use super::{
     Programs,
-    files::is_output,
+    files::is_tool_folder,
     ignore_file::{GitIgnoreFiles, IgnoreFile},
     setup,
 };
 
-/// The endings of files that hold code.
-const CODE: [&str; 18] = [
+/// The extensions of source files.
+const CODE_EXTENSIONS: [&str; 18] = [
     "cjs", "class", "dll", "ex", "exs", "jar", "js", "lua", "mjs", "php", "pl", "pm", "py", "rb", "ru", "sh", "sql",
     "ts",
 ];
 
-/// What else is taken from the context of a build, and from folders of templates.
-/// Any other file may hold a secret, and reports are uploaded.
+/// The extensions of templates, which are also collected from build contexts and from folders of templates. Any other
+/// file may hold a secret, and reports are uploaded.
 const TEMPLATES: [&str; 8] = ["css", "ejs", "erb", "hbs", "html", "j2", "jinja", "tmpl"];
 
-const BYTECODE: &str = "__pycache__";
+const PYCACHE: &str = "__pycache__";
 
-/// A program may start in a folder that holds far more than its project. What is nearest comes first.
+/// Limits the scan, because a program may start in a folder that holds far more than its project. It is breadth-first.
 const ENTRIES_MAX: usize = 5_000;
 const BYTES_MAX: u64 = 64 << 20;
 
-/// What lies around programs.
+/// The files near the programs, sorted by whether a report includes them.
 #[derive(Debug, Default)]
 pub(crate) struct Surroundings {
-    /// Code.
+    /// Source files.
     pub(crate) sources: Vec<PathBuf>,
     /// The templates in build contexts, and in folders named `templates` or `views`; and the bytecode of the sources.
     pub(crate) context: Vec<PathBuf>,
-    /// Files and folders that may be private or large.
+    /// Files and folders that are left out, because they may be private or large.
     pub(crate) others: Vec<PathBuf>,
 }
 
@@ -46,30 +46,30 @@ impl Programs {
         setup::places(self).0.into_iter().filter(|file| from_here(file).is_absolute()).collect()
     }
 
-    /// Looks through build contexts, and through the folders of scripts and the working directories below the current one.
+    /// Scans the build contexts, the folders of scripts, and the working directories below the current one.
     pub(crate) fn surroundings(&self) -> Surroundings {
-        let of_scripts = self.started().into_iter().filter(|file| is_code(file));
-        let of_scripts = of_scripts.filter_map(|file| Some(from_here(file.canonicalize().ok()?.parent()?)));
-        let working = setup::places(self).1.into_iter().map(|folder| from_here(&folder)).filter(|it| it.is_relative());
+        let script_dirs = self.files_in_commands().into_iter().filter(|file| is_code(file));
+        let script_dirs = script_dirs.filter_map(|file| Some(from_here(file.canonicalize().ok()?.parent()?)));
+        let workdirs = setup::places(self).1.into_iter().map(|folder| from_here(&folder)).filter(|it| it.is_relative());
         let contexts = self.compose_settings().contexts.into_iter().map(|folder| (from_here(&folder), true));
         let (mut found, mut seen, mut bytes) = (Surroundings::default(), BTreeSet::new(), 0);
-        let mut by_git = GitIgnoreFiles::default();
-        for (root, is_context) in contexts.chain(of_scripts.chain(working).map(|folder| (folder, false))) {
-            let dockerignore = IgnoreFile::of(&fs::read_to_string(root.join(".dockerignore")).unwrap_or_default());
-            let mut open = entries(&root);
-            while let Some(path) = open.pop_front() {
-                if is_output(&path) || !seen.insert(path.clone()) {
+        let mut gitignores = GitIgnoreFiles::default();
+        for (root, is_context) in contexts.chain(script_dirs.chain(workdirs).map(|folder| (folder, false))) {
+            let dockerignore = IgnoreFile::parse(&fs::read_to_string(root.join(".dockerignore")).unwrap_or_default());
+            let mut to_visit = sorted_entries(&root);
+            while let Some(path) = to_visit.pop_front() {
+                if is_tool_folder(&path) || !seen.insert(path.clone()) {
                     continue;
                 }
                 let size = path.metadata().map_or(0, |it| it.len());
-                let is_taken = seen.len() <= ENTRIES_MAX
+                let is_allowed = seen.len() <= ENTRIES_MAX
                     && bytes + size <= BYTES_MAX
-                    && !is_foreign(&path)
-                    && !by_git.has(&path)
+                    && !is_excluded(&path)
+                    && !gitignores.has(&path)
                     && !dockerignore.has(path.strip_prefix(&root).unwrap_or(&path));
-                if is_taken && path.is_dir() {
-                    open.extend(entries(&path));
-                } else if is_taken
+                if is_allowed && path.is_dir() {
+                    to_visit.extend(sorted_entries(&path));
+                } else if is_allowed
                     && (is_code(&path) || (is_context || is_among_templates(&path)) && has_ending(&path, &TEMPLATES))
                     && path.is_file()
                     && fs::File::open(&path).is_ok()
@@ -87,13 +87,13 @@ impl Programs {
     }
 }
 
-/// What Python has compiled of these files. Without it a run would compile them, and so be another run.
+/// Finds the `.pyc` files of these sources. Without them Python would compile the sources, which would change the run.
 fn bytecode_of(sources: &[PathBuf]) -> Vec<PathBuf> {
     let modules: BTreeSet<&PathBuf> = sources.iter().filter(|file| has_ending(file, &["py"])).collect();
     let folders: BTreeSet<&Path> = modules.iter().filter_map(|file| file.parent()).collect();
     let mut bytecode = Vec::new();
     for folder in folders {
-        for file in entries(&folder.join(BYTECODE)) {
+        for file in sorted_entries(&folder.join(PYCACHE)) {
             // Such as `views.cpython-312.pyc`. What pytest compiles has more parts, and no replay runs it.
             let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
             if let [module, _interpreter, "pyc"] = name.split('.').collect::<Vec<_>>()[..]
@@ -108,30 +108,30 @@ fn bytecode_of(sources: &[PathBuf]) -> Vec<PathBuf> {
     bytecode
 }
 
-/// A whole path, relative if it is below the current directory.
+/// Returns an absolute `path` as `./…` if it is below the current directory, and unchanged otherwise.
 pub(super) fn from_here(path: &Path) -> PathBuf {
     Path::new(".").join(path.strip_prefix(std::env::current_dir().unwrap_or_default()).unwrap_or(path))
 }
 
-fn entries(folder: &Path) -> VecDeque<PathBuf> {
+fn sorted_entries(folder: &Path) -> VecDeque<PathBuf> {
     let sorted: BTreeSet<PathBuf> = fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path()).collect();
-    sorted.into_iter().filter(|path| !path.ends_with(BYTECODE)).collect()
+    sorted.into_iter().filter(|path| !path.ends_with(PYCACHE)).collect()
 }
 
 fn is_code(file: &Path) -> bool {
-    file.ends_with("package.json") || has_ending(file, &CODE)
+    file.ends_with("package.json") || has_ending(file, &CODE_EXTENSIONS)
 }
 
 fn is_among_templates(file: &Path) -> bool {
     file.is_relative() && file.iter().any(|folder| folder == "templates" || folder == "views")
 }
 
-fn has_ending(file: &Path, endings: &[&str]) -> bool {
-    file.extension().is_some_and(|own| endings.iter().any(|ending| own == *ending))
+fn has_ending(file: &Path, extensions: &[&str]) -> bool {
+    file.extension().is_some_and(|actual| extensions.iter().any(|ending| actual == *ending))
 }
 
-/// Whether it is hidden, a link that may lead anywhere, or what a tool has installed or built.
-fn is_foreign(path: &Path) -> bool {
+/// Whether `path` is hidden, is a link (which may lead anywhere), or was installed or built by a tool.
+fn is_excluded(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".") || name == "node_modules")
         || path.is_symlink()
         || ["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|mark| path.join(mark).exists())

@@ -1,4 +1,5 @@
-//! An event as a user writes it, in a line or in flags.
+//! Parses and validates an event as a user writes it, in a JSON line or in flags: a *draft*. An *export* is the events of
+//! another Dacapo log, as `dacapo events --json` prints them.
 
 use std::fmt::Write as _;
 
@@ -12,18 +13,18 @@ use sha2::{Digest as _, Sha256};
 
 use super::{PublishArguments, time, warnings::Warning};
 
-/// What a line comes to.
+/// A validated line of input, ready to be published.
 #[derive(Debug)]
 pub(crate) struct Line {
-    /// None for an event from flags.
+    /// The line number, or `None` for an event from flags.
     pub(super) number: Option<u64>,
     pub(super) bytes: usize,
     pub(super) content: Content,
-    /// The version that it names.
+    /// The `version` that the line states.
     pub(super) version: Option<Version>,
-    /// Its position in another log of ours, if it is from one.
+    /// The event's position in the original log, if the line is from an export.
     pub(super) exported_at: Option<Position>,
-    /// When it entered that log, if it is a call.
+    /// When the event entered the original log, if it is an exported call.
     pub(super) called_at: Option<WallTime>,
     pub(super) warnings: Vec<Warning>,
 }
@@ -31,9 +32,9 @@ pub(crate) struct Line {
 #[derive(Debug)]
 pub(super) enum Content {
     Event(NewEvent),
-    /// A declaration, a forgetting or a lifting of another log.
+    /// A declaration of personal fields, a forgetting, or the lifting of one, from another log.
     Personal(Change),
-    /// Another event of a type that only a bus can write.
+    /// Any other event of a type that only a bus can write. It is left out.
     Reserved,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct Draft {
     causation: Value,
     source: Value,
     attributes: Attributes,
-    // What `dacapo events --json` prints of another log.
+    // The remaining fields are those that `dacapo events --json` adds to an exported event.
     v: Data,
     kind: Data,
     position: Data,
@@ -87,17 +88,17 @@ impl Draft {
         })
     }
 
-    /// `source` and `id` are for a draft that names none.
-    pub(crate) fn line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
+    /// Validates the draft. `source` and `id` are the defaults for a draft that has none.
+    pub(crate) fn into_line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
         let (version, exported_at, mut warnings) = (self.version, self.exported_at(), Vec::new());
         let called_at = self.called_at();
         let content = match (self.event_type.as_str().filter(|it| it.starts_with('$')).zip(version), exported_at) {
             (None, _) => {
                 warnings.extend(self.fields_left_out());
-                Content::Event(self.event(source, id, &mut warnings)?)
+                Content::Event(self.into_event(source, id, &mut warnings)?)
             }
             (Some((timer::SET | timer::CANCELLED, _)), Some(_)) => {
-                let event = self.event(source, id, &mut warnings)?;
+                let event = self.into_event(source, id, &mut warnings)?;
                 if event.event_type.as_str() == timer::SET {
                     let sentence = "a timer that is new to this log is imported as history, and will not fire; a backup keeps timers that wait";
                     warnings.push(Warning { about: "imported timers", sentence: sentence.to_owned() });
@@ -105,7 +106,7 @@ impl Draft {
                 Content::Event(event)
             }
             (Some((_, version)), Some(position)) => {
-                let event = self.event(source, id, &mut warnings).ok();
+                let event = self.into_event(source, id, &mut warnings).ok();
                 let change = event.and_then(|it| Change::of(&it.accepted(position, version, WallTime::default())));
                 change.map_or(Content::Reserved, Content::Personal)
             }
@@ -120,7 +121,7 @@ impl Draft {
         Ok(Line { number: None, bytes: 0, content, version, exported_at, called_at, warnings })
     }
 
-    /// When it entered another log of ours, if it is a call from one.
+    /// Returns when the event entered the original log, if it is an exported call.
     pub(super) fn called_at(&self) -> Option<WallTime> {
         self.event_type.as_str()?.strip_prefix(CALL_REQUESTED)?;
         self.exported_at()?;
@@ -128,28 +129,28 @@ impl Draft {
     }
 
     /// Whether `v` and `kind` are those that `--json` puts around an event.
-    fn is_printed(&self) -> bool {
+    fn has_json_envelope(&self) -> bool {
         self.kind.as_str() == "\"event\"" && self.v.to::<u32>().is_ok()
     }
 
     /// Its position, if it is an event as `dacapo events --json` prints it, or as a bus sends it.
     fn exported_at(&self) -> Option<Position> {
-        let is_whole =
+        let is_complete =
             [&self.id, &self.source, &self.correlation].iter().all(|it| it.is_string()) && self.time.is_u64();
-        (self.version.is_some() && (is_whole || self.is_printed())).then(|| self.position.to().ok())?
+        (self.version.is_some() && (is_complete || self.has_json_envelope())).then(|| self.position.to().ok())?
     }
 
-    /// A user's own fields with the names of those of an export.
+    /// Warns if the user has put data into `position`, `kind` or `v`, which only an export may use.
     fn fields_left_out(&self) -> Option<Warning> {
         let is_exported = self.exported_at().is_some();
-        let is_printed = is_exported && self.is_printed();
+        let is_printed = is_exported && self.has_json_envelope();
         let all = [
             ("`position`", &self.position, is_exported),
             ("`kind`", &self.kind, is_printed),
             ("`v`", &self.v, is_printed),
         ];
-        let own = all.iter().filter(|(_, value, is_ours)| !is_ours && value.as_str() != "null");
-        let names: Vec<&str> = own.map(|(name, ..)| *name).collect();
+        let users_fields = all.iter().filter(|(_, value, is_ours)| !is_ours && value.as_str() != "null");
+        let names: Vec<&str> = users_fields.map(|(name, ..)| *name).collect();
         (!names.is_empty()).then(|| Warning {
             about: "fields that are left out",
             sentence: format!(
@@ -159,28 +160,28 @@ impl Draft {
         })
     }
 
-    fn event(
+    fn into_event(
         self,
         source: &Source,
         id: impl FnOnce() -> String,
         warnings: &mut Vec<Warning>,
     ) -> Result<NewEvent, String> {
         let is_exported = self.exported_at().is_some();
-        let event_type: EventType = name("type", self.event_type)?.ok_or("`type` is missing")?;
-        let key: Key = name("key", self.key)?.ok_or("`key` is missing")?;
-        let id: EventId = name("id", self.id)?.unwrap_or_else(|| EventId::of(id()));
+        let event_type: EventType = parse_field("type", self.event_type)?.ok_or("`type` is missing")?;
+        let key: Key = parse_field("key", self.key)?.ok_or("`key` is missing")?;
+        let id: EventId = parse_field("id", self.id)?.unwrap_or_else(|| EventId::of(id()));
         let mut event = NewEvent::new(id, event_type, key, self.data).with_expectation(self.expectation);
-        event.source = Some(name("source", self.source)?.unwrap_or_else(|| source.clone()));
-        event.causation = name("causation", self.causation)?;
-        // Otherwise it would get that of whatever line begins its batch.
-        let own = event.causation.is_none().then(|| CorrelationId::of(event.id.clone()));
-        event.correlation = name("correlation", self.correlation)?.or(own);
-        event.attributes = match (text("time", self.time)?, self.attributes.get("time")) {
+        event.source = Some(parse_field("source", self.source)?.unwrap_or_else(|| source.clone()));
+        event.causation = parse_field("causation", self.causation)?;
+        // Without a correlation of its own, the event would get that of whichever line begins its batch.
+        let default = event.causation.is_none().then(|| CorrelationId::of(event.id.clone()));
+        event.correlation = parse_field("correlation", self.correlation)?.or(default);
+        event.attributes = match (text_field("time", self.time)?, self.attributes.get("time")) {
             (Some(time), None) => {
-                self.attributes.with("time", &time::read(&time, warnings)?).map_err(|error| error.to_string())?
+                self.attributes.with("time", &time::parse(&time, warnings)?).map_err(|error| error.to_string())?
             }
-            // In an export, `time` is only when the other bus has accepted the event.
-            (Some(time), Some(kept)) if time != kept && !is_exported => {
+            // In an export, `time` is only the time at which the other bus accepted the event.
+            (Some(time), Some(attribute)) if time != attribute && !is_exported => {
                 let sentence =
                     "`time` is left out, since `attributes` has another; put one of them into `data`".to_owned();
                 warnings.push(Warning { about: "lines with two times", sentence });
@@ -195,8 +196,8 @@ impl Draft {
     }
 }
 
-/// The id of a line that has none. Those of a file ascend, which a store indexes fastest.
-pub(super) fn id_of(ordinal: u64, source: &Source, line: &str) -> String {
+/// Derives the id of a line that has none. The ids within a file ascend, which is fastest for a store to index.
+pub(super) fn derive_id(ordinal: u64, source: &Source, line: &str) -> String {
     let digest = Sha256::new().chain_update(source.as_str()).chain_update([0]).chain_update(line).finalize();
     digest[..16].iter().fold(format!("{ordinal:010}-"), |mut id, byte| {
         let _ = write!(id, "{byte:02x}");
@@ -204,7 +205,7 @@ pub(super) fn id_of(ordinal: u64, source: &Source, line: &str) -> String {
     })
 }
 
-fn text(field: &str, value: Value) -> Result<Option<String>, String> {
+fn text_field(field: &str, value: Value) -> Result<Option<String>, String> {
     match value {
         Value::Null => Ok(None),
         Value::String(text) => Ok(Some(text)),
@@ -213,8 +214,8 @@ fn text(field: &str, value: Value) -> Result<Option<String>, String> {
     }
 }
 
-fn name<T: TryFrom<String, Error: std::fmt::Display>>(field: &str, value: Value) -> Result<Option<T>, String> {
-    text(field, value)?.map(T::try_from).transpose().map_err(|error| format!("`{field}`: {error}"))
+fn parse_field<T: TryFrom<String, Error: std::fmt::Display>>(field: &str, value: Value) -> Result<Option<T>, String> {
+    text_field(field, value)?.map(T::try_from).transpose().map_err(|error| format!("`{field}`: {error}"))
 }
 
 #[cfg(test)]
@@ -222,7 +223,7 @@ mod tests {
     use super::*;
 
     fn event(line: &str) -> Result<NewEvent, String> {
-        Draft::of_line(line)?.event(&Source::of("me"), || "made".to_owned(), &mut Vec::new())
+        Draft::of_line(line)?.into_event(&Source::of("me"), || "made".to_owned(), &mut Vec::new())
     }
 
     #[test]
@@ -251,6 +252,6 @@ mod tests {
 
     #[test]
     fn the_id_of_a_line_never_changes() {
-        assert_eq!(id_of(3, &Source::of("publish"), "{}"), "0000000003-5eb8fa83a6a0ea16cf2a63b7f7acfd1a");
+        assert_eq!(derive_id(3, &Source::of("publish"), "{}"), "0000000003-5eb8fa83a6a0ea16cf2a63b7f7acfd1a");
     }
 }

@@ -1,40 +1,40 @@
-//! The lines of a text of any length, as editors save it: with a byte-order mark, in UTF-16, with any line end.
+//! Streams the lines of a text of any length. It may have a byte-order mark, be in UTF-16, and use any line ending.
 
 use std::io::{self, BufRead as _, BufReader, Read};
 
 use dacapo_core::text_file::{self, NotText};
 use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
 
-/// It is above what a bus takes as one event.
+/// This limit is above the size of the largest event that a bus accepts.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// Each line that is not empty, trimmed, with its number.
+/// An iterator over the non-empty lines, each trimmed and with its line number.
 pub(crate) struct Lines<R> {
     input: BufReader<DecodeReaderBytes<R, Vec<u8>>>,
     number: u64,
-    is_after_return: bool,
+    is_after_cr: bool,
 }
 
 impl<R: Read> Lines<R> {
     pub(crate) fn of(input: R) -> Self {
         let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input);
-        Self { input: BufReader::new(decoded), number: 0, is_after_return: false }
+        Self { input: BufReader::new(decoded), number: 0, is_after_cr: false }
     }
 
-    fn bytes(&mut self) -> io::Result<Option<Vec<u8>>> {
+    fn raw_line(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut line = Vec::new();
         loop {
             let chunk = self.input.fill_buf()?;
             if chunk.is_empty() {
                 return Ok(Some(line).filter(|line| !line.is_empty()));
             }
-            if std::mem::take(&mut self.is_after_return) && chunk[0] == b'\n' {
+            if std::mem::take(&mut self.is_after_cr) && chunk[0] == b'\n' {
                 self.input.consume(1);
                 continue;
             }
             let end = chunk.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
             line.extend_from_slice(&chunk[..end.unwrap_or(chunk.len())]);
-            self.is_after_return = end.is_some_and(|end| chunk[end] == b'\r');
+            self.is_after_cr = end.is_some_and(|end| chunk[end] == b'\r');
             let used = end.map_or(chunk.len(), |end| end + 1);
             self.input.consume(used);
             if line.len() > LINE_BYTES_MAX {
@@ -53,7 +53,7 @@ impl<R: Read> Iterator for Lines<R> {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             self.number += 1;
-            let text = self.bytes().transpose()?.map_err(|error| error.to_string()).and_then(|bytes| text(&bytes));
+            let text = self.raw_line().transpose()?.map_err(|error| error.to_string()).and_then(|bytes| text(&bytes));
             if text.as_deref() != Ok("") {
                 return Some((self.number, text));
             }
@@ -61,7 +61,7 @@ impl<R: Read> Iterator for Lines<R> {
     }
 }
 
-/// Files that were joined have a mark before a line, too.
+/// Decodes and trims a line. In concatenated files, any line may begin with a byte-order mark.
 fn text(bytes: &[u8]) -> Result<String, String> {
     match text_file::decode(bytes) {
         Ok(text) => Ok(text.trim().to_owned()),

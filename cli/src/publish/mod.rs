@@ -1,4 +1,4 @@
-//! `dacapo publish`: one event from flags, or the JSON Lines of a file, in their order and once each.
+//! `dacapo publish`: publishes one event given by flags, or the JSON Lines of a file, in order and exactly once each.
 
 mod calls;
 pub(crate) mod draft;
@@ -25,7 +25,7 @@ use self::{
     calls::CallWarning,
     draft::{Draft, Line},
     lines::Lines,
-    order::Order,
+    order::OrderChecker,
     publisher::Publisher,
 };
 use crate::{
@@ -36,7 +36,7 @@ use crate::{
     terminal::{Terminal, grouped},
 };
 
-/// A batch is sent when it has so many events or bytes, or when no further line comes for so long.
+/// A batch is sent when it reaches either of these sizes, or when no further line arrives within `LINGER`.
 const BATCH_EVENTS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 const LINGER: Duration = Duration::from_millis(20);
@@ -87,25 +87,26 @@ pub(crate) struct PublishArguments {
 pub(crate) fn run(terminal: &Terminal, arguments: &PublishArguments) -> anyhow::Result<Exit> {
     let source = Source::new(arguments.source.clone()).map_err(|error| Usage::error(format!("--source: {error}")))?;
     let bus = arguments.client.bus(&arguments.bus.clone().unwrap_or_else(|| default_bus("http")))?;
-    let (mut publisher, watch) = (Publisher::new(terminal, bus)?, Stopwatch::start());
-    let ended = if arguments.event_type.is_some() {
-        let line = Draft::of_flags(arguments).and_then(|draft| draft.line(&source, fresh_id)).map_err(Usage::error)?;
+    let (mut publisher, stopwatch) = (Publisher::new(terminal, bus)?, Stopwatch::start());
+    let result = if arguments.event_type.is_some() {
+        let line =
+            Draft::of_flags(arguments).and_then(|draft| draft.into_line(&source, fresh_id)).map_err(Usage::error)?;
         publisher.send(&[line]).map(|()| Exit::Passed)
     } else {
         let mut call_warning = CallWarning::default();
         if let Some(path) = &arguments.file {
             call_warning.before_file(terminal, path);
         }
-        send_all(&mut publisher, terminal, &read(open(arguments)?, source), call_warning)
+        send_all(&mut publisher, terminal, &spawn_reader(open_input(arguments)?, source), call_warning)
     };
     publisher.finish();
-    if ended.is_ok() || publisher.receipts.last.is_some() {
-        publisher.receipts.print(terminal, watch.elapsed());
+    if result.is_ok() || publisher.receipts.last.is_some() {
+        publisher.receipts.print(terminal, stopwatch.elapsed());
     }
-    if matches!(ended, Ok(Exit::Interrupted)) {
+    if matches!(result, Ok(Exit::Interrupted)) {
         terminal.aside("interrupted; run it again with the same lines to go on, and nothing is doubled");
     }
-    ended
+    result
 }
 
 fn fresh_id() -> String {
@@ -113,7 +114,7 @@ fn fresh_id() -> String {
     format!("publish-{}-{}", world.clock.now().wall.0, std::process::id())
 }
 
-fn open(arguments: &PublishArguments) -> anyhow::Result<Box<dyn Read + Send>> {
+fn open_input(arguments: &PublishArguments) -> anyhow::Result<Box<dyn Read + Send>> {
     match &arguments.file {
         Some(path) if path.as_os_str() != "-" => match File::open(path) {
             Ok(file) => Ok(Box::new(file)),
@@ -126,26 +127,26 @@ fn open(arguments: &PublishArguments) -> anyhow::Result<Box<dyn Read + Send>> {
     }
 }
 
-/// The events of the lines, up to the first that is bad. A thread reads them, since a pipe may keep it waiting.
-fn read(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<Line, String>> {
-    let (events, received) = mpsc::sync_channel(BATCH_EVENTS);
+/// Parses the lines up to the first bad one, and yields their events. This runs on a thread, because a pipe may block.
+fn spawn_reader(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<Line, String>> {
+    let (sender, receiver) = mpsc::sync_channel(BATCH_EVENTS);
     thread::spawn(move || {
-        let mut order = Order::default();
-        // Empty lines do not count, so that they change no id.
+        let mut order = OrderChecker::default();
+        // `ordinal` does not count empty lines, so that they change no id.
         for (ordinal, (number, text)) in (1..).zip(Lines::of(input)) {
-            let read = text.and_then(|text| {
-                let line = Draft::of_line(&text)?.line(&source, || draft::id_of(ordinal, &source, &text))?;
+            let parsed = text.and_then(|text| {
+                let line = Draft::of_line(&text)?.into_line(&source, || draft::derive_id(ordinal, &source, &text))?;
                 let mut line = Line { number: Some(number), bytes: text.len(), ..line };
                 order.check(&mut line);
                 Ok(line)
             });
-            let is_bad = read.is_err();
-            if events.send(read.map_err(|why| format!("line {number}: {why}"))).is_err() || is_bad {
+            let is_bad = parsed.is_err();
+            if sender.send(parsed.map_err(|why| format!("line {number}: {why}"))).is_err() || is_bad {
                 return;
             }
         }
     });
-    received
+    receiver
 }
 
 fn send_all(
@@ -155,7 +156,7 @@ fn send_all(
     mut call_warning: CallWarning,
 ) -> anyhow::Result<Exit> {
     let (interrupt, mut since_progress) = (Interrupt::listen()?, Stopwatch::start());
-    while !interrupt.asked() {
+    while !interrupt.is_set() {
         let (mut batch, mut bytes, mut end) = (Vec::new(), 0, None);
         while batch.len() < BATCH_EVENTS && bytes < BATCH_BYTES && end.is_none() {
             match events.recv_timeout(LINGER) {

@@ -1,4 +1,5 @@
-//! What only the sequence of lines shows: versions out of order, and declarations that are late or may be missing.
+//! Warns of what only the sequence of lines shows: versions out of order, and declarations of personal fields that come
+//! late or may be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +10,21 @@ use super::{
     warnings::Warning,
 };
 
-/// Keys and types that are remembered. The versions of further keys are still compared with their receipts.
+/// At most this many keys and types are remembered. The versions of further keys are still compared with their receipts.
 const REMEMBERED_MAX: usize = 1_000_000;
 
 #[derive(Default)]
-pub(super) struct Order {
-    versions: BTreeMap<Key, Version>,
-    /// Of an export: how far it has come, and the types that have had events, and declarations.
+pub(super) struct OrderChecker {
+    last_versions: BTreeMap<Key, Version>,
+    /// The remaining fields track an export: its last position, whether it skips any, and its types with events or declarations.
     position: Position,
     has_gap: bool,
     published: BTreeSet<EventType>,
     declared: BTreeSet<EventType>,
 }
 
-impl Order {
-    /// Adds to the warnings of the next line.
+impl OrderChecker {
+    /// Checks the next line, and adds to its warnings.
     pub(super) fn check(&mut self, line: &mut Line) {
         let mut warn = |about, sentence| line.warnings.push(Warning { about, sentence });
         if let Some(position) = line.exported_at {
@@ -34,8 +35,8 @@ impl Order {
             Content::Event(event) => {
                 let (key, event_type) = (&event.key, &event.event_type);
                 if let Some(version) = line.version
-                    && (self.versions.len() < REMEMBERED_MAX || self.versions.contains_key(key))
-                    && let Some(before) = self.versions.insert(key.clone(), version).filter(|it| *it >= version)
+                    && (self.last_versions.len() < REMEMBERED_MAX || self.last_versions.contains_key(key))
+                    && let Some(before) = self.last_versions.insert(key.clone(), version).filter(|it| *it >= version)
                 {
                     let sentence = format!(
                         "version {version} of {key} comes after version {before}, and the log keeps the order of the \

@@ -1,4 +1,5 @@
-//! Carries the declarations, forgettings and liftings of an export over to this log, once each.
+//! Carries an export's changes to personal data over to this log, once each: declarations of personal fields, forgettings
+//! of persons, and liftings of forgettings.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,29 +16,29 @@ use serde_json::{Value, json};
 
 use super::warnings::Warning;
 
-/// Persons that a warning names.
+/// A warning names at most this many persons.
 const NAMED_MAX: usize = 10;
 
 #[derive(Default)]
-pub(super) struct Personal {
-    /// That of this log, and how far it is read.
+pub(super) struct PersonalChanges {
+    /// This log's declarations and forgettings, as read up to `cursor`.
     book: Book,
-    read: Option<Position>,
-    /// How often this log has each change, as JSON, beyond the lines so far. To repeat a forgetting that was lifted would
-    /// delete the values that came after it.
+    cursor: Option<Position>,
+    /// For each change (as JSON), how many of its occurrences in this log no line has matched yet. A matched change is not
+    /// repeated, because repeating a forgetting that was lifted would delete the values that came after it.
     unmatched: BTreeMap<String, u64>,
-    /// Those who are forgotten after the lines so far, unless there was a warning.
+    /// The persons who are forgotten according to the lines so far, except for changes that only caused a warning.
     forgotten: BTreeSet<Key>,
 }
 
-impl Personal {
+impl PersonalChanges {
     /// Whether this log is known to have personal fields.
     pub(super) fn is_declared(&self) -> bool {
         !self.book.is_empty()
     }
 
-    /// Returns a warning if it is not carried over. The lines before it are at the positions `imported`.
-    pub(super) async fn carry(
+    /// Carries `change` over, or returns a warning if it cannot. `imported` holds the positions of the lines before it.
+    pub(super) async fn carry_over(
         &mut self,
         bus: &Client,
         change: &Change,
@@ -60,33 +61,33 @@ impl Personal {
                     rule.fields.join(", ")
                 ),
             ),
-            Change::Forgotten(persons) => ("forgettings", not_forgotten(persons, &why)),
+            Change::Forgotten(persons) => ("forgettings", forgetting_warning(persons, &why)),
             Change::Lifted(persons) => (
                 "liftings",
-                format!("the forgetting of {} is not lifted: {why}; see `dacapo forget --lift`", named(persons)),
+                format!("the forgetting of {} is not lifted: {why}; see `dacapo forget --lift`", name_list(persons)),
             ),
         };
         Ok(Some(Warning { about, sentence }))
     }
 
-    /// Says so if this log stores values of persons who are forgotten at the end of the export.
+    /// Returns a warning if this log stores values of persons who are forgotten at the end of the export.
     pub(super) fn finish(&mut self) -> Option<String> {
         for person in self.book.forgotten() {
             self.forgotten.remove(person);
         }
-        let left = Vec::from_iter(std::mem::take(&mut self.forgotten));
-        (!left.is_empty()).then(|| not_forgotten(&left, "this log has lifted it"))
+        let remaining = Vec::from_iter(std::mem::take(&mut self.forgotten));
+        (!remaining.is_empty()).then(|| forgetting_warning(&remaining, "this log has lifted it"))
     }
 
-    /// Returns false if it could delete the values of a namesake.
+    /// Applies `change` unless the log has it. Returns false if it could delete the values of another person with that key.
     async fn commit(
         &mut self,
         bus: &Client,
         change: &Change,
         imported: Option<RangeInclusive<Position>>,
     ) -> Result<bool, ClientError> {
-        self.read_on(bus).await?;
-        // Two declarations may look alike and hold on other keys, so only the book tells whether one is needed.
+        self.catch_up(bus).await?;
+        // Two declarations may look alike but apply to different keys, so only the book shows whether one is needed.
         if matches!(change, Change::Declared(_)) || !self.take_match(change) {
             match change {
                 Change::Declared(rule) if self.book.covers(rule) => {}
@@ -94,10 +95,10 @@ impl Personal {
                     _ = bus.call::<Value>(Method::Post, &["v1", "personal"], &json!(rule)).await?;
                 }
                 _ if self.has_other_values(bus, imported).await? => return Ok(false),
-                // The export names the copies that its search has found.
+                // No search is needed, because the export names the copies that the original search found.
                 Change::Forgotten(persons) => {
-                    let asked = json!({ "persons": persons, "search": false });
-                    bus.call::<Value>(Method::Post, &["v1", "forgotten"], &asked).await?;
+                    let body = json!({ "persons": persons, "search": false });
+                    bus.call::<Value>(Method::Post, &["v1", "forgotten"], &body).await?;
                 }
                 Change::Lifted(persons) => {
                     for person in persons {
@@ -105,7 +106,7 @@ impl Personal {
                     }
                 }
             }
-            self.read_on(bus).await?;
+            self.catch_up(bus).await?;
             self.take_match(change);
         }
         match change {
@@ -116,26 +117,27 @@ impl Personal {
         Ok(true)
     }
 
+    /// Consumes one unmatched occurrence of `change`. Returns false if there is none.
     fn take_match(&mut self, change: &Change) -> bool {
-        let Some(times @ 1..) = self.unmatched.get_mut(&json!(change).to_string()) else { return false };
-        *times -= 1;
+        let Some(count @ 1..) = self.unmatched.get_mut(&json!(change).to_string()) else { return false };
+        *count -= 1;
         true
     }
 
-    async fn read_on(&mut self, bus: &Client) -> Result<(), ClientError> {
+    async fn catch_up(&mut self, bus: &Client) -> Result<(), ClientError> {
         loop {
-            let page = bus.query(&Query { cursor: self.read, ..Book::query() }).await?;
+            let page = bus.query(&Query { cursor: self.cursor, ..Book::query() }).await?;
             for change in page.events.into_iter().filter_map(|event| self.book.apply(&event.into())) {
                 *self.unmatched.entry(json!(change).to_string()).or_default() += 1;
             }
-            self.read = page.next.or(Some(page.position));
+            self.cursor = page.next.or(Some(page.position));
             if page.next.is_none() {
                 return Ok(());
             }
         }
     }
 
-    /// Whether an event with personal fields stands before or behind those of the lines.
+    /// Whether this log has an event with personal fields before or after the positions of the imported lines.
     async fn has_other_values(
         &self,
         bus: &Client,
@@ -154,14 +156,14 @@ impl Personal {
     }
 }
 
-fn not_forgotten(persons: &[Key], why: &str) -> String {
+fn forgetting_warning(persons: &[Key], why: &str) -> String {
     format!(
         "the forgetting of {} is not carried over: {why}; if it holds for this log too, run `dacapo forget`",
-        named(persons)
+        name_list(persons)
     )
 }
 
-fn named(persons: &[Key]) -> String {
+fn name_list(persons: &[Key]) -> String {
     let names: Vec<&str> = persons.iter().filter(|it| !is_handle(it)).map(Key::as_str).collect();
     match names.len() {
         0 => "the copies of a person's values".to_owned(),

@@ -8,15 +8,15 @@ use serde::Serialize;
 
 use super::{
     draft::{Content, Line},
-    personal::Personal,
-    warnings::{Warnings, place},
+    personal::PersonalChanges,
+    warnings::{Warnings, line_prefix},
 };
 use crate::{
     exit::Usage,
     terminal::{Terminal, count, grouped, span},
 };
 
-/// What has become of the lines so far.
+/// Counts what has happened to the lines so far.
 #[derive(Default, Serialize)]
 pub(crate) struct Receipts {
     accepted: u64,
@@ -31,7 +31,7 @@ pub(crate) struct Receipts {
 pub(crate) struct Publisher<'a> {
     runtime: tokio::runtime::Runtime,
     bus: Client,
-    personal: Personal,
+    personal: PersonalChanges,
     warnings: Warnings<'a>,
     pub(crate) receipts: Receipts,
 }
@@ -48,20 +48,20 @@ impl<'a> Publisher<'a> {
         for line in lines {
             let Content::Event(event) = &line.content else {
                 self.publish(&std::mem::take(&mut batch))?;
-                self.warn_of(line);
+                self.report_warnings(line);
                 match &line.content {
-                    Content::Personal(change) => self.carry(line, change)?,
+                    Content::Personal(change) => self.carry_over(line, change)?,
                     _ => self.receipts.left_out += 1,
                 }
                 continue;
             };
             batch.push((line, event));
-            // A kept answer is about all persons of its batch, so it goes with the events of its request alone.
+            // A stored response counts as data of all persons in its batch, so it is sent with only the events of its request.
             if self.personal.is_declared() && event.event_type.as_str() == REQUEST_ANSWERED {
                 let emitted = event.data.to::<Answered>().ok().and_then(|it| it.request).map_or(0, |it| it.emitted);
-                let own = batch.split_off((batch.len() - 1).saturating_sub(emitted as usize));
+                let request_events = batch.split_off((batch.len() - 1).saturating_sub(emitted as usize));
                 self.publish(&std::mem::take(&mut batch))?;
-                self.publish(&own)?;
+                self.publish(&request_events)?;
             }
         }
         self.publish(&batch)
@@ -75,39 +75,39 @@ impl<'a> Publisher<'a> {
         self.receipts.warnings = self.warnings.finish();
     }
 
-    fn warn_of(&mut self, line: &Line) {
+    fn report_warnings(&mut self, line: &Line) {
         for warning in &line.warnings {
             self.warnings.warn(line.number, warning.about, &warning.sentence);
         }
     }
 
-    fn carry(&mut self, line: &Line, change: &Change) -> anyhow::Result<()> {
+    fn carry_over(&mut self, line: &Line, change: &Change) -> anyhow::Result<()> {
         let imported = self.receipts.first.zip(self.receipts.last).map(|(first, last)| first..=last);
-        match self.runtime.block_on(self.personal.carry(&self.bus, change, imported)) {
+        match self.runtime.block_on(self.personal.carry_over(&self.bus, change, imported)) {
             Ok(None) => self.receipts.personal += 1,
             Ok(Some(warning)) => {
                 self.receipts.left_out += 1;
                 self.warnings.warn(line.number, warning.about, &warning.sentence);
             }
-            Err(error) => anyhow::bail!("{}{error}", place(line.number)),
+            Err(error) => anyhow::bail!("{}{error}", line_prefix(line.number)),
         }
         Ok(())
     }
 
-    /// The bus takes all of a batch or none. One that it refuses is halved, which finds the line that is at fault, or the
-    /// line at which an earlier run has stopped.
+    /// The bus accepts all of a batch or none of it. A refused batch is split in half, which finds the faulty line, or the
+    /// line at which an earlier run stopped.
     fn publish(&mut self, batch: &[(&Line, &NewEvent)]) -> anyhow::Result<()> {
         let Some(&(line, event)) = batch.first() else { return Ok(()) };
         let events: Vec<NewEvent> = batch.iter().map(|(_, event)| (*event).clone()).collect();
-        let place = place(line.number);
+        let prefix = line_prefix(line.number);
         match self.runtime.block_on(self.bus.publish_all(events)) {
             Ok(receipts) => {
                 for ((line, event), receipt) in batch.iter().zip(receipts) {
                     self.receipts.add(receipt.position, receipt.is_duplicate);
-                    self.warn_of(line);
-                    if let Some(named) = line.version.filter(|named| *named != receipt.version) {
+                    self.report_warnings(line);
+                    if let Some(stated) = line.version.filter(|stated| *stated != receipt.version) {
                         let sentence = format!(
-                            "its `version` is {named}, but it is version {} of {} in this log; check that no line is \
+                            "its `version` is {stated}, but it is version {} of {} in this log; check that no line is \
                              missing or out of order, and put a version of your own into `data`",
                             receipt.version, event.key
                         );
@@ -121,7 +121,7 @@ impl<'a> Publisher<'a> {
                 self.publish(earlier).and_then(|()| self.publish(later))
             }
             Err(ClientError::Inconsistent { key, head, .. }) => {
-                Err(Usage::error(format!("{place}the expectation does not hold: {key} is at version {head}")))
+                Err(Usage::error(format!("{prefix}the expectation does not hold: {key} is at version {head}")))
             }
             Err(ClientError::Refused { reason: Refusal::UnknownCause | Refusal::CauseOfOtherCorrelation, .. })
                 if line.exported_at.is_some()
@@ -132,9 +132,9 @@ impl<'a> Publisher<'a> {
                 self.publish(&[(line, &NewEvent { causation: None, ..event.clone() })])
             }
             Err(ClientError::Refused { message, .. }) => {
-                Err(Usage::error(format!("{place}the bus refuses the event: {message}")))
+                Err(Usage::error(format!("{prefix}the bus refuses the event: {message}")))
             }
-            Err(error) => Err(anyhow::anyhow!("{place}{error}")),
+            Err(error) => Err(anyhow::anyhow!("{prefix}{error}")),
         }
     }
 }

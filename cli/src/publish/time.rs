@@ -1,4 +1,4 @@
-//! The time of a line, as exports write it.
+//! Parses the `time` of a line, in the formats that other systems export.
 
 use std::ops::Range;
 
@@ -15,15 +15,15 @@ const MICROSECONDS_MIN: u64 = 100_000_000_000_000;
 /// The years 2000 to 2099, in microseconds.
 const CENTURY: Range<u64> = 946_684_800_000_000..4_102_444_800_000_000;
 
-/// Finer units: how many make a microsecond, and their count in 1970. No number is in the [`CENTURY`] in two of them.
+/// Finer units, as `(name, units per microsecond, value at the start of 1970)`. No number is in [`CENTURY`] in two of them.
 const UNITS: [(&str, u64, u64); 3] = [
     ("ticks of 100 ns since 1970", 10, 0),
     ("ticks of 100 ns since the year 1", 10, 621_355_968_000_000_000),
     ("nanoseconds since 1970", 1_000, 0),
 ];
 
-/// The time in RFC 3339. A number that is too large for microseconds gets a warning.
-pub(super) fn read(written: &str, warnings: &mut Vec<Warning>) -> Result<String, String> {
+/// Converts a time to RFC 3339. A number that is too large for microseconds has its unit guessed, and gets a warning.
+pub(super) fn parse(written: &str, warnings: &mut Vec<Warning>) -> Result<String, String> {
     let plain = rfc3339(written)?;
     let Some(number) = written.parse::<u64>().ok().filter(|number| *number >= CENTURY.end) else { return Ok(plain) };
     let fitting = UNITS.into_iter().find_map(|(unit, per_us, in_1970)| {
@@ -36,16 +36,16 @@ pub(super) fn read(written: &str, warnings: &mut Vec<Warning>) -> Result<String,
     Ok(time)
 }
 
-/// A time in RFC 3339 stays as it is written.
+/// Converts a date or a number of microseconds to RFC 3339. A time that is in RFC 3339 already is kept as it is.
 fn rfc3339(written: &str) -> Result<String, String> {
     let text = &with_full_zone(written).unwrap_or_else(|| written.to_owned());
-    // The calendar begins in 1970, and repeats itself after 400 years.
-    let later = || {
+    // `calendar` cannot parse dates before 1970. It repeats every 400 years, so such a date is validated in a later year.
+    let parse_shifted = || {
         let (year, rest) = text.split_at_checked(4)?;
         calendar::parse(&format!("{}{rest}", 2_000 + year.parse::<u16>().ok()? % 400))
             .filter(|it| it.form == TimeForm::Rfc3339)
     };
-    match calendar::parse(text).or_else(later) {
+    match calendar::parse(text).or_else(parse_shifted) {
         Some(parsed) if parsed.form == TimeForm::Rfc3339 => Ok(text.replace(' ', "T")),
         Some(parsed) if parsed.form == TimeForm::Relaxed || parsed.time.0 >= MICROSECONDS_MIN => {
             Ok(calendar::rfc3339_micros(parsed.time))
@@ -56,7 +56,7 @@ fn rfc3339(written: &str) -> Result<String, String> {
     }
 }
 
-/// Rewrites the zones of exports: PostgreSQL's `+01`, `strftime`'s `+0100`, `UTC`, and a space before any of them.
+/// Converts other spellings of a zone to RFC 3339: PostgreSQL's `+01`, `strftime`'s `+0100`, `UTC`, and a space before them.
 fn with_full_zone(text: &str) -> Option<String> {
     let clock = text.find(':')?;
     let (local, zone) = text.split_at(clock + text[clock..].find(['+', '-', 'U'])?);
@@ -98,7 +98,7 @@ mod tests {
             ("4102444800000000", "2100-01-01", 1),
         ] {
             let mut warnings = Vec::new();
-            assert_eq!(read(written, &mut warnings), Ok(format!("{day}T00:00:00.000000Z")));
+            assert_eq!(parse(written, &mut warnings), Ok(format!("{day}T00:00:00.000000Z")));
             assert_eq!(warnings.len(), warns, "{written}");
         }
     }

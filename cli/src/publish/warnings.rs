@@ -1,15 +1,15 @@
-//! What `publish` says about lines that do not enter the log as they are written.
+//! The warnings of `publish` about lines that do not enter the log as they are written.
 
 use std::collections::BTreeMap;
 
 use crate::terminal::{Terminal, bad, count};
 
-/// Warnings of one kind that are printed. Further ones are counted.
+/// At most this many warnings of one kind are printed. Further ones are only counted.
 const SHOWN_MAX: u64 = 3;
 
 #[derive(Debug)]
 pub(super) struct Warning {
-    /// Its kind, as the words after "warnings about".
+    /// The kind of warning, worded to follow "warnings about".
     pub(super) about: &'static str,
     pub(super) sentence: String,
 }
@@ -24,16 +24,16 @@ impl<'a> Warnings<'a> {
         Self { terminal, counts: BTreeMap::new() }
     }
 
-    /// Prints it at once, so that a long import can be interrupted.
+    /// Prints the warning at once, so that the user can interrupt a long import.
     pub(super) fn warn(&mut self, line: Option<u64>, about: &'static str, sentence: &str) {
         let times = self.counts.entry(about).or_default();
         *times += 1;
         if *times <= SHOWN_MAX {
-            self.terminal.note(format_args!("{} {}{sentence}", bad("warning:"), place(line)));
+            self.terminal.note(format_args!("{} {}{sentence}", bad("warning:"), line_prefix(line)));
         }
     }
 
-    /// Prints how many were not shown, and returns how many there were.
+    /// Prints how many warnings were not shown, and returns the total number.
     pub(super) fn finish(&self) -> u64 {
         for (about, times) in self.counts.iter().filter(|(_, times)| **times > SHOWN_MAX) {
             let more = count(times - SHOWN_MAX, "more warning", "more warnings");
@@ -43,7 +43,7 @@ impl<'a> Warnings<'a> {
     }
 }
 
-/// How a message about a line begins. An event from flags has none.
-pub(super) fn place(line: Option<u64>) -> String {
+/// Returns the prefix of a message about a line, which is empty for an event from flags.
+pub(super) fn line_prefix(line: Option<u64>) -> String {
     line.map(|line| format!("line {line}: ")).unwrap_or_default()
 }

@@ -7,7 +7,7 @@ use dacapo_harness::tested::{TrialKind, ledger::Ledger};
 use super::{LabelledLines, Wording, json, passage::Passage};
 use crate::provenance::Provenance;
 
-/// Each kind of trial, its name, and what its trials do.
+/// The kinds of trials, as `(kind, heading, description)`.
 pub(super) const KINDS: [(TrialKind, &str, &str); 6] = [
     (TrialKind::Hold, "Paused", "a race in which one request is paused while the other is served"),
     (TrialKind::Timing, "Sent at once", "a race in which two requests start together"),
@@ -24,13 +24,13 @@ pub(super) struct Campaign {
     pub(super) kind: Kind,
     pub(super) profile: String,
     pub(super) planted_bug: Option<String>,
-    /// The date of its beginning, in RFC 3339.
+    /// When the campaign began, in RFC 3339.
     pub(super) began: Option<String>,
     pub(super) provenance: Option<Provenance>,
     pub(super) fingerprint: String,
     pub(super) wall_s: f64,
     /// Whether each failed seed has a page, as with `--report`.
-    pub(super) has_pages_of_seeds: bool,
+    pub(super) has_seed_pages: bool,
     pub(super) detail: Detail,
     /// What was run and checked, in as many lines as `detail` asks for.
     pub(super) counts: Passage,
@@ -38,7 +38,7 @@ pub(super) struct Campaign {
     pub(super) responses: Passage,
     /// The main figures, each with its name.
     pub(super) figures: LabelledLines,
-    /// Violated ones first, then the user's own.
+    /// The properties: violated ones first, then the user's own.
     pub(super) properties: Vec<Property>,
     /// How often each planned kind of fault began.
     pub(super) faults: BTreeMap<String, u64>,
@@ -46,11 +46,11 @@ pub(super) struct Campaign {
     /// The name and the risk of each expected mark that was not reached.
     pub(super) missing_marks: Vec<(&'static str, &'static str)>,
     pub(super) routes: Vec<Route>,
-    pub(super) table_of_routes: Passage,
+    pub(super) route_table: Passage,
     pub(super) ledger: Option<Ledger>,
-    /// What trials have left aside and needs no action, such as noise, each with its heading.
-    pub(super) left_aside: Vec<(String, Wording)>,
-    /// All else that was learned from the test, each line with its label.
+    /// What trials have ignored and needs no action, such as noise, as `(heading, text)`.
+    pub(super) ignored: Vec<(String, Wording)>,
+    /// Everything else that was learned from the test, as `(label, text)`.
     pub(super) learned: Vec<(String, Wording)>,
     pub(super) totals: Option<json::Totals>,
 }
@@ -63,13 +63,13 @@ pub(super) enum Kind {
     Trials,
 }
 
-/// How much the terminal tells.
+/// How much detail the terminal prints.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// What a reader can act on.
+    /// Only what a reader can act on.
     #[default]
     Brief,
-    /// All of each finding, as in a replay.
+    /// Each finding in full, as in a replay.
     Full,
     /// Also records and every counter, as with `--stats`.
     Stats,
@@ -78,14 +78,14 @@ pub(super) enum Detail {
 #[derive(Default)]
 pub(super) struct Property {
     pub(super) name: String,
-    /// None if it says no more than the name.
+    /// The description, or `None` if it says no more than the name.
     pub(super) sentence: Option<Wording>,
     /// How often its situation arose, if that was counted.
     pub(super) checks: Option<u64>,
     /// In how many runs it was violated.
     pub(super) violations: u64,
-    /// It was violated in a run whose report is about another property.
-    pub(super) is_also_broken: bool,
+    /// Whether it was violated in a run whose report is about another property.
+    pub(super) is_also_violated: bool,
     /// The reason of each accepted finding, and a sentence on the runs that it has stopped.
     pub(super) accepted: Vec<(String, String)>,
 }

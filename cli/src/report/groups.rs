@@ -1,14 +1,14 @@
-//! Findings that the same lines decide are shown as one. Each keeps its id, its state and its acceptance.
+//! Groups the findings that are attributed to the same lines of code. Each keeps its id, its state and its acceptance.
 
 use dacapo_core::{finding::Diagnosis, readable::readable};
 
-use super::{Entry, LabelledLines, some_of};
+use super::{Entry, LabelledLines, list_some};
 
-/// Puts each entry below the first one that has its level and its lines.
-pub(super) fn of(entries: Vec<Entry>) -> Vec<Entry> {
+/// Moves each entry into the `same_lines` of the first entry with the same level and the same lines.
+pub(super) fn merge(entries: Vec<Entry>) -> Vec<Entry> {
     let mut groups: Vec<Entry> = Vec::new();
     for entry in entries {
-        match groups.iter_mut().find(|first| first.has_lines_of(&entry)) {
+        match groups.iter_mut().find(|first| first.groups_with(&entry)) {
             Some(first) => first.same_lines.push(entry),
             None => groups.push(entry),
         }
@@ -17,36 +17,36 @@ pub(super) fn of(entries: Vec<Entry>) -> Vec<Entry> {
 }
 
 impl Entry {
-    /// This entry, and those with the same lines.
+    /// Returns this entry, followed by those that are grouped with it.
     pub(super) fn group(&self) -> impl Iterator<Item = &Self> {
         std::iter::once(self).chain(&self.same_lines)
     }
 
-    /// Its diagnosis, with the routes and the suspects of its whole group.
-    pub(super) fn diagnosis_of_group(&self) -> Diagnosis {
-        let (mut whole, mut routes) = (self.diagnosis.clone(), Vec::new());
+    /// Returns this entry's diagnosis, extended by the routes and the suspects of its whole group.
+    pub(super) fn group_diagnosis(&self) -> Diagnosis {
+        let (mut merged, mut routes) = (self.diagnosis.clone(), Vec::new());
         for other in &self.same_lines {
             for suspect in &other.diagnosis.suspects {
-                whole.suspect(suspect.clone());
+                merged.suspect(suspect.clone());
             }
             let route = readable(other.about.as_deref().unwrap_or_default()).into_owned();
             if other.about != self.about && !routes.contains(&route) {
                 routes.push(route);
             }
         }
-        if let Some(title) = &mut whole.title
+        if let Some(title) = &mut merged.title
             && !routes.is_empty()
         {
-            title.extend([", also in ", &some_of(routes.into_iter())]);
+            title.extend([", also in ", &list_some(routes.into_iter())]);
         }
-        whole
+        merged
     }
 
-    /// Names the others of its group, each with its gist and any further remedy.
-    pub(super) fn others_of_group(&self) -> LabelledLines {
+    /// Lists the other entries of the group, each with its gist and with any remedy that was not shown yet.
+    pub(super) fn describe_others(&self) -> LabelledLines {
         let (mut lines, mut patterns) = (Vec::new(), vec![&self.diagnosis.pattern]);
         for other in &self.same_lines {
-            let saved = other.saved_as().map(|saved| format!(": {saved}")).unwrap_or_default();
+            let saved = other.id_and_state().map(|saved| format!(": {saved}")).unwrap_or_default();
             let title = other.diagnosis.title.as_deref().unwrap_or(&other.summary);
             lines.push(format!("{title} ({}){saved}", other.property));
             if let Some(violation) = &other.violation {
@@ -64,8 +64,8 @@ impl Entry {
         std::iter::once("same lines").chain(std::iter::repeat("")).zip(lines).collect()
     }
 
-    fn has_lines_of(&self, other: &Self) -> bool {
-        let are_of_routes = self.about.is_some() && other.about.is_some();
-        are_of_routes && self.level == other.level && self.diagnosis.has_lines_of(&other.diagnosis)
+    fn groups_with(&self, other: &Self) -> bool {
+        let both_have_routes = self.about.is_some() && other.about.is_some();
+        both_have_routes && self.level == other.level && self.diagnosis.has_lines_of(&other.diagnosis)
     }
 }

@@ -19,7 +19,7 @@ pub(crate) struct Summary<'a> {
     entries: Vec<EntryLine<'a>>,
 }
 
-/// The members that are not made of entries. Programs match their sentences, so those are as they were recorded.
+/// The fields that do not come from entries. Other programs match their sentences, so those stay as they were recorded.
 #[derive(Serialize)]
 pub(super) struct Totals {
     pub(super) passed: bool,
@@ -56,7 +56,7 @@ pub(super) struct Totals {
     pub(super) invariants: Vec<dacapo_harness::invariants::Row>,
     #[serde(skip_serializing_if = "dacapo_harness::invariants::LieTally::is_empty")]
     pub(super) lies: dacapo_harness::invariants::LieTally,
-    /// The types that nothing looks at.
+    /// The event types that no invariant checks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unwatched: Vec<String>,
 }
@@ -72,7 +72,7 @@ pub(super) struct AcceptedFinding {
 pub(super) struct FailedSeed {
     pub(super) seed: u64,
     pub(super) property: String,
-    /// The plan of a saved or promoted bug has failed, which this seed once drew.
+    /// Whether what failed is the plan of a saved or promoted bug, which this seed once drew.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) saved: bool,
     /// The property and the message of each further violation.
@@ -89,7 +89,7 @@ struct FindingLine<'a> {
     property: &'a str,
     differs: Vec<String>,
     reason: &'a str,
-    /// Only one that fails has that.
+    /// Only a finding that fails has a diagnosis.
     #[serde(flatten)]
     diagnosis: Option<&'a Diagnosis>,
     /// The id of the finding with which it is shown.

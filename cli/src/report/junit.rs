@@ -1,4 +1,4 @@
-//! `sim --junit`: the result as the XML of JUnit, which CI servers show.
+//! `sim --junit`: writes the result as JUnit XML, which CI servers display. Each property becomes a test case.
 
 use std::{
     cell::RefCell,
@@ -16,40 +16,40 @@ use crate::{
     repository,
 };
 
-/// The case that stands for all that is no property: errors, and whether enough was tested.
-const CAMPAIGN: &str = "campaign";
+/// The test case for everything that is not a property: errors, and whether enough was tested.
+const CAMPAIGN_CASE: &str = "campaign";
 
 const UNFINISHED: &str = "the campaign did not end; see its output";
 
-/// The element with the text of a case that has passed.
+/// The XML element for a note on a case that has passed.
 const NOTE: &str = "system-out";
 
-/// What came of a case, unless it simply passed.
+/// The result of a test case that has not simply passed.
 #[derive(Clone)]
 struct Flaw {
     /// `failure`, `error` or `skipped`; or [`NOTE`].
     element: &'static str,
     message: String,
     text: String,
-    /// The file, from the root of the repository, and the line.
-    place: Option<(String, u32)>,
+    /// The source file, relative to the root of the repository, and the line.
+    location: Option<(String, u32)>,
 }
 
 impl Flaw {
     fn new(element: &'static str, message: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { element, message: message.into(), text: text.into(), place: None }
+        Self { element, message: message.into(), text: text.into(), location: None }
     }
 
-    /// At the line of a finding, if that is known.
+    /// Adds the source location of the entry's finding, if that is known.
     fn at(self, Entry { diagnosis, .. }: &Entry) -> Self {
-        Self { place: diagnosis.place().and_then(|it| Some((repository::path_of(&it.path)?, it.line))), ..self }
+        Self { location: diagnosis.place().and_then(|it| Some((repository::path_of(&it.path)?, it.line))), ..self }
     }
 }
 
-/// By their names.
+/// The test cases by name. `None` means that the case has passed.
 type Cases = BTreeMap<String, Option<Flaw>>;
 
-/// The file.
+/// Writes the JUnit file, both while a campaign runs and at its end.
 pub(crate) struct Junit {
     path: PathBuf,
     /// The first violation of each property so far.
@@ -57,7 +57,7 @@ pub(crate) struct Junit {
 }
 
 impl Junit {
-    /// Writes that the campaign has not ended, so that no former result is taken for that of a campaign that dies.
+    /// Writes an "unfinished" error, so that the previous result is not mistaken for that of a campaign that dies.
     pub(crate) fn begin(path: &Path) -> anyhow::Result<Self> {
         let junit = Self { path: path.to_owned(), seen: RefCell::default() };
         junit.write_error(UNFINISHED)?;
@@ -65,18 +65,18 @@ impl Junit {
     }
 
     /// Adds a violation while the campaign still runs.
-    pub(crate) fn write_seen(&self, run: &str, seed: u64, property: &str, message: &str) -> anyhow::Result<()> {
+    pub(crate) fn write_violation(&self, run: &str, seed: u64, property: &str, message: &str) -> anyhow::Result<()> {
         let flaw = Flaw::new("failure", message, format!("{run} {seed}: {message}"));
         self.seen.borrow_mut().entry(property.to_owned()).or_insert(flaw);
         self.write_error(UNFINISHED)
     }
 
     /// Writes why there is no result, and the violations so far.
-    pub(crate) fn write_error(&self, why: &str) -> anyhow::Result<()> {
-        let flaw = Flaw::new("error", why.lines().next().unwrap_or_default(), why);
+    pub(crate) fn write_error(&self, reason: &str) -> anyhow::Result<()> {
+        let flaw = Flaw::new("error", reason.lines().next().unwrap_or_default(), reason);
         let seen = self.seen.borrow();
         let cases = seen.iter().map(|(name, flaw)| (name.clone(), Some(flaw.clone())));
-        self.save(&document("dacapo sim", 0.0, &cases.chain([(CAMPAIGN.to_owned(), Some(flaw))]).collect()))
+        self.save(&document("dacapo sim", 0.0, &cases.chain([(CAMPAIGN_CASE.to_owned(), Some(flaw))]).collect()))
     }
 
     /// Writes the result.
@@ -86,15 +86,15 @@ impl Junit {
 
     fn save(&self, document: &str) -> anyhow::Result<()> {
         let folder = self.path.parent().map_or(Ok(()), dacapo_harness::secrets::create_directory);
-        let refused =
+        let write_error =
             |error: io::Error| Usage::error(format!("--junit: cannot write {}: {error}", self.path.display()));
-        // A campaign that is killed must not leave half a file. A link or a device is written as it is.
-        let next = self.path.with_extension("next");
-        let replace = || fs::write(&next, document).and_then(|()| fs::rename(&next, &self.path)).is_ok();
+        // A file is replaced atomically, so that a killed campaign leaves no half of it. A link or device is written directly.
+        let temporary = self.path.with_extension("next");
+        let replace = || fs::write(&temporary, document).and_then(|()| fs::rename(&temporary, &self.path)).is_ok();
         if self.path.symlink_metadata().is_ok_and(|it| it.is_file()) && replace() {
             return Ok(());
         }
-        folder.and_then(|()| fs::write(&self.path, document)).map_err(refused)
+        folder.and_then(|()| fs::write(&self.path, document)).map_err(write_error)
     }
 }
 
@@ -103,13 +103,13 @@ pub(super) fn xml(report: &Report) -> String {
     for property in &report.campaign.properties {
         cases.insert(property.name.clone(), flaw_of_property(property));
     }
-    cases.insert(CAMPAIGN.to_owned(), flaw_of_verdict(report));
+    cases.insert(CAMPAIGN_CASE.to_owned(), flaw_of_verdict(report));
     for entry in report.all_entries() {
         let text = entry.text(Form::Full);
         match entry.level {
             Level::Violation => add_violation(&mut cases, entry, &text),
             Level::Error | Level::Undecided => {
-                add_to_case(&mut cases, CAMPAIGN, Flaw::new("error", &*entry.summary, text));
+                add_to_case(&mut cases, CAMPAIGN_CASE, Flaw::new("error", &*entry.summary, text));
             }
             Level::IfStrict | Level::Warning | Level::Gap => add_skipped(&mut cases, "warning", entry, text),
             Level::NotTested => add_skipped(&mut cases, "not tested", entry, text),
@@ -127,7 +127,7 @@ pub(super) fn xml(report: &Report) -> String {
 }
 
 fn flaw_of_property(property: &Property) -> Option<Flaw> {
-    if property.is_also_broken && property.violations == 0 {
+    if property.is_also_violated && property.violations == 0 {
         return Some(Flaw::new("failure", "it is also broken, in a run that has failed for another property", ""));
     }
     if let Some((reason, _)) = property.accepted.last() {
@@ -137,17 +137,17 @@ fn flaw_of_property(property: &Property) -> Option<Flaw> {
     (property.checks == Some(0)).then(|| Flaw::new("skipped", "it was never checked", ""))
 }
 
-/// The error of a campaign that has not passed, although no run has failed.
+/// Returns an error for a campaign that has not passed, although no run has failed.
 fn flaw_of_verdict(report: &Report) -> Option<Flaw> {
-    let Outcome { exit, word, why } = &report.outcome;
+    let Outcome { exit, word, reason } = &report.outcome;
     if *exit == Exit::Passed || report.entries.iter().any(|entry| entry.level <= Level::Undecided) {
         return None;
     }
     let untested = report.entries.iter().filter(|entry| entry.level == Level::NotTested);
-    Some(Flaw::new("error", format!("{word}: {why}"), untested.map(Entry::message).collect::<Vec<_>>().join("\n")))
+    Some(Flaw::new("error", format!("{word}: {reason}"), untested.map(Entry::message).collect::<Vec<_>>().join("\n")))
 }
 
-/// Fails the case of its property. A finding of trials also has its own, whose message begins with its state.
+/// Fails the case of the entry's property. A finding of trials also gets its own case, whose message begins with its state.
 fn add_violation(cases: &mut Cases, entry: &Entry, text: &str) {
     add_to_case(cases, &entry.property, Flaw::new("failure", entry.message(), text).at(entry));
     if entry.violation.as_ref().is_some_and(|violation| violation.finding.is_some()) {
@@ -164,7 +164,7 @@ fn add_to_case(cases: &mut Cases, name: &str, flaw: Flaw) {
     }
 }
 
-/// Adds the case of a finding. One without an identity is told only by the case of its property.
+/// Adds the case of a finding. A finding without an identity appears only in the case of its property.
 fn add_finding(cases: &mut Cases, entry: &Entry, flaw: Flaw) {
     let Some(identity) = &entry.identity else { return };
     let mut name = identity.to_string();
@@ -174,7 +174,7 @@ fn add_finding(cases: &mut Cases, entry: &Entry, flaw: Flaw) {
     cases.insert(name, Some(flaw));
 }
 
-/// A skipped case fails nothing, and CI servers show its message.
+/// Adds a skipped case, which fails nothing, but whose message CI servers show.
 fn add_skipped(cases: &mut Cases, prefix: &str, entry: &Entry, text: String) {
     let name = match &entry.about {
         Some(about) => format!("{prefix}: {about} ({})", entry.property),
@@ -192,7 +192,7 @@ fn document(suite: &str, wall_s: f64, cases: &Cases) -> String {
     let _ = writeln!(xml, r#"  <testsuite name="{suite}" {counts} skipped="{skipped}" time="{wall_s:.3}">"#);
     for (name, flaw) in cases {
         let _ = write!(xml, r#"    <testcase classname="{suite}" name="{}" time="0""#, escaped(name));
-        if let Some(Flaw { place: Some((file, line)), .. }) = flaw {
+        if let Some(Flaw { location: Some((file, line)), .. }) = flaw {
             let _ = write!(xml, r#" file="{}" line="{line}""#, escaped(file));
         }
         let _ = match flaw {
@@ -209,7 +209,7 @@ fn document(suite: &str, wall_s: f64, cases: &Cases) -> String {
     xml + "  </testsuite>\n</testsuites>\n"
 }
 
-/// Text for an attribute or an element. XML has no spelling for most control characters.
+/// Escapes text for an attribute or an element. XML cannot represent most control characters, so they get Rust's escapes.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for character in text.chars() {

@@ -1,7 +1,7 @@
 //! The result of `sim`, `replay`, `bugs merge` and `bugs rerun`: one value, which five outputs render.
 //!
-//! * Only [`build`] reads what a campaign has counted and saved. It decides what is told, and in which words.
-//! * [`terminal`], [`page`], [`json`], [`junit`] and [`github`] see only the [`Report`]. Each tells every [`Entry`].
+//! * Only [`build`] reads what a campaign has counted and saved. It decides what is reported, and in which words.
+//! * [`terminal`], [`page`], [`json`], [`junit`] and [`github`] see only the [`Report`]. Each shows every [`Entry`].
 //! * An output matches [`Level`] without a wildcard, so that a new level cannot be left out by accident.
 //! * No output changes a verdict or an exit code.
 
@@ -34,15 +34,15 @@ use self::campaign::Campaign;
 pub(crate) use self::wording::Wording;
 use crate::exit::Exit;
 
-/// Texts, each behind its label. An empty label continues the line above.
+/// Lines of text, as `(label, text)`. An empty label continues the line above.
 type LabelledLines = Vec<(&'static str, String)>;
 
-/// All that is told of a campaign.
+/// Everything that is reported about a campaign.
 pub(crate) struct Report {
     outcome: Outcome,
-    /// The worst first.
+    /// The entries, the most severe first.
     entries: Vec<Entry>,
-    /// It is empty for a verb that has only entries.
+    /// This is empty for a command that reports only entries.
     campaign: Campaign,
 }
 
@@ -51,8 +51,8 @@ pub(crate) struct Outcome {
     pub(crate) exit: Exit,
     /// Such as `passed`.
     pub(crate) word: &'static str,
-    /// The rest of the last line.
-    pub(crate) why: String,
+    /// The reason for the verdict, which is the rest of the last line.
+    pub(crate) reason: String,
 }
 
 /// What an entry means for its campaign.
@@ -62,7 +62,7 @@ enum Level {
     Violation,
     /// A run could not be made, or is not deterministic.
     Error,
-    /// A run has met a limit of the simulator.
+    /// A run has hit a limit of the simulator.
     Undecided,
     /// A warning that is a violation in a strict campaign.
     IfStrict,
@@ -77,11 +77,11 @@ enum Level {
 /// One thing that was found, or was not tested.
 pub(crate) struct Entry {
     level: Level,
-    /// Its property, or else a name for its kind.
+    /// The violated property, or else a name for the kind of entry.
     property: String,
     /// The routes or hosts that it concerns.
     about: Option<String>,
-    /// What a saved or accepted finding is known by.
+    /// What identifies a saved or accepted finding.
     identity: Option<Identity>,
     state: Option<State>,
     /// The id of its saved bug.
@@ -90,58 +90,58 @@ pub(crate) struct Entry {
     summary: Wording,
     /// The lines below the summary, with their indentation.
     details: Vec<Wording>,
-    /// With this, the terminal prints it below the counts, and in full only with `--stats`.
+    /// If this is set, the terminal prints only this line, below the counts, and the whole entry only with `--stats`.
     one_line: Option<String>,
     /// What to do, unless the summary or the story says that.
     advice: Option<&'static str>,
-    /// The command that shows it again.
-    repeat: Option<String>,
+    /// The command that reproduces the entry.
+    repeat_command: Option<String>,
     violation: Option<Box<Violation>>,
-    /// The entries that the same lines of code decide.
+    /// The other entries that are attributed to the same lines of code.
     same_lines: Vec<Entry>,
 }
 
 /// The story of a violation, and what was saved of it.
 struct Violation {
-    /// The smallest plan that was run. `violated` and `finding` are of its run.
+    /// The smallest plan that was run. `violated` and `finding` come from its run.
     plan: Plan,
     violated: Violated,
-    /// The story that the terminal tells in a campaign. It is empty if that is the whole one.
+    /// The shortened story, which the terminal prints in a campaign. It is empty if it would equal the whole story.
     brief_story: Vec<String>,
     finding: Option<Finding>,
-    /// The violation in the plan as it was found, if that was shrunk, and how far.
+    /// If the plan was shrunk: the violation in the original plan, and how far the shrinking got.
     unshrunk: Option<(Violated, Minimality)>,
-    /// Its first difference and its last output, which stand for it below another finding.
+    /// The first difference and the last output, which summarise the violation when it is shown below another finding.
     gist: Vec<Wording>,
     bug: Option<KnownBug>,
     /// The seeds that have found it.
     seeds: Vec<u64>,
-    /// The file of the promoted bug that has come back.
+    /// The file of the promoted bug that fails again.
     regression: Option<PathBuf>,
-    /// The page of its run, and the directory of the recording.
+    /// The HTML page of the run, and the directory of the recording.
     picture: Option<(PathBuf, PathBuf)>,
     /// The message and the id of a smaller plan that fails in another way.
-    otherwise: Option<(String, String)>,
+    other_failure: Option<(String, String)>,
     facts: LabelledLines,
-    /// Only the full text has these facts.
+    /// Facts that only the full text shows.
     further_facts: LabelledLines,
-    /// Only the full text has these commands.
+    /// Commands that only the full text shows.
     commands: LabelledLines,
-    /// The command that repeats it in a downloaded report.
+    /// The command that reproduces the violation from a downloaded report.
     repeat_elsewhere: Option<String>,
-    /// The command that shrinks it further.
-    shrink: Option<String>,
-    /// How to accept it.
+    /// The command that shrinks the plan further.
+    shrink_command: Option<String>,
+    /// Instructions for accepting the finding.
     acceptance: LabelledLines,
 }
 
 impl Report {
     fn new(outcome: Outcome, mut entries: Vec<Entry>, campaign: Campaign) -> Self {
         entries.sort_by_key(|entry| entry.level);
-        Self { outcome, entries: groups::of(entries), campaign }
+        Self { outcome, entries: groups::merge(entries), campaign }
     }
 
-    /// The entries, each followed by those with the same lines.
+    /// Returns all entries, each followed by those that are grouped with it.
     fn all_entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter().flat_map(Entry::group)
     }
@@ -157,15 +157,15 @@ impl Level {
     }
 }
 
-/// The first few of a list, and how many more there are.
-pub(crate) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
+/// Joins the first few items with commas, and says how many more there are.
+pub(crate) fn list_some(items: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN_MAX: usize = 8;
     let more = items.len().saturating_sub(SHOWN_MAX);
     let shown = items.take(SHOWN_MAX).collect::<Vec<_>>().join(", ");
     if more == 0 { shown } else { format!("{shown} and {more} more") }
 }
 
-/// The word for a run, in the singular or the plural.
-pub(crate) fn noun_for(number: usize, run: &str) -> String {
-    if number == 1 { run.to_owned() } else { format!("{run}s") }
+/// Returns `noun` in the singular or the plural, to fit `number`.
+pub(crate) fn pluralise(number: usize, noun: &str) -> String {
+    if number == 1 { noun.to_owned() } else { format!("{noun}s") }
 }

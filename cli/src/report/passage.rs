@@ -1,15 +1,15 @@
-//! Lines that are laid out once, and printed later.
+//! A buffer for lines of a report that are laid out once, and printed later.
 
 use std::{cell::RefCell, fmt::Display};
 
 use dacapo_harness::report::{Layout, Plain, Printer, Style};
 
-/// It keeps no styles.
+/// Buffered lines, each with an optional label. Styles such as colours are dropped.
 #[derive(Default)]
 pub(super) struct Passage(RefCell<Vec<(Option<String>, String)>>);
 
 impl Passage {
-    /// Adds a text behind a label.
+    /// Adds a labelled line.
     pub(super) fn status(&self, label: &str, text: impl Display) {
         self.print(Layout::Status(label), &text.to_string());
     }

@@ -1,6 +1,6 @@
 //! A report on the terminal: first the findings, then what was not tested, then the counts and the verdict.
 //!
-//! A campaign prints what a reader can act on. The command of a finding prints all of it, and so does `--stats`.
+//! A campaign prints only what a reader can act on. A finding's `repeat` command prints it in full, and so does `--stats`.
 
 use std::{fmt::Display, path::Path};
 
@@ -16,12 +16,12 @@ use crate::{
     terminal::{Terminal, bad, faint, good, strong},
 };
 
-/// From so many findings of a test on, the terminal leaves more to the page.
-const MANY: usize = 4;
+/// If a test has at least this many findings, the terminal shortens them, and leaves the details to the HTML page.
+const MANY_FINDINGS: usize = 4;
 
-/// Prints all but the verdict. `page` is where the campaign's page is written.
+/// Prints everything but the verdict. `page` is the path of the campaign's HTML page.
 pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
-    let form = form_of(report);
+    let form = choose_form(report);
     let (mut failures, mut warnings, mut remarks) = (Vec::new(), Vec::new(), Vec::new());
     let mut below_counts = Vec::new();
     for entry in &report.entries {
@@ -53,10 +53,10 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
         out.blank();
         entry.write(out, form);
     }
-    // The labels below a lone story go on with those of the campaign.
+    // The labelled lines below a single story run on into those of the campaign, without a blank line.
     let is_lone_story = form == Form::Story && report.entries.len() == 1;
     if report.campaign.detail != Detail::Brief && !report.campaign.routes.is_empty() {
-        report.campaign.table_of_routes.write(out);
+        report.campaign.route_table.write(out);
     } else if !warnings.is_empty() || (!failures.is_empty() && !is_lone_story) {
         out.blank();
     }
@@ -77,30 +77,30 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
 
 /// Prints the last line.
 pub(crate) fn write_verdict(terminal: &Terminal, report: &Report) {
-    let Outcome { exit, word, why } = &report.outcome;
+    let Outcome { exit, word, reason } = &report.outcome;
     let word = match exit {
         Exit::Passed => good(word),
         Exit::Interrupted => strong(word),
         _ => bad(word),
     };
-    terminal.sentence(format_args!("{word}: {why}"));
+    terminal.sentence(format_args!("{word}: {reason}"));
 }
 
-fn form_of(report: &Report) -> Form {
+fn choose_form(report: &Report) -> Form {
     let violations = report.all_entries().filter(|entry| entry.level == Level::Violation).count();
     match (report.campaign.detail, report.campaign.kind) {
         (Detail::Stats, _) => Form::WithRecords,
         (Detail::Full, _) => Form::Full,
-        (Detail::Brief, Kind::Trials) if violations >= MANY => Form::OneOfMany,
+        (Detail::Brief, Kind::Trials) if violations >= MANY_FINDINGS => Form::OneOfMany,
         (Detail::Brief, Kind::Trials) => Form::Story,
         (Detail::Brief, Kind::Programs) if violations > 1 => Form::Story,
         (Detail::Brief, Kind::Programs | Kind::Services) => Form::WithFiles,
     }
 }
 
-/// Prints what stands once below all stories.
+/// Prints the lines that appear once, below all stories.
 fn write_pictures_and_acceptances(out: &dyn Printer, report: &Report, form: Form) {
-    // The page of a test's campaign leads to all pictures.
+    // For a test, the campaign's page links to all pictures.
     if !report.campaign.has_test() {
         let pictures = report.all_entries().filter_map(|entry| entry.violation.as_ref()?.picture.as_ref());
         for (index, (page, _)) in pictures.enumerate() {

@@ -27,7 +27,7 @@ impl Entry {
 
 impl Report {
     pub(super) fn failing_with(entries: Vec<Entry>) -> Self {
-        build::of_entries(Outcome { exit: Exit::Violated, word: "failed", why: String::new() }, entries)
+        build::of_entries(Outcome { exit: Exit::Violated, word: "failed", reason: String::new() }, entries)
     }
 }
 

@@ -1,17 +1,17 @@
-//! An entry as lines of text. The terminal prints them, and the other outputs quote them.
+//! Formats an entry as lines of text. The terminal prints them, and the other outputs quote them.
 
 use dacapo_core::{finding::LineKind, readable::readable};
 use dacapo_harness::report::{FailureReport, Layout, Plain, Printer, Style};
 
 use super::{Entry, LabelledLines, Level, Violation};
 
-/// A timeline with more requests and faults is left to the replay, if a story tells what matters.
+/// A timeline with more requests and faults than this is shown only by a replay, provided that there is a story.
 const TIMELINE_MAX: usize = 6;
 
-/// A story tells the faults of a run that has at most so many.
+/// A story mentions the faults of its run if there are at most this many.
 const FAULTS_IN_STORY_MAX: usize = 4;
 
-/// How much is told of a violation.
+/// How much of a violation is shown. Each form adds to the one before it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     /// The story without repeated differences, and one command.
@@ -54,18 +54,18 @@ impl Entry {
         for line in &self.details {
             out.print(further, line);
         }
-        for (label, line) in self.others_of_group() {
+        for (label, line) in self.describe_others() {
             out.print(Layout::Status(label), &line);
         }
         if let Some(advice) = self.advice {
             out.print(Layout::Status("to do"), advice);
         }
-        if let Some(command) = &self.repeat {
+        if let Some(command) = &self.repeat_command {
             out.print(Layout::Command("repeat"), command);
         }
     }
 
-    /// Its summary. That of a settled finding is only a reason, so the finding is named before it.
+    /// Returns the summary. The summary of a settled finding is only a reason, so the finding's name is put before it.
     pub(super) fn sentence(&self) -> String {
         match &self.identity {
             Some(identity) if self.level == Level::Settled => {
@@ -76,7 +76,7 @@ impl Entry {
         }
     }
 
-    /// Its summary and its details.
+    /// Returns the summary, followed by the details.
     pub(super) fn message(&self) -> String {
         let mut message = self.summary.to_string();
         for line in &self.details {
@@ -89,8 +89,8 @@ impl Entry {
         self.state.map_or("", dacapo_harness::finding::State::word)
     }
 
-    /// Such as `bug-c5a89819 (new)`.
-    pub(super) fn saved_as(&self) -> Option<String> {
+    /// Returns the id and the state of the saved bug, such as `bug-c5a89819 (new)`.
+    pub(super) fn id_and_state(&self) -> Option<String> {
         Some(format!("{} ({})", self.id.as_ref()?, self.state_word()))
     }
 
@@ -115,20 +115,20 @@ impl Entry {
         report.regression = violation.regression.as_deref();
         report.shrunk =
             violation.bug.as_ref().zip(violation.unshrunk.as_ref()).map(|(bug, (_, how_far))| (&bug.plan, *how_far));
-        let go_on = format!("to go on: {}", violation.shrink.as_deref().unwrap_or_default());
-        let go_on = [go_on.as_str()];
-        report.shrink_further = &go_on;
-        report.facts = self.others_of_group();
-        report.commands.extend(self.repeat.clone().map(|command| ("repeat", command)));
+        let shrink_hint = format!("to go on: {}", violation.shrink_command.as_deref().unwrap_or_default());
+        let shrink_hint = [shrink_hint.as_str()];
+        report.shrink_further = &shrink_hint;
+        report.facts = self.describe_others();
+        report.commands.extend(self.repeat_command.clone().map(|command| ("repeat", command)));
         if matches!(form, Form::OneOfMany | Form::Story) {
             let state = self.state.map(|state| format!(" ({})", state.word())).unwrap_or_default();
-            return report.print_briefly_with(out, finding.as_ref(), &self.diagnosis_of_group(), &state);
+            return report.print_briefly_with(out, finding.as_ref(), &self.group_diagnosis(), &state);
         }
 
         report.with_records = form == Form::WithRecords;
         let needs_no_fault = violated.faults.is_empty() || violated.without_faults == Some(true);
         report.faults_of = match &violation.unshrunk {
-            // The story says that, and tells the few faults of a shrunk plan.
+            // An abridged story already says that no fault is needed, or mentions the few faults of a shrunk plan.
             _ if is_abridged && needs_no_fault => None,
             Some(_) if is_abridged && violated.faults.len() <= FAULTS_IN_STORY_MAX => None,
             None => Some(&violated),
@@ -136,7 +136,7 @@ impl Entry {
             Some(_) if hides_timeline && !violated.faults.is_empty() => Some(&violated),
             Some(_) => None,
         };
-        report.otherwise = violation.otherwise.as_ref().map(|(message, id)| (message.as_str(), id.clone()));
+        report.otherwise = violation.other_failure.as_ref().map(|(message, id)| (message.as_str(), id.clone()));
         report.picture = violation.picture.as_ref().map(|(page, _)| Ok(page.as_path()));
         report.facts.extend_from_slice(&violation.facts);
         if form != Form::WithFiles {
@@ -145,9 +145,9 @@ impl Entry {
         }
         report.commands.extend(acceptances(self.group()));
         if is_abridged {
-            report.print_abridged(out, &violated.told, &self.diagnosis_of_group());
+            report.print_abridged(out, &violated.told, &self.group_diagnosis());
         } else {
-            report.print_with(out, finding.as_ref(), &self.diagnosis_of_group());
+            report.print_with(out, finding.as_ref(), &self.group_diagnosis());
         }
     }
 }

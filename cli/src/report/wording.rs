@@ -1,4 +1,4 @@
-//! Recorded sentences, as people read them. Acceptances quote the recorded words, so those are replaced only here.
+//! Rewords recorded sentences for display. Acceptances quote the recorded words, so the recorded text itself must not change.
 
 use std::{fmt, ops::Deref};
 
@@ -13,12 +13,12 @@ use dacapo_harness::finding::Occurrence;
 pub(crate) struct Wording(String);
 
 impl Wording {
-    /// A sentence about a property. Only those of trials are reworded, since any other may be the user's own text.
+    /// Words a sentence about `property`. Only sentences of trials are reworded, since any other may be the user's own text.
     pub(crate) fn about(property: &str, sentence: &str) -> Self {
         if Verdict::named(property).is_some() { Self::of_trials(sentence) } else { Self::verbatim(sentence) }
     }
 
-    /// The summary of a finding, with its differences as its story tells them.
+    /// Returns the summary of a finding, with its differences worded as in its story.
     pub(crate) fn of_finding(finding: &Finding) -> Self {
         // A finding that is saved or rerun has no story.
         if finding.story.is_empty() && !finding.differs.is_empty() {
@@ -27,7 +27,7 @@ impl Wording {
         Self::of_trials(&with_expected(&finding.to_string(), &finding.story))
     }
 
-    /// What a run has shown, in the words of a campaign's report.
+    /// Describes what a run has shown, in the words of a campaign's report.
     pub(crate) fn of_occurrence(occurrence: &Occurrence) -> Self {
         match &occurrence.finding {
             Some(finding) => Self::of_finding(finding),
@@ -43,28 +43,28 @@ impl Wording {
         Self(text.lines().map(readable).collect::<Vec<_>>().join("\n"))
     }
 
-    /// Its first line, and the others.
+    /// Splits the text into its first line and the remaining lines.
     pub(super) fn split_first(&self) -> (Self, Vec<Self>) {
         let mut lines = self.0.lines().map(|line| Self(line.to_owned()));
         (lines.next().unwrap_or(Self(String::new())), lines.collect())
     }
 }
 
-/// Turns `is 1, but 2` into `is 1, expected 2`. A summary has its differences behind the first semicolon. Quoted data stays.
+/// Turns `is 1, but 2` into `is 1, expected 2` in the differences, which follow the first semicolon. Quoted data is kept.
 fn with_expected_values(summary: &str) -> String {
     const BUT: &str = ", but ";
-    let Some((done, differences)) = summary.split_once("; ") else { return summary.to_owned() };
+    let Some((head, differences)) = summary.split_once("; ") else { return summary.to_owned() };
     let mut parts = differences.split(BUT);
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let is_value = !ends_in_quotation(&text) && !part.starts_with("never ") && !part.starts_with("not ");
+        let is_value = !has_open_quote(&text) && !part.starts_with("never ") && !part.starts_with("not ");
         text.push_str(if is_value { ", expected " } else { BUT });
         text.push_str(part);
     }
-    format!("{done}; {text}")
+    format!("{head}; {text}")
 }
 
-fn ends_in_quotation(text: &str) -> bool {
+fn has_open_quote(text: &str) -> bool {
     let mut open: Option<char> = None;
     let mut characters = text.chars();
     while let Some(character) = characters.next() {

@@ -53,7 +53,7 @@ fn give_up_lost_events(db: &Path) -> Result<(), StoreError> {
         return SqliteStore::open_with(db, Options { alone: true, ..Options::default() })?.mark_finished();
     };
     let mut store = Blocking::open(async move { Postgres::open_existing(&address).await })?;
-    // The new term fences a restore that still runs.
+    // The new term fences off a restore that is still running.
     store.recover_alone()?;
     store.mark_finished()?;
     store.show()

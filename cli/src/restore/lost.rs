@@ -26,7 +26,7 @@ use dacapo_core::{
 use dacapo_reporting::calendar;
 use serde::Serialize;
 
-use super::{KEYS_BY_PLACE, RestoreArguments};
+use super::{OLD_KEYS_WARNING, RestoreArguments};
 use crate::{
     exit::{Exit, Usage},
     interrupt::Interrupt,
@@ -36,13 +36,13 @@ use crate::{
     terminal::{Terminal, count},
 };
 
-/// How the file of a store begins.
+/// The first bytes of every SQLite file.
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
 
-/// A leader that has not written for so long is gone.
+/// A leader that has not written for this long counts as stopped.
 const LEADER_SILENCE: Duration = Duration::from_secs(3);
 
-/// For a program.
+/// The result, as `--json` prints it.
 #[derive(Serialize)]
 struct BroughtBack<'a> {
     #[serde(flatten)]
@@ -59,7 +59,7 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
         ));
     }
     if let Some(address) = location::address(db).map_err(cli_error)? {
-        // The term of a restore cannot be taken back.
+        // The source is checked first, because the new term that a restore begins cannot be taken back.
         check_readable(from).map_err(cli_error)?;
         let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(cli_error)?;
         let recovered = store.recover_as_restored().map_err(cli_error)?;
@@ -78,7 +78,7 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     with_mark(terminal, arguments, from, &mut store, &recovered).map_err(cli_error)
 }
 
-/// A pipe is not looked at, since it can be read only once.
+/// Checks that the source can be read. A pipe is not checked, since it can be read only once.
 fn check_readable(from: &Path) -> Result<(), StoreError> {
     let is_pipe = from.exists() && !from.is_file() && !from.is_dir();
     if is_pipe {
@@ -86,11 +86,11 @@ fn check_readable(from: &Path) -> Result<(), StoreError> {
     } else if is_store(from) {
         open_former(from).map(drop).map_err(|error| unreadable(from, error))
     } else {
-        exported(from).map(drop)
+        read_export(from).map(drop)
     }
 }
 
-/// Brings the events back, and marks the store as unfinished meanwhile.
+/// Brings the events back. Meanwhile the store is marked as having an unfinished restore, so that no bus starts on it.
 fn with_mark(
     terminal: &Terminal,
     arguments: &RestoreArguments,
@@ -104,15 +104,15 @@ fn with_mark(
     }
     store.mark_unfinished()?;
     let outcome = bring_back(terminal, arguments, from, store, recovered);
-    let is_over = match &outcome {
+    let is_finished = match &outcome {
         Ok(exit) => *exit == Exit::Passed,
-        // Wrong input that has changed nothing leaves the store as it was.
+        // If bad input has changed nothing, the mark is removed again.
         Err(StoreError::NotAStore(_)) if earlier.is_none() => {
             store.query(&Query { limit: 1, ..Query::default() })?.read_at == recovered.position
         }
         Err(_) => false,
     };
-    if is_over {
+    if is_finished {
         store.mark_finished()?;
     }
     outcome
@@ -132,12 +132,12 @@ fn bring_back(
     let mut source = is_store(from).then(|| open_former(from)).transpose().map_err(|it| unreadable(from, it))?;
     let mut former = match &mut source {
         Some(source) => Former::of_source(source, store).map_err(|error| unreadable(from, error))?,
-        None => Former::of_export(exported(from)?, store)?,
+        None => Former::of_export(read_export(from)?, store)?,
     };
     let scope = if arguments.redeliver { Scope::Repair } else { Scope::Everything };
     let interrupt = Interrupt::listen().map_err(|error| StoreError::Io(error.to_string()))?;
     let how = (scope, personal::salts());
-    let Some(summary) = lost::bring_back(store, recovered, &mut former, how, &mut |_| !interrupt.asked())? else {
+    let Some(summary) = lost::bring_back(store, recovered, &mut former, how, &mut |_| !interrupt.is_set())? else {
         terminal.aside("interrupted; no bus starts on the store until you run this again, and nothing is doubled");
         return Ok(Exit::Interrupted);
     };
@@ -148,7 +148,7 @@ fn bring_back(
         old_calls.missing.add(summary.calls_left_out, since);
     }
     terminal.object("brought_back", &BroughtBack { summary: &summary, old_calls });
-    print(terminal, &summary, last.as_deref());
+    print_summary(terminal, &summary, last.as_deref());
     old_calls.warn(terminal);
     super::warn_of_age(terminal, "restored log", super::last_activity(store)?);
     forget_again(terminal, store, listed)?;
@@ -159,14 +159,14 @@ fn bring_back(
             lost::may_have_keys_by_place(store, &services)? || lost::may_have_causes_by_place(store, &services)?;
     }
     if keys_may_change {
-        terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
+        terminal.aside(format_args!("warning: {OLD_KEYS_WARNING}"));
     }
     Ok(Exit::Passed)
 }
 
 fn is_store(location: &Path) -> bool {
     let mut header = [0; SQLITE_HEADER.len()];
-    // Reading from a pipe would take the beginning of an export away.
+    // A pipe is not read, because that would consume the beginning of an export.
     let is_read = location.is_file() && File::open(location).and_then(|mut it| it.read_exact(&mut header)).is_ok();
     location::is_address(location) || (is_read && header == *SQLITE_HEADER)
 }
@@ -194,8 +194,8 @@ fn unreadable(former: &Path, error: StoreError) -> StoreError {
     ))
 }
 
-/// The events in what `dacapo events --json` has printed.
-fn exported(path: &Path) -> Result<impl Iterator<Item = Result<Arc<Event>, StoreError>>, StoreError> {
+/// Reads the events of an export, which is the output of `dacapo events --json`.
+fn read_export(path: &Path) -> Result<impl Iterator<Item = Result<Arc<Event>, StoreError>>, StoreError> {
     let shown = location::shown(path);
     let file = File::open(path).map_err(|error| StoreError::NotAStore(format!("cannot read {shown}: {error}")))?;
     let mut lines = Lines::of(file).peekable();
@@ -203,7 +203,7 @@ fn exported(path: &Path) -> Result<impl Iterator<Item = Result<Arc<Event>, Store
         return Err(StoreError::NotAStore(format!("{shown} is empty; give the former store, or an export of it")));
     }
     let mut previous = Position::ZERO;
-    let mut read = move |text: String| {
+    let mut parse = move |text: String| {
         let event: Event = serde_json::from_str(&text)
             .map_err(|error| format!("it is no event as `dacapo events --json` prints one ({error})"))?;
         if event.position <= previous {
@@ -214,18 +214,18 @@ fn exported(path: &Path) -> Result<impl Iterator<Item = Result<Arc<Event>, Store
     };
     Ok(lines.map(move |(number, text)| {
         let refusal = |why| StoreError::NotAStore(format!("nothing was brought back: line {number} of {shown}: {why}"));
-        text.and_then(&mut read).map_err(refusal)
+        text.and_then(&mut parse).map_err(refusal)
     }))
 }
 
-/// Repeats what lists of the forgotten say and the log still lacks, and removes what is left of forgotten values.
+/// Repeats the forgettings in `listed` that the log still lacks, and removes what is left of forgotten values.
 fn forget_again(terminal: &Terminal, store: &mut dyn Store, mut listed: Vec<list::Entry>) -> Result<(), StoreError> {
-    let (own, log) = list::of_log(|query| store.query(query))?;
-    if !listed.is_empty() && listed.iter().all(|entry| Some(entry.log) != log) {
+    let (own, log_id) = list::of_log(|query| store.query(query))?;
+    if !listed.is_empty() && listed.iter().all(|entry| Some(entry.log) != log_id) {
         let sentence = "nobody was forgotten, since the list is about another log; run this again with the right one";
         return Err(StoreError::NotAStore(sentence.to_owned()));
     }
-    listed.retain(|entry| Some(entry.log) == log);
+    listed.retain(|entry| Some(entry.log) == log_id);
     listed.sort_by_key(|entry| entry.time);
     super::print_forgotten(terminal, list::repeat(store, &own, listed)?.unwrap_or_default());
     if store.clean()? == Cleaning::Waits {
@@ -234,7 +234,7 @@ fn forget_again(terminal: &Terminal, store: &mut dyn Store, mut listed: Vec<list
     Ok(())
 }
 
-fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
+fn print_summary(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
     terminal.line(format_args!(
         "brought back {} ({}, {}) and {}",
         count(summary.events, "event", "events"),
@@ -262,7 +262,7 @@ fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
         ));
     }
     for service in &summary.may_lack_types {
-        let name = crate::sim_command::word(service);
+        let name = crate::sim_command::quote(service);
         terminal.aside(format_args!(
             "warning: {service} is newer than the backup, and an export shows only the types that it has handled with an effect; \
              it misses the waiting events of any other, until you run `dacapo types {name} --from-beginning TYPE` on the started bus"

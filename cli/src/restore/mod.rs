@@ -1,5 +1,5 @@
-//! `dacapo restore`: replaces a store, which no bus may be using, by a backup. With `--lost`, it brings back what came
-//! after the backup.
+//! `dacapo restore`: replaces a store with a backup. No bus may be using the store. With `--lost`, it brings back the
+//! events that came after the backup.
 
 mod give_up;
 mod lost;
@@ -27,7 +27,7 @@ use serde::Serialize;
 use crate::{
     exit::{Exit, Usage},
     old_calls::OldCalls,
-    sim_command::word,
+    sim_command::quote,
     store,
     terminal::{Terminal, count, strong},
 };
@@ -41,7 +41,8 @@ Nothing is deleted: the existing store is renamed, and the new name printed. Eve
 
 The second command also works on a database that was restored with its own tools. If either is interrupted, repeat it: until then, no bus starts on the store.";
 
-const KEYS_BY_PLACE: &str = "if Dacapo 0.4.0 or before has made a call that this log lacks, or an event that led to it, \
+/// The warning about calls of Dacapo 0.4.0 or earlier, which may get another idempotency key if they are made again.
+const OLD_KEYS_WARNING: &str = "if Dacapo 0.4.0 or before has made a call that this log lacks, or an event that led to it, \
     upgraded services make it again under another idempotency key, so it may take effect twice; bring the lost calls \
     back, or run the releases of that time until the services have caught up. Ignore this if no such release has run \
     since the backup";
@@ -85,7 +86,7 @@ pub(crate) struct RestoreArguments {
     without_forgotten: bool,
 }
 
-/// For a program.
+/// The result of a restore, as `--json` prints it.
 #[derive(Serialize)]
 struct RestoreLine {
     path: PathBuf,
@@ -93,14 +94,13 @@ struct RestoreLine {
     term: u64,
     /// The time of the backup's last event that is not the bus's own.
     last_event: Option<String>,
-    /// Persons who were forgotten after the backup, and now again.
+    /// How many persons were forgotten after the backup, and have been forgotten again by the restore.
     forgotten: usize,
-    /// Where the replaced store is now.
+    /// The path to which the replaced store was moved.
     aside: Option<PathBuf>,
-    /// The last position at which both logs are equal; none, like the following fields, if the replaced store is
-    /// unreadable.
+    /// The last position at which both logs are equal. This and the next fields are `None` if the replaced store is unreadable.
     common: Option<u64>,
-    /// Events that only the replaced store has.
+    /// How many events only the replaced store has. `from` and `until` are their time span.
     events_after: Option<u64>,
     from: Option<String>,
     until: Option<String>,
@@ -113,33 +113,33 @@ struct RestoreLine {
 
 pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
     match (&arguments.backup, &arguments.lost) {
-        (Some(backup), _) => put_in_place(terminal, arguments, backup),
+        (Some(backup), _) => restore_backup(terminal, arguments, backup),
         (None, Some(from)) => lost::run(terminal, arguments, from),
         (None, None) if arguments.give_up => give_up::run(terminal, &arguments.db),
         (None, None) => unreachable!("the command line demands one of them"),
     }
 }
 
-/// Restores, and reports which events the backup does not have.
-fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path) -> anyhow::Result<Exit> {
+/// Replaces the store with the backup, and reports which events the backup lacks.
+fn restore_backup(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path) -> anyhow::Result<Exit> {
     store::must_be_file(backup)?;
     store::must_be_file(&arguments.db)?;
-    let mut how = sqlite::RestoreOptions::default();
-    how.without_log = arguments.without_log;
-    (how.values, how.without_values) = (arguments.personal.clone(), arguments.without_personal);
-    (how.lists, how.without_list) = (arguments.forgotten.clone(), arguments.without_forgotten);
-    let restored = sqlite::restore_with(backup, &arguments.db, &how).map_err(|error| match error {
+    let mut options = sqlite::RestoreOptions::default();
+    options.without_log = arguments.without_log;
+    (options.values, options.without_values) = (arguments.personal.clone(), arguments.without_personal);
+    (options.lists, options.without_list) = (arguments.forgotten.clone(), arguments.without_forgotten);
+    let restored = sqlite::restore_with(backup, &arguments.db, &options).map_err(|error| match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
-        // Of the store that is there, damage is no error.
+        // This can only be the backup, because damage to the existing store is not an error.
         StoreError::Damaged(why) => Usage::error(format!("the backup is damaged: {why}; restore another one")),
         error => anyhow::Error::new(error),
     })?;
     let after = restored.former.as_ref().and_then(|former| former.after.as_ref().ok());
-    // A bus that found no store has made a new one, which does not continue the backup.
-    let is_continued = after.is_some_and(|after| after.events > 0 && after.common == restored.position);
+    // A bus that found no store may have created a new one, which does not continue the backup.
+    let continues_backup = after.is_some_and(|after| after.events > 0 && after.common == restored.position);
     let aside = restored.former.as_ref().map(|former| former.path.as_path());
-    let bring_back = aside.filter(|_| is_continued).map(|aside| command(aside, &restored.path));
-    let old_calls = OldCalls::of_store(&restored.path, aside.zip(after.map(|after| after.common)))?;
+    let bring_back = aside.filter(|_| continues_backup).map(|aside| command(aside, &restored.path));
+    let old_calls = OldCalls::in_store(&restored.path, aside.zip(after.map(|after| after.common)))?;
     let mut log = SqliteReader::open_read_only(&restored.path)?;
     let last_event = last_activity(&mut log)?;
     terminal.object(
@@ -177,7 +177,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
             strong("kept    "),
             former.path.display()
         ));
-        terminal.line(events_after(former));
+        terminal.line(describe_missing(former));
     }
     if let Some(command) = bring_back {
         terminal
@@ -189,7 +189,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
             command(Path::new("FILE"), &restored.path)
         ));
     }
-    // A replaced store may itself be younger than the loss, so it is no proof that nothing is missing.
+    // The replaced store may itself have been created after the loss, so it does not prove that nothing is missing.
     let since = last_event.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
     terminal.line(format_args!(
         "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
@@ -203,13 +203,13 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
         );
     }
     if keys_may_change(&mut log, aside)? {
-        terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
+        terminal.aside(format_args!("warning: {OLD_KEYS_WARNING}"));
     }
     Ok(Exit::Passed)
 }
 
 fn command(from: &Path, store: &Path) -> String {
-    format!("dacapo restore --lost {} --db {}", word(from.display()), word(store.display()))
+    format!("dacapo restore --lost {} --db {}", quote(from.display()), quote(store.display()))
 }
 
 fn print_forgotten(terminal: &Terminal, persons: usize) {
@@ -219,7 +219,7 @@ fn print_forgotten(terminal: &Terminal, persons: usize) {
     }
 }
 
-/// Calls that were lost with a disk cannot be counted, so this does not depend on what the log has.
+/// Warns of the log's age, whether or not it has calls, because calls that were lost with a disk cannot be counted.
 fn warn_of_age(terminal: &Terminal, what: &str, last_event: Option<WallTime>) {
     let Some(time) = last_event else { return };
     let age = duration::show(Duration::from_micros(SystemClock::new().now().wall.0.saturating_sub(time.0)));
@@ -230,7 +230,7 @@ fn warn_of_age(terminal: &Terminal, what: &str, last_event: Option<WallTime>) {
     ));
 }
 
-/// The time of the last event that is not the bus's own. The restore itself may have written such events.
+/// Returns the time of the last event that is not the bus's own. The restore itself may have written events of the bus.
 fn last_activity(log: &mut dyn Reader) -> Result<Option<WallTime>, StoreError> {
     let mut query = Query { newest_first: true, ..Query::default() };
     loop {
@@ -246,16 +246,16 @@ fn last_activity(log: &mut dyn Reader) -> Result<Option<WallTime>, StoreError> {
 /// Whether a call that was made after the backup may get another idempotency key if it is made again.
 fn keys_may_change(restored: &mut SqliteReader, former: Option<&Path>) -> Result<bool, StoreError> {
     let mut services = restored.standing()?.services;
-    // That the former store cannot be read has been said.
+    // If the former store cannot be read, that has already been reported.
     if let Some(Ok(standing)) = former.map(|former| SqliteReader::open_read_only(former)?.standing()) {
         services.extend(standing.services);
     }
     Ok(may_have_keys_by_place(restored, &services)? || may_have_causes_by_place(restored, &services)?)
 }
 
-/// What the replaced store holds that the backup does not.
-fn events_after(Former { path, after, .. }: &Former) -> String {
-    let shown = word(path.display());
+/// Describes the events that the replaced store has and the backup lacks.
+fn describe_missing(Former { path, after, .. }: &Former) -> String {
+    let shown = quote(path.display());
     match after {
         Err(why) => format!("Whether events are missing in the backup is unknown: {why}"),
         Ok(After { events: 0, .. }) => "The backup has every event of the replaced store.".to_owned(),

@@ -1,10 +1,10 @@
-//! What programs see of copied files besides their content, and what the artifact stores of CI lose.
+//! Saves and restores the metadata of copied files, which programs can see but the artifact stores of CI lose.
 //!
-//! Such a store gives all files one mode and a new time, drops empty folders, and drops a link or puts a copy in its place. So a
-//! report notes all that, and a replay restores it. Restoring never follows a link, never leaves the copy, and removes nothing
-//! that somebody has edited. Hidden files that a store has dropped stay lost, since it does that to keep secrets back.
+//! Such a store gives all files one mode and a new time, drops empty folders, and drops links or replaces them with copies.
+//! So a report records all that, and a replay restores it. Restoring never follows a link, leaves the copy, or removes
+//! anything edited. Hidden files that a store has dropped stay lost, since it drops them to protect secrets.
 //!
-//! A link may lead anywhere, since it means a path in a container. So none is made where Dacapo itself writes.
+//! A link may point anywhere, since its target is a path in a container. So none is created where Dacapo itself writes.
 
 use std::{
     collections::BTreeMap,
@@ -17,12 +17,12 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{digest_of_file, in_place};
+use super::{digest_of_file, with_copy_path};
 
-/// The bits of a mode that are kept. No download gets to set a user or a group.
+/// The mode bits that are restored. Setuid and setgid are left out, so that no download can set them.
 const MODE_BITS: u32 = 0o1777;
 
-/// Everything is noted by its path in the copy.
+/// The metadata of a copy. All keys are paths in the copy.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Layout {
@@ -30,22 +30,22 @@ pub(crate) struct Layout {
     times: BTreeMap<String, (SystemTime, u64)>,
     /// The modes of the files.
     modes: BTreeMap<String, u32>,
-    /// The folders in binds, with their modes.
+    /// The folders in bind mounts, with their modes.
     folders: BTreeMap<String, u32>,
-    /// Where each link leads.
+    /// The target of each symbolic link.
     links: BTreeMap<String, String>,
 }
 
 impl Layout {
-    /// Notes a file whose copy has this path.
-    pub(super) fn note_file(&mut self, file: &Path, path: &Path) -> io::Result<()> {
-        let (found, path) = (file.metadata()?, path.display().to_string());
-        self.modes.insert(path.clone(), found.permissions().mode() & MODE_BITS);
-        self.times.insert(path, (found.modified()?, digest_of_file(file)));
+    /// Records the metadata of `file`, whose path in the copy is `path`.
+    pub(super) fn record_file(&mut self, file: &Path, path: &Path) -> io::Result<()> {
+        let (metadata, path) = (file.metadata()?, path.display().to_string());
+        self.modes.insert(path.clone(), metadata.permissions().mode() & MODE_BITS);
+        self.times.insert(path, (metadata.modified()?, digest_of_file(file)));
         Ok(())
     }
 
-    pub(super) fn note_link_or_folder(&mut self, path: &Path) -> io::Result<()> {
+    pub(super) fn record_link_or_folder(&mut self, path: &Path) -> io::Result<()> {
         let name = path.display().to_string();
         let Ok(target) = path.read_link() else {
             self.folders.insert(name, path.metadata()?.permissions().mode() & MODE_BITS);
@@ -55,22 +55,22 @@ impl Layout {
         let is_below = |file: &String| {
             file.trim_start_matches("./").strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        // A file that was read through a link, such as `.env`, was copied to the link's place.
+        // A file that was read through a link, such as `.env`, was copied to the link's path, so no link is recorded.
         if !self.times.keys().any(is_below) {
             self.links.insert(name, target.display().to_string());
         }
         Ok(())
     }
 
-    /// Completes a new copy. A link that leads nowhere or out of it is left to the replay, since an upload would follow it.
-    pub(super) fn complete(&self, directory: &Path) -> io::Result<()> {
-        for folder in self.folders.keys().filter_map(|path| inside(directory, path)) {
+    /// Applies the metadata to a new copy. A link that dangles or leaves the copy waits for the replay: uploads follow links.
+    pub(super) fn apply_to_new_copy(&self, directory: &Path) -> io::Result<()> {
+        for folder in self.folders.keys().filter_map(|path| resolve(directory, path)) {
             fs::create_dir_all(folder)?;
         }
-        let top = directory.canonicalize()?;
+        let root = directory.canonicalize()?;
         for (path, target) in &self.links {
-            let Some(link) = place_of_link(directory, path).filter(|link| !link.exists()) else { continue };
-            if link.with_file_name(target).canonicalize().is_ok_and(|end| end.starts_with(&top)) {
+            let Some(link) = resolve_link(directory, path).filter(|link| !link.exists()) else { continue };
+            if link.with_file_name(target).canonicalize().is_ok_and(|end| end.starts_with(&root)) {
                 symlink(target, link)?;
             }
         }
@@ -100,21 +100,22 @@ impl Layout {
     }
 
     fn restore_file(&self, directory: &Path, path: &str) -> io::Result<()> {
-        let Some(file) = inside(directory, path).filter(|file| file.is_file()) else { return Ok(()) };
+        let Some(file) = resolve(directory, path).filter(|file| file.is_file()) else { return Ok(()) };
         if let Some(mode) = self.modes.get(path) {
             set_mode(&file, mode | 0o400)?;
         }
         let (time, digest) = self.times[path];
-        // An edited file must not pass for the source of old bytecode.
+        // An edited file keeps its new time, or else outdated bytecode would look current.
         if file.metadata()?.modified()? != time && digest_of_file(&file) == digest {
-            // Only installed programs see it, so the run may be the same without it.
+            // Errors are ignored: only installed programs see the time, so the run may be the same without it.
             let _ = File::open(file).and_then(|file| file.set_modified(time));
         }
         Ok(())
     }
 
     fn restore_link(&self, directory: &Path, path: &str, target: &str) -> io::Result<()> {
-        let Some(link) = place_of_link(directory, path) else { return Ok(()) };
+        let Some(link) = resolve_link(directory, path) else { return Ok(()) };
+        // Replaces a copy that a store put in the link's place, unless it was edited, or the target is missing or inside it.
         if link.exists() {
             let (own, end) = (link.canonicalize()?, link.with_file_name(target).canonicalize());
             if !end.is_ok_and(|end| !end.starts_with(own)) || !self.is_unedited(&link)? {
@@ -126,21 +127,21 @@ impl Layout {
         symlink(target, link)
     }
 
-    /// Whether a file, or each one below a folder, has the content of a copied one.
+    /// Whether the file, or each file below the folder, has the same content as one of the copied files.
     fn is_unedited(&self, path: &Path) -> io::Result<bool> {
-        let found = path.symlink_metadata()?;
-        if found.is_dir() {
+        let metadata = path.symlink_metadata()?;
+        if metadata.is_dir() {
             return path.read_dir()?.try_fold(true, |all, entry| Ok(all && self.is_unedited(&entry?.path())?));
         }
-        let own = found.is_file().then(|| digest_of_file(path));
-        Ok(self.times.values().any(|(_, digest)| own == Some(*digest)))
+        let actual = metadata.is_file().then(|| digest_of_file(path));
+        Ok(self.times.values().any(|(_, digest)| actual == Some(*digest)))
     }
 }
 
 fn restore_folder(directory: &Path, path: &str, mode: u32) -> io::Result<()> {
-    let Some(folder) = inside(directory, path) else { return Ok(()) };
+    let Some(folder) = resolve(directory, path) else { return Ok(()) };
     fs::create_dir_all(&folder)?;
-    // Its owner has to fill it, and to remove it.
+    // The owner must be able to fill the folder, and to remove it.
     set_mode(&folder, mode | 0o700)
 }
 
@@ -151,26 +152,26 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(mode & MODE_BITS))
 }
 
-/// Where a copy has a link; none if that is the copy itself, or if a replay would save its results through it.
-fn place_of_link(directory: &Path, path: &str) -> Option<PathBuf> {
+/// Like `resolve`, for a link. Also `None` if the path is the copy itself, or if a replay would save results through it.
+fn resolve_link(directory: &Path, path: &str) -> Option<PathBuf> {
     Path::new(path).file_name()?;
     // Some file systems ignore the case of names.
     if path.split('/').any(|name| name.eq_ignore_ascii_case(".dacapo")) {
         return None;
     }
-    inside(directory, path)
+    resolve(directory, path)
 }
 
-/// Where a copy has a path; none if that leads out of it, is a link, or leads through one.
-fn inside(directory: &Path, path: &str) -> Option<PathBuf> {
-    let mut whole = directory.to_owned();
-    for name in &in_place(path.into()).1? {
-        whole.push(name);
-        if whole.is_symlink() {
+/// Joins `path` to the copy's directory. Returns `None` if it leaves the copy, is a link, or passes through a link.
+fn resolve(directory: &Path, path: &str) -> Option<PathBuf> {
+    let mut joined = directory.to_owned();
+    for name in &with_copy_path(path.into()).1? {
+        joined.push(name);
+        if joined.is_symlink() {
             return None;
         }
     }
-    Some(whole).filter(|_| !path.is_empty())
+    Some(joined).filter(|_| !path.is_empty())
 }
 
 #[cfg(test)]

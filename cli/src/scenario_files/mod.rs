@@ -1,4 +1,4 @@
-//! The files that a scenario is read from: scripts, workloads, programs. No commit says what they were.
+//! Lists, hashes and copies the files of a scenario (scripts, workloads, programs), since no commit records what they were.
 
 mod layout;
 
@@ -12,14 +12,14 @@ use dacapo_core::digest::digest_of;
 pub(crate) use self::layout::Layout;
 use crate::subject::Subject;
 
-/// Tells how to run a copy, and marks its folder as one.
+/// The file that explains how to run a copy. It also marks its folder as a copy.
 pub(crate) const HOW: &str = "how-to-repeat.txt";
 
 /// The files of a scenario.
 struct Files {
-    /// Each with its path in a copy; none if it has to stay where it is.
+    /// Each file, with its path in a copy. That is `None` if the file has to stay where it is.
     paths: Vec<(PathBuf, Option<PathBuf>)>,
-    /// What is simulated in a copy.
+    /// The subject, with its paths changed to those in a copy.
     copied: Subject,
 }
 
@@ -34,40 +34,39 @@ impl Files {
                 files.paths.push((excerpt.clone(), Some("excerpt.json".into())));
             }
             Subject::Scripts { services, workload: None } => {
-                files.scripts(services, Path::new("scripts"));
+                files.add_scripts(services, Path::new("scripts"));
                 files.copied = Subject::Scripts { services: "scripts".into(), workload: None };
             }
             Subject::Scripts { services, workload: Some(workload) } => {
-                let beside =
-                    workload.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-                files.scripts(beside, Path::new("scripts"));
+                let base = workload.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+                files.add_scripts(base, Path::new("scripts"));
                 let below =
-                    || Some(services.canonicalize().ok()?.strip_prefix(beside.canonicalize().ok()?).ok()?.to_owned());
+                    || Some(services.canonicalize().ok()?.strip_prefix(base.canonicalize().ok()?).ok()?.to_owned());
                 let copy = below().map_or_else(|| PathBuf::from("services"), |below| Path::new("scripts").join(below));
-                files.scripts(services, &copy);
-                let own = Path::new("scripts").join(workload.file_name().unwrap_or_default());
-                files.paths.push((workload.clone(), Some(own.clone())));
-                files.copied = Subject::Scripts { services: copy, workload: Some(own) };
+                files.add_scripts(services, &copy);
+                let workload_copy = Path::new("scripts").join(workload.file_name().unwrap_or_default());
+                files.paths.push((workload.clone(), Some(workload_copy.clone())));
+                files.copied = Subject::Scripts { services: copy, workload: Some(workload_copy) };
             }
             Subject::BankScripts(folder) => {
-                files.scripts(folder, Path::new("scripts"));
+                files.add_scripts(folder, Path::new("scripts"));
                 files.copied = Subject::BankScripts("scripts".into());
             }
-            Subject::Programs(programs) => files.paths.extend(programs.files().into_iter().map(in_place)),
+            Subject::Programs(programs) => files.paths.extend(programs.files().into_iter().map(with_copy_path)),
         }
         files.paths.sort();
         files
     }
 
-    /// A script may require any other that lies beside it, or below.
-    fn scripts(&mut self, folder: &Path, copy: &Path) {
+    /// Adds all Lua files in or below `folder`, because a script may require any of them. `copy` is the folder's path in a copy.
+    fn add_scripts(&mut self, folder: &Path, copy: &Path) {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let (path, copy) = (entry.path(), copy.join(entry.file_name()));
             if entry.file_name().to_string_lossy().starts_with('.') || path.join(HOW).exists() {
                 continue;
             }
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                self.scripts(&path, &copy);
+                self.add_scripts(&path, &copy);
             } else if path.extension().is_some_and(|extension| extension == "lua") {
                 self.paths.push((path, Some(copy)));
             }
@@ -75,33 +74,33 @@ impl Files {
     }
 }
 
-/// A file of programs has the same path in a copy, if that is below the current directory.
-fn in_place(path: PathBuf) -> (PathBuf, Option<PathBuf>) {
+/// Pairs a program's file with its path in a copy: the same path if it is below the current directory, or else `None`.
+fn with_copy_path(path: PathBuf) -> (PathBuf, Option<PathBuf>) {
     let is_below = path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
     (path.clone(), is_below.then_some(path))
 }
 
 /// The files that a subject names.
-pub(crate) fn named(subject: &Subject) -> Vec<PathBuf> {
+pub(crate) fn paths(subject: &Subject) -> Vec<PathBuf> {
     Files::of(subject).paths.into_iter().map(|(file, _)| file).collect()
 }
 
-/// The files in the copy of a subject that has no programs, by their paths in it.
+/// Lists the files in the copy of a subject that has no programs, by their paths in the copy.
 pub(crate) fn copied_scripts(directory: &Path) -> Vec<PathBuf> {
     let mut files = Files::of(&Subject::example());
     for folder in ["scripts", "services"] {
-        files.scripts(&directory.join(folder), Path::new(folder));
+        files.add_scripts(&directory.join(folder), Path::new(folder));
     }
     files.paths.into_iter().filter_map(|(_, copy)| copy).chain(["excerpt.json".into()]).collect()
 }
 
 /// A copy of a subject's files.
 pub(crate) struct SubjectCopy {
-    /// What is simulated there.
+    /// The subject, with its paths changed to those in the copy.
     pub(crate) subject: Subject,
-    /// The files that have to stay where they are.
+    /// The files that were not copied, and are needed where they are.
     pub(crate) needed: Vec<PathBuf>,
-    /// What else lies beside its programs.
+    /// Other files near the programs, which were left out.
     pub(crate) left: Vec<PathBuf>,
     pub(crate) layout: Layout,
 }
@@ -112,13 +111,14 @@ fn digest_of_file(file: &Path) -> u64 {
 
 /// Copies the files of a subject into a directory, with the code and the build contexts around its programs.
 pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<SubjectCopy> {
-    let (Files { mut paths, copied }, mut needed, mut left) = (Files::of(subject), Vec::new(), Vec::new());
+    let (Files { mut paths, copied: copied_subject }, mut needed, mut left) =
+        (Files::of(subject), Vec::new(), Vec::new());
     if let Subject::Programs(programs) = subject {
-        let around = programs.surroundings();
-        paths.extend(around.sources.into_iter().chain(around.context).map(in_place));
+        let nearby = programs.surroundings();
+        paths.extend(nearby.sources.into_iter().chain(nearby.context).map(with_copy_path));
         paths.sort();
         paths.dedup();
-        left = around.others;
+        left = nearby.others;
     }
     let mut layout = Layout::default();
     for (file, copy) in paths {
@@ -126,29 +126,29 @@ pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<SubjectCop
             needed.push(file);
             continue;
         };
-        layout.note_file(&file, &path)?;
+        layout.record_file(&file, &path)?;
         let copy = directory.join(path);
         fs::create_dir_all(copy.parent().unwrap_or(directory))?;
-        // Under another name first: the file may be its own copy, or the former copy read-only.
-        let unfinished = copy.with_extension("unfinished");
-        fs::copy(file, &unfinished)?;
-        fs::rename(unfinished, copy)?;
+        // Copies under a temporary name first, because the file may be its own copy, or the previous copy may be read-only.
+        let temporary = copy.with_extension("unfinished");
+        fs::copy(file, &temporary)?;
+        fs::rename(temporary, copy)?;
     }
     if let Subject::Programs(programs) = subject {
-        for path in programs.links_and_folders().into_iter().filter_map(|path| in_place(path).1) {
+        for path in programs.links_and_folders().into_iter().filter_map(|path| with_copy_path(path).1) {
             if path.is_symlink() || path.canonicalize().is_ok_and(|it| Some(it) != directory.canonicalize().ok()) {
-                layout.note_link_or_folder(&path)?;
+                layout.record_link_or_folder(&path)?;
             }
         }
     }
     left.retain(|path| path.is_absolute() || !directory.join(path).is_file());
-    layout.complete(directory)?;
-    Ok(SubjectCopy { subject: copied, needed, left, layout })
+    layout.apply_to_new_copy(directory)?;
+    Ok(SubjectCopy { subject: copied_subject, needed, left, layout })
 }
 
-/// A digest of their contents; none if the scenario is part of Dacapo.
+/// Returns a digest of the contents of the subject's files, or `None` if the scenario is built into Dacapo.
 pub(crate) fn digest(subject: &Subject) -> Option<u64> {
-    let digests = named(subject).into_iter().map(|file| digest_of_file(&file));
+    let digests = paths(subject).into_iter().map(|file| digest_of_file(&file));
     digests.reduce(|all, one| digest_of(all, &one))
 }
 

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use dacapo_core::InstanceName;
 use dacapo_properties::Scenario as _;
 
-use super::{Running, bind, runner};
+use super::{Running, bind, build_runner};
 use crate::{
     arguments::ServiceArguments,
     exit::{Exit, Usage},
@@ -16,7 +16,7 @@ use crate::{
     terminal::{Terminal, strong},
 };
 
-/// Distinguishes such a service from the file of a script.
+/// The prefix that distinguishes such a service from the path of a script.
 pub(super) const PREFIX: &str = "bank:";
 
 /// Runs the service of this name until Ctrl-C.
@@ -54,7 +54,7 @@ pub(super) fn run(terminal: &Terminal, arguments: &ServiceArguments, service: &s
         http.unwrap_or_else(|| "no HTTP".to_owned()),
     ));
     let make = Arc::clone(&spec.make);
-    let runner = runner(arguments, spec.name.clone(), &name, move |config| make(config), listener.as_ref())?;
+    let runner = build_runner(arguments, spec.name.clone(), &name, move |config| make(config), listener.as_ref())?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
     runtime.block_on(runner.shutdown(async move { interrupt.wait().await }).run())?;

@@ -1,4 +1,4 @@
-//! `dacapo serviced`, or the binary under that name: `dacapo service --old` with the command line of the old platform's host.
+//! `dacapo serviced`, or the binary under that name, is `dacapo service --old` with the command line of the old platform.
 
 use std::{
     ffi::OsString,
@@ -32,7 +32,7 @@ pub(crate) struct ServicedArguments {
     #[arg(short, long, value_name = "LEVEL", value_parser = ["off", "error", "warn", "info", "debug", "trace"])]
     log_level: Option<String>,
     /// Serve the HTTP routes of the script at this address
-    #[arg(short, long, value_name = "ADDR", default_value = "0.0.0.0:8080", value_parser = resolved)]
+    #[arg(short, long, value_name = "ADDR", default_value = "0.0.0.0:8080", value_parser = resolve)]
     bind: SocketAddr,
     /// Keep a copy of the state in this Redis server, to start faster [default: none; the state is in the log]
     #[arg(short, long, value_name = "URL")]
@@ -49,7 +49,7 @@ pub(crate) struct ServicedArguments {
     outsides: super::outsides::OutsideArguments,
 }
 
-/// The arguments of this process, with the verb that the name of the binary stands for.
+/// Returns the arguments of this process. If the binary is named `serviced`, they are rewritten to `dacapo serviced …`.
 pub(crate) fn command_line() -> impl Iterator<Item = OsString> {
     let mut arguments: Vec<OsString> = std::env::args_os().collect();
     if arguments.first().and_then(|binary| Path::new(binary).file_stem()).is_some_and(|name| name == NAME) {
@@ -72,7 +72,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: ServicedArguments) -> anyhow::
         script,
         bus: server,
         listen: Some(bound),
-        instance: instance.or_else(|| Some(instance_at(bound))),
+        instance: instance.or_else(|| Some(instance_name(bound))),
         state: Some(state),
         old: true,
         states_max: None,
@@ -82,16 +82,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: ServicedArguments) -> anyhow::
     run_script(terminal, &arguments, Some(&listener), &file)
 }
 
-/// A name that no other instance has, and that is the same after a restart.
-fn instance_at(address: SocketAddr) -> String {
+/// Derives an instance name from the host and the address, so that it is unique, and the same after a restart.
+fn instance_name(address: SocketAddr) -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let short: String =
         host.chars().take_while(|letter| letter.is_ascii_alphanumeric() || *letter == '-').take(40).collect();
     format!("{short}-{}-{:08x}", address.port(), digest_of(0, &(host, address.to_string())) >> 32)
 }
 
-/// Of several addresses of a name, one of IPv4 is taken.
-fn resolved(text: &str) -> Result<SocketAddr, String> {
+/// Resolves `HOST:PORT`. If the name has several addresses, an IPv4 one is preferred.
+fn resolve(text: &str) -> Result<SocketAddr, String> {
     let found = text.to_socket_addrs().ok().and_then(Iterator::min);
     found.ok_or_else(|| format!("{text:?} is not an address; use a host and a port, such as 0.0.0.0:8080"))
 }

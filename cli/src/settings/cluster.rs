@@ -6,11 +6,11 @@ use clap::Args;
 use dacapo_backends::{cluster::HEARTBEAT_DEADLINE, postgres::Address, server::names};
 use toml::Value;
 
-use super::{Origin, Values};
+use super::{Origin, RawSettings};
 use crate::exit::Usage;
 
-/// Below this, one slow sync deposes a leader.
-const LEASE_MS_LEAST: u64 = 100;
+/// With a shorter lease, a single slow sync would depose a leader.
+const LEASE_MS_MIN: u64 = 100;
 
 /// The flags that set them.
 #[derive(Debug, Clone, Default, Args)]
@@ -30,10 +30,10 @@ pub(crate) struct ClusterArguments {
     lease_ms: Option<u32>,
 }
 
-/// The effective ones.
+/// The effective cluster settings.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterSettings {
-    /// An origin, as browsers write it.
+    /// The advertised address, as an origin in the form that browsers use.
     pub(crate) advertise: Option<String>,
     pub(crate) allow_asynchronous: bool,
     pub(crate) ignore_database_clock: bool,
@@ -48,8 +48,8 @@ impl ClusterSettings {
     }
 }
 
-impl Values {
-    pub(super) fn take_cluster_flags(&mut self, arguments: &ClusterArguments) -> anyhow::Result<()> {
+impl RawSettings {
+    pub(super) fn apply_cluster_flags(&mut self, arguments: &ClusterArguments) -> anyhow::Result<()> {
         for (name, value) in [
             ("advertise", arguments.advertise.clone().map(Value::from)),
             ("allow_asynchronous", arguments.allow_asynchronous.then_some(Value::from(true))),
@@ -63,8 +63,8 @@ impl Values {
         Ok(())
     }
 
-    /// Also takes the password out of the address that is shown, and sets the default that differs in a cluster.
-    pub(super) fn settle_cluster(&mut self) -> anyhow::Result<ClusterSettings> {
+    /// Builds the cluster settings. On PostgreSQL, it also hides the password in `db`, and sets the cluster's heartbeat default.
+    pub(super) fn resolve_cluster(&mut self) -> anyhow::Result<ClusterSettings> {
         if let Some(db) = self.by_name.get_mut("db")
             && let Some(text) = db.value.as_str().filter(|text| Address::is_one(text))
         {
@@ -87,9 +87,9 @@ impl Values {
         });
         let lease = &self.by_name["lease_ms"];
         let lease_ms = lease.value.as_integer().unwrap_or_default() as u64;
-        if lease_ms < LEASE_MS_LEAST {
+        if lease_ms < LEASE_MS_MIN {
             return Err(Usage::error(format!(
-                "{}: lease_ms = {lease_ms} is too small; the smallest that works is {LEASE_MS_LEAST}",
+                "{}: lease_ms = {lease_ms} is too small; the smallest that works is {LEASE_MS_MIN}",
                 lease.origin
             )));
         }

@@ -3,7 +3,7 @@
 use dacapo_core::limits::{Limits, Range, Unit};
 use toml::Value;
 
-/// The table of the limits.
+/// The name of the TOML table that holds the limits.
 pub(super) const LIMITS: &str = "limits";
 
 /// The type of a value.
@@ -29,7 +29,7 @@ impl Kind {
         }
     }
 
-    pub(super) fn fits(self, value: &Value) -> bool {
+    pub(super) fn accepts(self, value: &Value) -> bool {
         match self {
             Self::Text(_) => value.is_str(),
             Self::Texts => value.as_array().is_some_and(|texts| texts.iter().all(Value::is_str)),
@@ -38,7 +38,7 @@ impl Kind {
         }
     }
 
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn description(self) -> &'static str {
         match self {
             Self::Text(_) => "a text",
             Self::Texts => "a list of texts",
@@ -76,19 +76,19 @@ pub(super) const KEYS: &[Key] = &[
     Key { name: "lease_ms", kind: Kind::Number(1_000) },
 ];
 
-/// The values that a limit may have, if this is the name of one.
-pub(super) fn range(name: &str) -> Option<&'static Range> {
+/// Returns the allowed range, if `name` is the name of a limit.
+pub(super) fn limit_range(name: &str) -> Option<&'static Range> {
     let limit = name.strip_prefix(LIMITS)?.strip_prefix('.')?;
     Limits::RANGES.iter().find(|range| range.name == limit)
 }
 
-/// Why a limit cannot have this value, with the nearest value that works.
+/// If `value` is out of range, returns a message that names the nearest value that works.
 pub(super) fn out_of_range(range: &Range, value: &Value) -> Option<String> {
     let number = match value {
         Value::Integer(number) if *number < 0 => None,
         Value::Integer(number) => Some(*number as u64),
-        // Of the environment or the command line.
-        Value::String(text) if is_beyond_numbers(text) => Some(u64::MAX),
+        // A number from the environment or the command line stays text if it is too large.
+        Value::String(text) if overflows_i64(text) => Some(u64::MAX),
         _ => return None,
     };
     if number.is_some_and(|number| range.holds(number)) {
@@ -107,14 +107,14 @@ pub(super) fn out_of_range(range: &Range, value: &Value) -> Option<String> {
     Some(format!("{shown}{unit} is too small; the smallest that works is {}{unit}{zero}", range.least))
 }
 
-/// Whether a text is a whole number that has more digits than a number of a setting.
-fn is_beyond_numbers(text: &str) -> bool {
+/// Whether `text` is a whole number that is too large for an `i64`.
+fn overflows_i64(text: &str) -> bool {
     let digits = text.replace('_', "");
     !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) && digits.parse::<i64>().is_err()
 }
 
 /// The environment variable that sets a key.
-pub(super) fn variable(name: &str) -> String {
+pub(super) fn env_name(name: &str) -> String {
     format!("DACAPO_{}", name.to_uppercase().replace('.', "_"))
 }
 

@@ -26,15 +26,15 @@ use toml::{Table, Value};
 
 use crate::{arguments::address, exit::Usage};
 pub(crate) use cluster::{ClusterArguments, ClusterSettings};
-use keys::{KEYS, Kind, LIMITS, out_of_range, range, variable};
+use keys::{KEYS, Kind, LIMITS, env_name, limit_range, out_of_range};
 use nearest::nearest;
 
 /// The variable that names the configuration file.
-const CONFIG: &str = "DACAPO_CONFIG";
+const CONFIG_VARIABLE: &str = "DACAPO_CONFIG";
 
-/// So much `send_queue_bytes_max` is at least, whatever it says: the deliveries that an instance has credit for come at
-/// once, and if they did not fit, it would be cut off again and again.
-const SEND_QUEUE_BYTES_LEAST: usize = 64 << 10;
+/// The lower bound of `send_queue_bytes_max`, whatever is configured. All deliveries for which an instance has credit
+/// come at once, and if they did not fit, the instance would be disconnected again and again.
+const SEND_QUEUE_BYTES_MIN: usize = 64 << 10;
 
 /// The flags that set them.
 #[derive(Debug, Clone, Default, Args)]
@@ -119,7 +119,7 @@ impl fmt::Display for Origin {
 /// A value with its origin.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct SettingValue {
-    /// Of the key, as TOML has it.
+    /// The value, in its TOML form.
     pub(crate) value: Value,
     /// Where it came from.
     pub(crate) origin: Origin,
@@ -150,67 +150,67 @@ pub(crate) struct Settings {
     pub(crate) old_clients: Option<OldClients>,
     /// The page cache of each connection of the store.
     pub(crate) store_cache_kib: u32,
-    /// What counts on PostgreSQL.
+    /// The settings that apply only on PostgreSQL.
     pub(crate) cluster: ClusterSettings,
     /// The limits of the bus.
     pub(crate) limits: Limits,
     /// A warning for each store that a later origin has overridden.
     pub(crate) overridden_stores: Vec<String>,
-    /// All of them by name, those of limits as `limits.name`.
+    /// All settings by name, for display. Limits are named `limits.NAME`.
     pub(crate) shown: BTreeMap<String, SettingValue>,
 }
 
-/// The settings of this command line, in this environment.
+/// Reads the settings from the configuration file, the environment and the command line.
 pub(crate) fn read(arguments: &SettingArguments) -> anyhow::Result<Settings> {
     check_variables(std::env::vars_os())?;
     gather(arguments, &|name| std::env::var(name).ok())
 }
 
 fn gather(arguments: &SettingArguments, environment: &dyn Fn(&str) -> Option<String>) -> anyhow::Result<Settings> {
-    let mut values = Values::defaults()?;
-    let file = arguments.config.clone().or_else(|| environment(CONFIG).map(PathBuf::from));
+    let mut values = RawSettings::defaults()?;
+    let file = arguments.config.clone().or_else(|| environment(CONFIG_VARIABLE).map(PathBuf::from));
     if let Some(path) = file {
-        values.take_file(&path)?;
+        values.apply_file(&path)?;
     }
-    values.take_environment(environment)?;
-    values.take_flags(arguments)?;
-    values.take_cluster_flags(&arguments.cluster)?;
-    values.settle()
+    values.apply_environment(environment)?;
+    values.apply_flags(arguments)?;
+    values.apply_cluster_flags(&arguments.cluster)?;
+    values.into_settings()
 }
 
-/// Refuses variables that would be passed over in silence: of limits that do not exist, and those that are no text.
+/// Refuses variables that would be silently ignored: those of unknown limits, and those whose value is not UTF-8.
 /// Other names that begin with `DACAPO_` may belong to other programs.
 fn check_variables(variables: impl Iterator<Item = (OsString, OsString)>) -> anyhow::Result<()> {
-    let values = Values::defaults()?;
+    let values = RawSettings::defaults()?;
     let names = KEYS.iter().map(|key| key.name).chain(values.by_name.keys().map(String::as_str));
-    let known: BTreeSet<String> = names.map(variable).chain([CONFIG.to_owned()]).collect();
-    let limits = variable(&format!("{LIMITS}."));
+    let known: BTreeSet<String> = names.map(env_name).chain([CONFIG_VARIABLE.to_owned()]).collect();
+    let limits_prefix = env_name(&format!("{LIMITS}."));
     for (name, value) in variables {
         let Some(name) = name.to_str() else { continue };
         if known.contains(name) {
-            text_of(&value, name)?;
-        } else if let Some(limit) = name.strip_prefix(&limits) {
+            require_utf8(&value, name)?;
+        } else if let Some(limit) = name.strip_prefix(&limits_prefix) {
             let limit = format!("{LIMITS}.{}", limit.to_lowercase());
-            return Err(values.unknown(&limit, &Origin::Variable(name.to_owned())));
+            return Err(values.unknown_error(&limit, &Origin::Variable(name.to_owned())));
         }
     }
     Ok(())
 }
 
-/// The text of a path or a variable. With other characters in the place of those that are none, it would name another
-/// file.
-fn text_of<'a>(value: &'a OsStr, origin: &str) -> anyhow::Result<&'a str> {
+/// Converts a path or a variable's value to UTF-8. A lossy conversion would name another file, so this fails instead.
+fn require_utf8<'a>(value: &'a OsStr, origin: &str) -> anyhow::Result<&'a str> {
     value.to_str().ok_or_else(|| {
         Usage::error(format!("{origin}: {} is not valid UTF-8; use a name that is", value.to_string_lossy()))
     })
 }
 
-struct Values {
+/// The settings so far, while the origins are applied one after the other.
+struct RawSettings {
     by_name: BTreeMap<String, SettingValue>,
     overridden_stores: Vec<SettingValue>,
 }
 
-impl Values {
+impl RawSettings {
     fn defaults() -> anyhow::Result<Self> {
         let limits = Table::try_from(Limits::default()).context("limits are numbers")?;
         let limits = limits.into_iter().map(|(name, value)| (format!("{LIMITS}.{name}"), value));
@@ -219,29 +219,29 @@ impl Values {
         Ok(Self { by_name: keys.chain(limits).map(setting).collect(), overridden_stores: Vec::new() })
     }
 
-    /// Refuses an unknown key, and a value of the wrong kind or out of range.
+    /// Sets a value. Refuses an unknown key, and a value of the wrong kind or out of range.
     fn put(&mut self, name: &str, value: Value, origin: Origin) -> anyhow::Result<()> {
-        if let Some(sentence) = range(name).and_then(|range| out_of_range(range, &value)) {
+        if let Some(sentence) = limit_range(name).and_then(|range| out_of_range(range, &value)) {
             return Err(Usage::error(format!("{origin}: {name} = {sentence}")));
         }
         let fits = match KEYS.iter().find(|key| key.name == name) {
-            Some(key) => key.kind.fits(&value),
+            Some(key) => key.kind.accepts(&value),
             None if self.by_name.contains_key(name) => value.is_integer(),
-            None => return Err(self.unknown(name, &origin)),
+            None => return Err(self.unknown_error(name, &origin)),
         };
         if !fits {
-            let kind = KEYS.iter().find(|key| key.name == name).map_or("a whole number", |key| key.kind.words());
+            let kind = KEYS.iter().find(|key| key.name == name).map_or("a whole number", |key| key.kind.description());
             let help = if name.starts_with(LIMITS) { "; durations are in milliseconds" } else { "" };
             return Err(Usage::error(format!("{origin}: {name} = {value} is not {kind}{help}")));
         }
-        // Two names of one setting.
+        // `store` is an alias of `db`.
         let name = if name == "store" { "db" } else { name };
-        let former = self.by_name.insert(name.to_owned(), SettingValue { value, origin });
-        self.overridden_stores.extend(former.filter(|_| name == "db"));
+        let previous = self.by_name.insert(name.to_owned(), SettingValue { value, origin });
+        self.overridden_stores.extend(previous.filter(|_| name == "db"));
         Ok(())
     }
 
-    fn unknown(&self, name: &str, origin: &Origin) -> anyhow::Error {
+    fn unknown_error(&self, name: &str, origin: &Origin) -> anyhow::Error {
         let limit = format!("{LIMITS}.{name}");
         if self.by_name.contains_key(&limit) {
             return Usage::error(format!("{origin}: {name} is a limit; put it under [{LIMITS}]"));
@@ -254,12 +254,12 @@ impl Values {
         Usage::error(format!("{origin}: there is no setting {name}; {help}"))
     }
 
-    fn take_file(&mut self, path: &Path) -> anyhow::Result<()> {
+    fn apply_file(&mut self, path: &Path) -> anyhow::Result<()> {
         let text = crate::files::read(path, "settings")?;
-        self.take_text(&text, path)
+        self.apply_toml(&text, path)
     }
 
-    fn take_text(&mut self, text: &str, path: &Path) -> anyhow::Result<()> {
+    fn apply_toml(&mut self, text: &str, path: &Path) -> anyhow::Result<()> {
         let table = text
             .parse::<Table>()
             .map_err(|error| {
@@ -284,27 +284,27 @@ impl Values {
         Ok(())
     }
 
-    fn take_environment(&mut self, environment: &dyn Fn(&str) -> Option<String>) -> anyhow::Result<()> {
+    fn apply_environment(&mut self, environment: &dyn Fn(&str) -> Option<String>) -> anyhow::Result<()> {
         let names: Vec<String> = KEYS
             .iter()
             .map(|key| key.name.to_owned())
             .chain(self.by_name.keys().filter(|name| name.starts_with(LIMITS)).cloned())
             .collect();
         for name in names {
-            let variable = variable(&name);
+            let variable = env_name(&name);
             if let Some(text) = environment(&variable) {
-                self.put(&name, value_of(&name, &text), Origin::Variable(variable))?;
+                self.put(&name, parse_value(&name, &text), Origin::Variable(variable))?;
             }
         }
         Ok(())
     }
 
-    fn take_flags(&mut self, arguments: &SettingArguments) -> anyhow::Result<()> {
+    fn apply_flags(&mut self, arguments: &SettingArguments) -> anyhow::Result<()> {
         let SettingArguments { config: _, db, listen, auth, tls_cert, tls_key, insecure_plain_text, .. } = arguments;
         let SettingArguments { otlp, cors, hosts, old_clients, old_client_addresses, store_cache_kib, set, .. } =
             arguments;
         let path = |path: &Option<PathBuf>, flag: &str| {
-            path.as_ref().map(|path| text_of(path.as_os_str(), flag).map(str::to_owned)).transpose()
+            path.as_ref().map(|path| require_utf8(path.as_os_str(), flag).map(str::to_owned)).transpose()
         };
         let texts = [
             ("db", path(db, "--db")?),
@@ -347,16 +347,16 @@ impl Values {
                 Usage::error(format!("--set {setting} has no value; {help}"))
             })?;
             let name = format!("{LIMITS}.{}", name.trim());
-            self.put(&name, value_of(&name, value.trim()), Origin::Flag("--set".to_owned()))?;
+            self.put(&name, parse_value(&name, value.trim()), Origin::Flag("--set".to_owned()))?;
         }
         Ok(())
     }
 
-    fn settle(mut self) -> anyhow::Result<Settings> {
+    fn into_settings(mut self) -> anyhow::Result<Settings> {
         let db = self.by_name.get("db").and_then(|setting| setting.value.as_str()).map(PathBuf::from);
         let overridden_stores =
             self.overridden_stores.iter().filter_map(|store| overridden::warning(store, &self.by_name["db"])).collect();
-        let cluster = self.settle_cluster()?;
+        let cluster = self.resolve_cluster()?;
         let text = |name: &str| self.by_name.get(name).and_then(|setting| setting.value.as_str());
         let flag = |name: &str| self.by_name.get(name).and_then(|setting| setting.value.as_bool()).unwrap_or_default();
         if let Some(setting) = self.by_name.get("db").filter(|setting| setting.value.as_str() == Some("")) {
@@ -404,7 +404,7 @@ impl Values {
         let mut limits: Limits = limits.try_into().map_err(|error: toml::de::Error| {
             Usage::error(format!("{}; limits are whole numbers above zero", error.message()))
         })?;
-        limits.send_queue_bytes_max = limits.send_queue_bytes_max.max(SEND_QUEUE_BYTES_LEAST);
+        limits.send_queue_bytes_max = limits.send_queue_bytes_max.max(SEND_QUEUE_BYTES_MIN);
         Ok(Settings {
             db,
             no_create: flag("no_create"),
@@ -425,8 +425,8 @@ impl Values {
     }
 }
 
-/// A text of the environment or the command line, as the kind that its key has.
-fn value_of(name: &str, text: &str) -> Value {
+/// Parses text from the environment or the command line as the kind of value that the setting `name` has.
+fn parse_value(name: &str, text: &str) -> Value {
     let is_limit = name.starts_with(LIMITS);
     match KEYS.iter().find(|key| key.name == name).map(|key| key.kind) {
         Some(Kind::Flag) => text.parse().map_or_else(|_| Value::String(text.to_owned()), Value::Boolean),
@@ -434,13 +434,13 @@ fn value_of(name: &str, text: &str) -> Value {
             let texts = text.split(',').map(str::trim).filter(|text| !text.is_empty());
             Value::Array(texts.map(Value::from).collect())
         }
-        Some(Kind::Number(_)) => number(text),
-        None if is_limit => number(text),
+        Some(Kind::Number(_)) => parse_number(text),
+        None if is_limit => parse_number(text),
         _ => Value::String(text.to_owned()),
     }
 }
 
-fn number(text: &str) -> Value {
+fn parse_number(text: &str) -> Value {
     text.replace('_', "").parse::<i64>().map_or_else(|_| Value::String(text.to_owned()), Value::Integer)
 }
 
@@ -547,8 +547,8 @@ mod tests {
     fn a_configuration_that_resembles_a_right_one_is_read_or_refused_and_never_ends_the_process() {
         let right = "db = \"bank.db\"\nlisten = \"127.0.0.1:8\"\ncors = [\"https://a\"]\n[limits]\ngrace = 700\n";
         let read = |text: &str| {
-            let mut values = Values::defaults().expect("limits are numbers");
-            values.take_text(text, Path::new("here")).and_then(|()| values.settle()).is_ok()
+            let mut values = RawSettings::defaults().expect("limits are numbers");
+            values.apply_toml(text, Path::new("here")).and_then(|()| values.into_settings()).is_ok()
         };
         assert!(read(right));
         let mut refused = 0;

@@ -1,6 +1,6 @@
-//! A store that is named, and not served, since a later origin names another.
+//! Warns of a store that is configured but not served, because a later origin of settings names another.
 //!
-//! After a move, that is the new store, and the old log would go on in silence.
+//! After a log has moved, the ignored store may be the new one, and the bus would silently continue the old log.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use dacapo_backends::location;
 
 use super::SettingValue;
 
-/// The warning, if the two settings name different stores. It has no password.
+/// Returns a warning if the two settings name different stores. The warning contains no password.
 pub(super) fn warning(overridden: &SettingValue, winner: &SettingValue) -> Option<String> {
     let (ignored, served) = (Path::new(overridden.value.as_str()?), Path::new(winner.value.as_str()?));
     let is_same_file = ignored.canonicalize().is_ok_and(|file| served.canonicalize().is_ok_and(|other| other == file));

@@ -1,28 +1,27 @@
-//! The findings that a project accepts: under `x-dacapo` of its compose files, and in comments of its workload.
+//! Reads the findings that a project accepts, from `x-dacapo` in its compose files and from comments in its workload.
 
 use dacapo_harness::{Plan, campaign::result::SeedResult, simulation::Acceptance};
 
 use crate::{exit::Usage, files, subject::Subject};
 
-/// Begins such a comment, if a JSON object follows.
-const COMMENT: &str = "-- accept:";
+/// The prefix of such a comment, which must be followed by a JSON object.
+const ACCEPT_PREFIX: &str = "-- accept:";
 
-/// Reads them.
-pub(crate) fn of(subject: &Subject) -> anyhow::Result<Vec<Acceptance>> {
+pub(crate) fn read_all(subject: &Subject) -> anyhow::Result<Vec<Acceptance>> {
     let mut all = subject.compose_settings().accepted;
     let Some(workload) = subject.workload() else { return Ok(all) };
     for (number, line) in (1..).zip(files::read(workload, "the workload")?.lines()) {
-        let Some(json) = line.trim().strip_prefix(COMMENT).filter(|it| it.trim_start().starts_with('{')) else {
+        let Some(json) = line.trim().strip_prefix(ACCEPT_PREFIX).filter(|it| it.trim_start().starts_with('{')) else {
             continue;
         };
         let read = serde_json::from_str(json).map_err(|error| format!("{error}; copy the line that the report prints"));
-        let wrong = |why| Usage::error(format!("{}:{number}: cannot accept this finding: {why}", workload.display()));
-        all.push(read.and_then(Acceptance::checked).map_err(wrong)?);
+        let invalid = |why| Usage::error(format!("{}:{number}: cannot accept this finding: {why}", workload.display()));
+        all.push(read.and_then(Acceptance::checked).map_err(invalid)?);
     }
     Ok(all)
 }
 
-/// The lines of a report that say how to accept a violation, each behind its label.
+/// Returns the lines of a report that say how to accept a violation, as `(label, text)`.
 pub(crate) fn advice(
     subject: &Subject,
     result: &SeedResult,
@@ -41,16 +40,16 @@ pub(crate) fn advice(
     lines
 }
 
-/// The lines that say where this acceptance belongs, and how it is written there.
+/// Returns the lines that say into which file this acceptance goes, and how it is written there.
 pub(crate) fn lines(subject: &Subject, finding: &Acceptance) -> Vec<(&'static str, String)> {
     let json = finding.to_json();
-    let (place, line) = match (subject, subject.workload()) {
+    let (location, line) = match (subject, subject.workload()) {
         (Subject::Programs(programs), _) if !programs.arguments.compose.is_empty() => {
             ("`accept:` in the top-level `x-dacapo:`", format!("- {}", json.replace('$', "$$")))
         }
-        (_, Some(_)) => ("the workload", format!("{COMMENT} {json}")),
-        (Subject::Programs(_), None) => ("a new file for --workload", format!("{COMMENT} {json}")),
+        (_, Some(_)) => ("the workload", format!("{ACCEPT_PREFIX} {json}")),
+        (Subject::Programs(_), None) => ("a new file for --workload", format!("{ACCEPT_PREFIX} {json}")),
         _ => return Vec::new(),
     };
-    vec![("accept", format!("add this with a reason to {place}:")), ("", line)]
+    vec![("accept", format!("add this with a reason to {location}:")), ("", line)]
 }

@@ -1,4 +1,4 @@
-//! What happens the moment that a violation is seen, before any run that explains it.
+//! Saves and announces a violation as soon as it is seen, before the further runs that explain it.
 
 use dacapo_harness::{bugbase::saver::FailureSaver, campaign::result::SeedResult};
 use dacapo_properties::Scenario;
@@ -11,7 +11,7 @@ use crate::{
     terminal::{Terminal, bad},
 };
 
-/// Where a violation goes at once.
+/// The outputs to which a violation is reported immediately.
 pub(super) struct Alarm<'a> {
     pub(super) terminal: &'a Terminal,
     pub(super) subject: &'a Subject,
@@ -21,24 +21,24 @@ pub(super) struct Alarm<'a> {
 }
 
 impl Alarm<'_> {
-    /// Saves it, and then prints it. What cannot be written now is tried again, and told, with the report.
+    /// Saves the violation, and then prints it. A write that fails here is retried with the final report, which shows the error.
     pub(super) fn raise(&self, saver: Option<&mut FailureSaver>, result: &SeedResult) {
         let Some(violated) = result.violated() else { return };
         let finding = result.finding();
         let saved = saver.and_then(|saver| {
-            save::describe(saver, self.subject);
+            save::set_inputs(saver, self.subject);
             let origin = || save::origin(self.provenance, self.subject);
             saver.keep_provisionally_with(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
             Some(format!("; saved in {}", saver.directory().display()))
         });
-        // The terminal leaves the differences of a trial to its story. The file may be all that is left of a killed job.
+        // The terminal leaves a trial's differences to its story. The JUnit file gets them, as it may be all that a killed job leaves.
         let summary = finding.as_ref().map(Wording::of_finding);
-        let seen = finding.map_or_else(|| violated.message.clone(), |finding| format!("found in {}", finding.route));
+        let brief = finding.map_or_else(|| violated.message.clone(), |finding| format!("found in {}", finding.route));
         let (run, property) = (self.subject.run_noun(), &violated.property);
-        let seen = Wording::about(property, &seen);
-        let message: &Wording = summary.as_ref().unwrap_or(&seen);
-        let _ = self.junit.map(|junit| junit.write_seen(run, result.seed, property, message));
-        let (seen, saved) = (seen.lines().next().unwrap_or_default(), saved.unwrap_or_default());
-        self.terminal.aside(format_args!("{} {run} {}: {property}: {seen}{saved}", bad("failed"), result.seed));
+        let brief = Wording::about(property, &brief);
+        let message: &Wording = summary.as_ref().unwrap_or(&brief);
+        let _ = self.junit.map(|junit| junit.write_violation(run, result.seed, property, message));
+        let (brief, saved) = (brief.lines().next().unwrap_or_default(), saved.unwrap_or_default());
+        self.terminal.aside(format_args!("{} {run} {}: {property}: {brief}{saved}", bad("failed"), result.seed));
     }
 }

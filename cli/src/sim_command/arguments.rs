@@ -46,12 +46,13 @@ pub(crate) struct RunArguments {
 }
 
 impl RunArguments {
-    /// The name of the profile, with all that differs from it.
+    /// Returns the name of the profile, with the modifiers that flags add to it.
     pub(crate) fn profile(&self) -> String {
-        self.shape.name(self.profile.as_deref().unwrap_or(profile::DEFAULT))
+        self.shape.profile_name(self.profile.as_deref().unwrap_or(profile::DEFAULT))
     }
 
-    /// The profile's name for a seed of this scenario. Its workload says what no flag does. So do its compose files, unless a profile is named.
+    /// Returns the profile's name for this subject. What no flag sets comes from the workload, and from the compose files
+    /// unless a profile is named.
     pub(crate) fn profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
         let name = self.shaped_profile_of(subject)?;
         // Programs have `--without` in the name of their scenario, since it may apply to only one of them.
@@ -59,24 +60,25 @@ impl RunArguments {
             return Ok(name);
         }
         // `--faults` lets a team try a kind that its workload leaves out.
-        let of_workload = if profile::named_kinds(&name).is_empty() { project::without(subject) } else { Vec::new() };
-        profile::leaving_out(name, &[of_workload, self.programs.without.clone()].concat())
+        let of_workload = if profile::named_kinds(&name).is_empty() { project::excluded(subject) } else { Vec::new() };
+        profile::with_exclusions(name, &[of_workload, self.programs.without.clone()].concat())
     }
 
+    /// Returns the profile's name with the size and the faults of a run, but without the effect of `--without`.
     fn shaped_profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
-        let (mut shape, named) = (self.shape.clone(), self.profile.as_deref().unwrap_or(profile::DEFAULT));
-        if !named.contains(":operations=") {
+        let (mut shape, base) = (self.shape.clone(), self.profile.as_deref().unwrap_or(profile::DEFAULT));
+        if !base.contains(":operations=") {
             shape.operations = shape.operations.or(project::operations(subject)?);
         }
-        if named != profile::DEFAULT {
-            return Ok(shape.name(named));
+        if base != profile::DEFAULT {
+            return Ok(shape.profile_name(base));
         }
-        let file = subject.compose_settings().shape;
-        let faults = if shape.faults.is_empty() { file.faults } else { shape.faults };
-        let (operations, lasting) = (shape.operations.or(file.operations), shape.lasting.or(file.lasting));
-        let name = ShapeArguments { customers: shape.customers, operations, lasting, faults }.name(named);
-        let is_unmixed = self.profile.is_some() && subject.has_own_services();
-        Ok(if is_unmixed { format!("{name}:{}", profile::NO_LIGHT_SEEDS) } else { name })
+        let composed = subject.compose_settings().shape;
+        let faults = if shape.faults.is_empty() { composed.faults } else { shape.faults };
+        let (operations, lasting) = (shape.operations.or(composed.operations), shape.lasting.or(composed.lasting));
+        let name = ShapeArguments { customers: shape.customers, operations, lasting, faults }.profile_name(base);
+        let no_light_seeds = self.profile.is_some() && subject.has_own_services();
+        Ok(if no_light_seeds { format!("{name}:{}", profile::NO_LIGHT_SEEDS) } else { name })
     }
 
     /// The scenario of `--services`, `--program` or `--compose`, if one of them is given.
@@ -86,23 +88,23 @@ impl RunArguments {
                 let programs = ProgramArguments { services: Some(services.clone()), ..self.programs.clone() };
                 Ok(Some(Programs::new(programs, workload.clone()).into()))
             }
-            (Some(_), _) if self.programs.are_given() => {
+            (Some(_), _) if self.programs.has_programs() => {
                 Err(Usage::error("--services cannot be used with programs that have no bus; add --with-bus"))
             }
             (Some(services), workload) => Subject::scripts(services, workload.as_deref()).map(Some),
             (None, workload) => {
-                Ok(self.programs.are_given().then(|| Programs::new(self.programs.clone(), workload.clone()).into()))
+                Ok(self.programs.has_programs().then(|| Programs::new(self.programs.clone(), workload.clone()).into()))
             }
         }
     }
 
     /// Whether the flags change the scenario of a saved plan.
-    pub(crate) fn change_scenario(&self) -> bool {
+    pub(crate) fn changes_scenario(&self) -> bool {
         let others = ProgramArguments { images: false, images_from: Vec::new(), ..self.programs.clone() };
-        self.services.is_some() || others.are_given() || others.are_additions()
+        self.services.is_some() || others.has_programs() || others.are_additions()
     }
 
-    /// The images for a saved plan with these pins, which may lie in a report.
+    /// Chooses the images for the saved plan in `file`, which has these pins. A report may carry the images beside the plan.
     pub(crate) fn images_for(&self, pins: Pins, file: &Path) -> anyhow::Result<ImageChoice> {
         let mut archives: Vec<PathBuf> = self.programs.images_from.iter().map(PathBuf::from).collect();
         if let Some(missing) = archives.iter().find(|path| !path.exists()) {
@@ -113,38 +115,38 @@ impl RunArguments {
                 .into_iter()
                 .filter(|it| it.is_dir()),
         );
-        let renews = self.programs.images;
-        // A plan without any gets images for all its services.
+        let renews_pins = self.programs.images;
+        // A plan without pins gets images for all its services.
         Ok(ImageChoice {
-            pins: Some(pins).filter(|it| !(renews && it.is_empty())),
-            renews,
+            pins: Some(pins).filter(|it| !(renews_pins && it.is_empty())),
+            renews_pins,
             archives,
             is_outline: false,
         })
     }
 
-    /// What they make of it.
-    pub(crate) fn changed(&self, terminal: &Terminal, saved: &str) -> anyhow::Result<Subject> {
-        let subject = self.own_subject()?.map_or_else(|| Subject::named(saved), Ok)?;
+    /// Returns the subject of a saved plan, whose scenario is named `saved`, as the flags change it.
+    pub(crate) fn saved_subject(&self, terminal: &Terminal, saved: &str) -> anyhow::Result<Subject> {
+        let subject = self.own_subject()?.map_or_else(|| Subject::parse(saved), Ok)?;
         if !subject.is_programs() && !self.programs.without.is_empty() {
             return Err(Usage::error(
                 "--without applies to a seed, and a saved plan has its faults; use `replay --without-fault N`",
             ));
         }
-        self.recorded.applied_to(terminal, subject.with(&self.programs)?)
+        self.recorded.applied_to(terminal, subject.with_flags(&self.programs)?)
     }
 
-    /// The subject of a seed: that of the flags, the one that is `named`, that of the current folder, or the example.
+    /// Chooses the subject of a seed: the first of the flags' own, the one that is `named`, the current folder's, the example.
     pub(crate) fn subject(&self, terminal: &Terminal, named: Option<&str>) -> anyhow::Result<Subject> {
         const NO_SERVICES: &str = "--test needs services to ask, and no compose file is in this directory or above it; \
                                    add --compose FILE or --program NAME=COMMAND";
         let subject = match (self.own_subject()?, named) {
             (Some(own), _) => own,
-            (None, Some(name)) => Subject::named(name)?,
+            (None, Some(name)) => Subject::parse(name)?,
             (None, None) if self.programs.test.is_some() => {
                 project::of_compose_files(&self.programs.env_file)?.ok_or_else(|| Usage::error(NO_SERVICES))?
             }
-            (None, None) => project::here(&self.programs.env_file)?.unwrap_or_else(|| {
+            (None, None) => project::detect(&self.programs.env_file)?.unwrap_or_else(|| {
                 terminal
                     .aside("this is the example, a bank; for your own code see `dacapo new`, --services and --program");
                 Subject::example()
@@ -152,11 +154,11 @@ impl RunArguments {
         };
         let mut flags = self.programs.clone();
         if !subject.is_programs() {
-            // The profile takes them.
+            // For services, `--without` is part of the profile instead.
             flags.without.clear();
         }
-        let subject = subject.with(&flags)?;
-        subject.introduce(terminal)?;
+        let subject = subject.with_flags(&flags)?;
+        subject.print_intro(terminal)?;
         self.recorded.applied_to(terminal, subject)
     }
 }
@@ -170,7 +172,7 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    /// Their number.
+    /// Returns the number of parallel runs.
     pub(crate) fn count(self) -> usize {
         self.jobs.map_or_else(|| thread::available_parallelism().map_or(1, usize::from), |jobs| jobs as usize)
     }

@@ -1,4 +1,4 @@
-//! What a campaign or a replay ends with: each bug is saved, shrunk and drawn once, and then each output gets the report.
+//! Concludes a campaign or a replay: saves, shrinks and draws each bug once, and then passes the report to each output.
 
 use std::path::{Path, PathBuf};
 
@@ -35,53 +35,53 @@ use crate::{
     view::record,
 };
 
-/// The first seed of a bug, or a failure that was not saved.
+/// The first run that showed a bug, with what was saved of it; or a failure that was not saved.
 pub(crate) type FailedRun<'a> = (&'a SeedResult, Option<SavedFailure>);
 
 /// What was saved of a failure.
 pub(crate) struct SavedFailure {
-    /// The bug.
+    /// The bug, as it was added to the directory of bugs.
     pub(crate) added: Added,
-    /// With all that differs in any of its seeds.
+    /// The bug's identity, which includes the differences seen in any of its seeds.
     pub(crate) identity: Identity,
     /// New or known.
     pub(crate) state: State,
-    /// The file of the promoted bug that has come back.
+    /// The file of the promoted bug that fails again.
     pub(crate) regression: Option<PathBuf>,
     /// Other seeds of the campaign that found it.
     pub(crate) again: Vec<u64>,
-    /// The result of its smallest plan, which violates something.
+    /// The result of the bug's smallest plan, if that violates a property.
     pub(crate) small: Option<SeedResult>,
-    /// A smaller plan breaks the same property in another way.
-    pub(crate) otherwise: Option<Added>,
+    /// Another bug, found if a smaller plan violates the same property in another way.
+    pub(crate) other_bug: Option<Added>,
     /// The flag `--bugs` for commands, with a space before it; empty for the default directory.
-    pub(crate) bugs: String,
+    pub(crate) bugs_flag: String,
     /// The HTML page of the run, and the directory of its recording.
     pub(crate) picture: Option<(PathBuf, PathBuf)>,
 }
 
 /// Where the result is written, besides the terminal.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Files<'a> {
-    /// Of `--report`.
+pub(super) struct Outputs<'a> {
+    /// The directory of `--report`.
     pub(super) directory: Option<&'a Path>,
-    /// Of `--junit`.
+    /// The file of `--junit`.
     pub(super) junit: Option<&'a Junit>,
 }
 
-/// Saves the failures and prints the result. A plan that cannot be carried out is an error of the user.
+/// Saves the failures and prints the result. A plan that cannot be executed is a usage error.
 pub(super) fn report(
     terminal: &Terminal,
     mut saver: Option<&mut FailureSaver>,
     tally: &Tally,
     info: &CampaignInfo<'_>,
-    Files { directory, junit }: Files<'_>,
+    Outputs { directory, junit }: Outputs<'_>,
 ) -> anyhow::Result<()> {
     let cannot_run = tally.failed.iter().any(|result| matches!(result.failure, Some(SeedFailure::Unusable(_))));
     if let Subject::Programs(programs) = info.subject
         && cannot_run
     {
-        // The date explains a certificate or a token that is not valid.
+        // The simulated date may explain why a certificate or a token is not valid.
         terminal.aside(programs.date_line());
     }
     if let [SeedResult { seed, failure: Some(SeedFailure::Unusable(reason)), .. }] = &tally.failed[..] {
@@ -89,15 +89,15 @@ pub(super) fn report(
         return Err(Usage::error(which + reason));
     }
     if !info.is_replay {
-        failed_seeds::note(&tally.failed, info);
+        failed_seeds::record(&tally.failed, info);
     }
-    let found = by_bug(terminal, saver.as_deref_mut(), tally, info);
+    let found = save_failures(terminal, saver.as_deref_mut(), tally, info);
     let endings = workflows::conclude(terminal, saver.as_deref(), tally, &found, info, directory);
     let learned = terminal.learned_lines();
     let sources = Sources {
         tally,
         found: &found,
-        endings: &endings,
+        workflow_warnings: &endings,
         info,
         learned: &learned,
         has_directory: directory.is_some(),
@@ -145,9 +145,9 @@ fn is_in_sight(directory: &Path) -> bool {
     below.is_relative() && below.iter().all(|name| name == "." || !name.as_encoded_bytes().starts_with(b"."))
 }
 
-/// Saves each failure, puts those of one bug together, and the worst first. What cannot be done is an error beside the report: a full
-/// disk must not hide what was found.
-fn by_bug<'a>(
+/// Saves each failure, merges those of one bug, and sorts the most severe first. Errors are printed, not returned,
+/// because a full disk must not hide what was found.
+fn save_failures<'a>(
     terminal: &Terminal,
     mut saver: Option<&mut FailureSaver>,
     tally: &'a Tally,
@@ -155,6 +155,7 @@ fn by_bug<'a>(
 ) -> Vec<FailedRun<'a>> {
     let mut found: Vec<FailedRun<'a>> = Vec::new();
     for (position, result) in tally.failed.iter().enumerate() {
+        // Undecided runs that hit the same limit, apart from numbers, are reported once.
         let limit = |result: &SeedResult| result.undecided().map(|why| why.replace(char::is_numeric, ""));
         if limit(result).is_some() && found.iter().any(|(other, _)| limit(other) == limit(result)) {
             continue;
@@ -169,26 +170,26 @@ fn by_bug<'a>(
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                 if let Some(same) = known.find(|known| known.identity.is_like(&identity)) {
                     ok_or_print(terminal, save::count_again(terminal, saver, &mut same.added));
-                    same.add(result.seed, identity, info.review.of_failure(position, &same.added));
+                    same.add_seed(result.seed, identity, info.review.failure_state(position, &same.added));
                     continue;
                 }
-                let kept = save::keep(terminal, saver, result, violated, info);
+                let kept = save::save_failure(terminal, saver, result, violated, info);
                 if let Some(kept) = ok_or_print(terminal, kept) {
                     let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                     if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
                         same.added.bug.count = kept.added.bug.count;
-                        same.add(result.seed, identity, info.review.of_failure(position, &same.added));
+                        same.add_seed(result.seed, identity, info.review.failure_state(position, &same.added));
                         continue;
                     }
-                    let failure = examined(terminal, saver, kept, (position, violated), identity, info);
-                    ok_or_print(terminal, saved_run::keep(saver.directory(), result, &failure));
+                    let failure = examine(terminal, saver, kept, (position, violated), identity, info);
+                    ok_or_print(terminal, saved_run::save_fingerprints(saver.directory(), result, &failure));
                     saved = Some(failure);
                 }
             }
         }
         found.push((result, saved));
     }
-    // What was saved at once stays, unless all of it has its place now.
+    // The failures that `Alarm` saved provisionally are withdrawn only if all failures have been saved properly.
     let is_settled = |(result, saved): &FailedRun<'_>| saved.is_some() || !result.ends_campaign();
     if let Some(saver) = saver.filter(|_| found.iter().all(is_settled)) {
         saver.withdraw_the_rest();
@@ -201,8 +202,8 @@ fn by_bug<'a>(
 }
 
 impl SavedFailure {
-    /// Takes another seed that has found it, with the state and the regression of that.
-    fn add(&mut self, seed: u64, identity: Identity, (state, regression): (State, Option<PathBuf>)) {
+    /// Adds another seed that has found this bug, and merges its identity, state and regression.
+    fn add_seed(&mut self, seed: u64, identity: Identity, (state, regression): (State, Option<PathBuf>)) {
         self.again.push(seed);
         self.identity.extend(identity);
         self.state = self.state.max(state);
@@ -210,8 +211,8 @@ impl SavedFailure {
     }
 }
 
-/// Runs the smallest plan of a bug and draws it.
-fn examined(
+/// Runs the smallest plan of a bug, and draws the bug's picture.
+fn examine(
     terminal: &Terminal,
     saver: &FailureSaver,
     kept: Kept,
@@ -219,17 +220,17 @@ fn examined(
     identity: Identity,
     info: &CampaignInfo<'_>,
 ) -> SavedFailure {
-    let Kept { added, otherwise } = kept;
-    let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
+    let Kept { added, otherwise: other_bug } = kept;
+    let (bug, bugs_flag) = (&added.bug, bugs::bugs_flag(saver.directory()));
     let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Depth::Needs)?.result.clone());
     let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| ok_or_print(terminal, run_smallest()));
     let small = small.filter(|small| small.violated().is_some());
     // A picture takes another run, for which an interrupted campaign of programs has no time.
     let has_time = !(info.ended == CampaignEnd::Interrupted && info.subject.is_programs());
-    let draw = || ok_or_print(terminal, picture::of_bug(terminal, violated, bug, &bugs, info));
+    let draw = || ok_or_print(terminal, picture::of_bug(terminal, violated, bug, &bugs_flag, info));
     let picture = has_time.then(draw).flatten();
-    let (state, regression) = info.review.of_failure(position, &added);
-    SavedFailure { added, identity, state, regression, again: Vec::new(), small, otherwise, bugs, picture }
+    let (state, regression) = info.review.failure_state(position, &added);
+    SavedFailure { added, identity, state, regression, again: Vec::new(), small, other_bug, bugs_flag, picture }
 }
 
 fn ok_or_print<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {

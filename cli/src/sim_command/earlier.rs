@@ -1,8 +1,8 @@
-//! The project's saved and promoted bugs, which a campaign tries before its seeds.
+//! Replays the project's saved and promoted bugs before a campaign runs its seeds.
 //!
-//! A plan runs on the campaign's code, images and variables, and is judged as strictly as its seeds. It does not *fit* if it is of
-//! other programs, has a fault that the campaign leaves out, or cannot be carried out. That only warns. These runs count neither as
-//! seeds nor in the fingerprint.
+//! A plan runs on the campaign's code, images and variables, and is judged as strictly as the seeds. It does not *fit* if it is
+//! for other programs, has a fault that the campaign leaves out, or cannot be executed. That only causes a warning. These runs
+//! count neither as seeds nor in the fingerprint.
 
 use std::{
     fs,
@@ -37,20 +37,20 @@ use crate::{
     terminal::{Terminal, bad},
 };
 
-/// A saved or promoted bug, and what its plan does in a campaign. The journal of a partition keeps it.
+/// A saved or promoted bug, and the result of its plan in this campaign. It is stored in the journal of a partition.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Earlier {
-    /// None if it is promoted.
+    /// The id of a saved bug, or `None` for a promoted one.
     pub(super) id: Option<String>,
     pub(super) file: PathBuf,
-    /// Empty if it is promoted.
+    /// When a saved bug was first seen. This is empty for a promoted one.
     pub(super) first_seen: String,
     pub(super) identity: Identity,
-    /// An acceptance covers it as it was saved.
+    /// Whether an acceptance covers the bug as it was saved.
     pub(super) is_covered: bool,
     pub(super) replay: Replay,
-    /// What the campaign's trials can show of it, if all of those are known.
+    /// What the campaign's trials can show about the bug, if all of those trials are known.
     pub(super) retrial: Option<Retrial>,
     #[serde(skip)]
     plan: Option<(Plan, Engine)>,
@@ -58,20 +58,20 @@ pub(super) struct Earlier {
     bug: Option<(KnownBug, Occurrence)>,
 }
 
-/// What the plan of a bug does.
+/// The result of replaying the plan of a bug.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Replay {
     #[default]
     NotRun,
-    /// Why it does not fit the campaign.
+    /// The plan does not fit the campaign, for this reason.
     Unfit(String),
-    /// Why its run decides nothing.
+    /// The run decides nothing, for this reason.
     Undecided(String),
-    /// With what it no longer reaches.
+    /// The run passes. The text, if any, says what the plan no longer reaches.
     Passes(Option<String>),
     Accepted(Acceptance),
-    /// `is_same` is false if that is another finding than the bug.
+    /// `is_same` is false if the run shows another finding than the saved bug.
     Fails {
         result: Box<SeedResult>,
         is_same: bool,
@@ -100,15 +100,15 @@ pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Ea
     let mut all = Vec::new();
     for file in promoted {
         all.push(
-            Earlier::promoted(&file).unwrap_or_else(|error| unreadable(&file, format!("cannot read it: {error}"))),
+            Earlier::read_promoted(&file).unwrap_or_else(|error| unreadable(&file, format!("cannot read it: {error}"))),
         );
     }
-    // A directory that cannot be used is an error once there is something to save.
-    let (base, accepted) = (BugBase::at(directory), accepted::of(subject)?);
+    // An unusable directory is ignored here. It becomes an error once there is something to save.
+    let (base, accepted) = (BugBase::at(directory), accepted::read_all(subject)?);
     let contents = base.contents().unwrap_or_default();
     all.extend(contents.unreadable.iter().map(|error| unreadable(directory, error.to_string())));
     for bug in contents.bugs.into_iter().filter(|bug| bug.plan.bug.is_none()) {
-        // The original of a trial shares its baselines with the campaign, and has all reads.
+        // For a trial the original plan is used, since it shares its baselines with the campaign, and has all reads.
         let plan = if bug.plan.has_trial() { &bug.plan } else { bug.smallest() };
         let saved = base.occurrence(&bug);
         all.push(Earlier {
@@ -125,7 +125,7 @@ pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Ea
     Ok(all)
 }
 
-/// Runs their plans, until the campaign is over.
+/// Replays the plans of the bugs, until `is_over` says that the campaign has ended.
 pub(super) fn replay(
     terminal: &Terminal,
     all: &mut [Earlier],
@@ -136,11 +136,11 @@ pub(super) fn replay(
     if all.is_empty() {
         return Ok(());
     }
-    let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
+    let (runner, accepted) = (config.subject.runner()?, accepted::read_all(&config.subject)?);
     let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
     for earlier in all {
         let Some((plan, engine)) = &earlier.plan else { continue };
-        // Whoever has promoted such a plan has asked for its comparison.
+        // A saved plan that compares endings runs only if the scenario demands that. Promoting such a plan counts as a demand.
         if earlier.id.is_some() && plan.seeks_ending() && !runner.scenario().demands_baseline_endings() {
             continue;
         }
@@ -150,14 +150,14 @@ pub(super) fn replay(
         if let Replay::Fails { is_same: true, .. } = earlier.replay {
             terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));
         }
-        if earlier.patience() == Some(Duration::ZERO) {
+        if earlier.story_delay() == Some(Duration::ZERO) {
             earlier.print_failure(terminal);
         }
     }
     Ok(())
 }
 
-/// Finds out which trials of the campaign decide the saved trials that no longer fail as they did.
+/// For each saved trial that no longer fails as it did, finds the trials of the campaign that decide whether it is fixed.
 pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: &Suite) -> anyhow::Result<()> {
     let mut fresh = None;
     for Earlier { bug, file, identity, replay, retrial, .. } in all {
@@ -165,15 +165,15 @@ pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: 
         let Some((bug, _)) = bug.as_ref().filter(|_| !is_settled) else { continue };
         let fresh = match &mut fresh {
             Some(fresh) => fresh,
-            none => none.insert(FreshTrials::of(config, suite)?),
+            none => none.insert(FreshTrials::derive(config, suite)?),
         };
         let retrial = retrial.insert(fresh.retrial(&bug.plan, identity)?);
-        let changes = fix_check::Changes::of(&config.subject, bug, file);
-        if changes.is_other_setting() {
+        let changes = fix_check::Changes::detect(&config.subject, bug, file);
+        if changes.env_differs() {
             retrial.obstacle = Some(changes.to_string());
-        } else if let (Subject::Programs(now), Subject::Programs(then)) =
-            (&config.subject, Subject::named(&bug.scenario)?)
-            && !(now.is_like(&then) && now.arguments.variable == then.arguments.variable)
+        } else if let (Subject::Programs(now), Subject::Programs(previous)) =
+            (&config.subject, Subject::parse(&bug.scenario)?)
+            && !(now.has_same_setup(&previous) && now.arguments.variable == previous.arguments.variable)
         {
             retrial.obstacle = Some("it was found with other flags; `dacapo bugs rerun` uses those".to_owned());
         }
@@ -182,7 +182,7 @@ pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: 
 }
 
 impl Earlier {
-    /// Its id, or else its file.
+    /// Returns the bug's id, or else its file.
     pub(super) fn name(&self) -> String {
         self.id.clone().unwrap_or_else(|| self.file.display().to_string())
     }
@@ -192,8 +192,8 @@ impl Earlier {
         if let Replay::Fails { result, .. } = &self.replay { Some(result) } else { None }
     }
 
-    /// How long its story waits for the report of the campaign; none if its run has no story.
-    pub(super) fn patience(&self) -> Option<Duration> {
+    /// Returns how long the failure's story may wait for the campaign's report, or `None` if the run has no story.
+    pub(super) fn story_delay(&self) -> Option<Duration> {
         let ((plan, _), violated) = self.plan.as_ref().zip(self.failure()?.violated())?;
         violated.has_story().then(|| early::patience(plan, Duration::ZERO))
     }
@@ -205,9 +205,9 @@ impl Earlier {
         }
     }
 
-    fn promoted(file: &Path) -> anyhow::Result<Self> {
+    fn read_promoted(file: &Path) -> anyhow::Result<Self> {
         let text = files::read(file, "a regression")?;
-        // The directory of a check in Rust also has bare plans.
+        // The directory of a Rust `check` also holds bare plans.
         let (plan, engine, identity) =
             if let Ok(Regression { story, property, engine, finding, plan }) = serde_json::from_str(&text) {
                 let plan = Plan::from_json(&plan.to_string())?;
@@ -231,12 +231,12 @@ struct Replayer<'a> {
 }
 
 impl Replayer<'_> {
-    /// The error says why the plan does not fit.
+    /// Replays a saved plan. An error says why the plan does not fit the campaign.
     fn replay(&self, earlier: &Earlier, saved: &Plan, engine: Engine) -> anyhow::Result<Replay> {
         let engine = self.config.subject.engine(engine);
-        let plan = self.fitted(saved, engine)?;
+        let plan = self.fit_plan(saved, engine)?;
         let replay = self.run(earlier, &plan, engine)?;
-        // An edit may have moved its step, and no new trial aims at a route that the test has dropped.
+        // If the test has dropped the trial's route, no new trial covers it. An edit may have moved its step, so neighbours are tried.
         let trial = self.suite.zip(plan.trial_outline());
         let is_dropped = trial.is_some_and(|(suite, trial)| !suite.routes().contains_key(trial.route.as_str()));
         if is_dropped && matches!(replay, Replay::Passes(_)) {
@@ -246,13 +246,15 @@ impl Replayer<'_> {
         Ok(replay)
     }
 
-    fn fitted(&self, saved: &Plan, engine: Engine) -> anyhow::Result<Plan> {
-        let (subject, profile) = (&self.config.subject, self.config.drawn_from(self.runner.scenario())?);
+    fn fit_plan(&self, saved: &Plan, engine: Engine) -> anyhow::Result<Plan> {
+        let (subject, profile) = (&self.config.subject, self.config.effective_profile(self.runner.scenario())?);
         let is_trial = saved.has_trial();
-        let left_out = match (subject, Subject::named(&saved.scenario)?) {
-            // A trial brings its requests, and needs no invariant.
+        let left_out = match (subject, Subject::parse(&saved.scenario)?) {
+            // A trial brings its own requests, and needs no invariant.
             (Subject::Programs(now), _) if is_trial && now.has_test() => programs::left_out_of(now, saved, &profile)?,
-            (Subject::Programs(now), Subject::Programs(then)) if !is_trial && !now.has_test() && now.is_like(&then) => {
+            (Subject::Programs(now), Subject::Programs(then))
+                if !is_trial && !now.has_test() && now.has_same_setup(&then) =>
+            {
                 programs::left_out_of(now, saved, &profile)?
             }
             _ if subject.is_programs() || subject.to_string() != saved.scenario => bail!("it is of another scenario"),
@@ -272,8 +274,8 @@ impl Replayer<'_> {
             bail!("it needs --strict for its {}", fault.family);
         }
         for fault in saved.faults.iter().filter(|fault| planned::is_planned(fault) && !is_trial) {
-            let of_today = self.config.plan(self.runner.scenario(), Seed(saved.seed))?.faults;
-            let is_planned = of_today.iter().any(|other| planned::is_planned(other) && other.family == fault.family);
+            let current = self.config.plan(self.runner.scenario(), Seed(saved.seed))?.faults;
+            let is_planned = current.iter().any(|other| planned::is_planned(other) && other.family == fault.family);
             ensure!(is_planned, "the workload no longer plans its {}", fault.family);
         }
         let plan = policy.mark_saved(subject.adopt(saved.clone())?, self.runner.scenario(), subject.is_programs());
@@ -289,7 +291,7 @@ impl Replayer<'_> {
 
     fn run(&self, earlier: &Earlier, plan: &Plan, engine: Engine) -> anyhow::Result<Replay> {
         let (scenario, tester) = (self.runner.scenario(), Tester::of(self.runner.scenario()));
-        // The story of a trial comes from the campaign's own trial, which is soon run. Any other is told from this run.
+        // A trial's story comes from the campaign's own trial, which runs soon. Any other story comes from this run.
         let (telling, keep) = if plan.has_trial() { (Telling::Brief, Keep::None) } else { (Telling::Story, Keep::All) };
         let options = tester.watching(RunOptions { engine, keep, ..RunOptions::default() });
         let examination = Examination { telling, accepted: self.accepted, ..Examination::PLAIN };
@@ -297,14 +299,14 @@ impl Replayer<'_> {
         if let Some(why) = run.result.undecided() {
             return Ok(Replay::Undecided(why.lines().next().unwrap_or_default().to_owned()));
         }
-        if let Some(now) = run.result.occurrence() {
+        if let Some(occurrence) = run.result.occurrence() {
             let is_same = match &earlier.bug {
                 Some((bug, saved)) => {
                     let as_saved = Plan { scenario: bug.scenario.clone(), ..plan.clone() };
-                    bug.recurs(saved, scenario, &as_saved, &now)
+                    bug.recurs(saved, scenario, &as_saved, &occurrence)
                 }
-                None if earlier.identity.route.is_some() => earlier.identity.is_like(&now.identity),
-                None => ["", now.identity.property.as_str()].contains(&earlier.identity.property.as_str()),
+                None if earlier.identity.route.is_some() => earlier.identity.is_like(&occurrence.identity),
+                None => ["", occurrence.identity.property.as_str()].contains(&earlier.identity.property.as_str()),
             };
             return Ok(Replay::Fails { result: Box::new(run.result), is_same });
         }

@@ -1,4 +1,4 @@
-//! What a campaign runs: its scenario, profile and engines, and the plan of each seed.
+//! Defines what a campaign runs: its scenario, profile and engines, and the plan of each seed.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::{Answer, commands::program, failed_seeds::SeedRun, profile, trials};
 use crate::{exit::Usage, programs::Pins, seed::Seed, subject::Subject};
 
-/// A run says in this interval how far it is.
+/// How often a run reports its progress.
 const PULSE_EVERY: Duration = Duration::from_secs(1);
 
 /// How plans are generated and run.
@@ -30,7 +30,7 @@ pub(crate) struct CampaignConfig {
     /// What is simulated.
     #[serde(rename = "scenario")]
     pub(crate) subject: Subject,
-    /// Which profile.
+    /// The name of the profile.
     pub(crate) profile: String,
     /// The engines.
     pub(crate) engines: Engines,
@@ -38,11 +38,11 @@ pub(crate) struct CampaignConfig {
     pub(crate) bug: Option<Bug>,
     /// Whether to run everything twice.
     pub(crate) verify: bool,
-    /// How much is found out about a failure.
+    /// How much effort goes into explaining a failure.
     pub(crate) telling: Telling,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_strict: bool,
-    /// The images that the campaign has got. Its workers take the same, and build none.
+    /// The images that the campaign has obtained. Its workers use the same ones, and build none.
     #[serde(default, skip_serializing_if = "Pins::is_empty")]
     pub(crate) images: Pins,
 }
@@ -50,15 +50,15 @@ pub(crate) struct CampaignConfig {
 impl CampaignConfig {
     /// Checks the names, so that a wrong one is an error before the first seed runs.
     pub(crate) fn new(subject: &Subject, profile: &str, bug: Option<&str>, verify: bool) -> anyhow::Result<Self> {
-        let named = subject.scenario()?;
-        let drawn_from = profile::named(profile)?;
-        if (subject.is_programs() || !named.planned().is_empty()) && !subject.has_test() {
-            // Not every profile has faults that programs can meet, and a workload may name a host that is none.
-            let plan = subject.draw(&*named, 1, &drawn_from)?;
-            plan.check(&*named).map_err(|error| Usage::error(error.to_string()))?;
+        let scenario = subject.scenario()?;
+        let parsed_profile = profile::parse(profile)?;
+        if (subject.is_programs() || !scenario.planned().is_empty()) && !subject.has_test() {
+            // A sample plan is checked, since a profile may have no faults for programs, and a workload may name an unknown host.
+            let plan = subject.draw(&*scenario, 1, &parsed_profile)?;
+            plan.check(&*scenario).map_err(|error| Usage::error(error.to_string()))?;
         }
-        let bug = bug.map(planted).transpose()?;
-        if let Some(needed) = bug.and_then(cluster::profile_for).filter(|_| !drawn_from.is_of_cluster()) {
+        let bug = bug.map(planted_bug).transpose()?;
+        if let Some(needed) = bug.and_then(cluster::profile_for).filter(|_| !parsed_profile.is_of_cluster()) {
             return Err(Usage::error(format!("this planted bug needs several buses; add --profile {}", needed.name)));
         }
         Ok(Self {
@@ -78,26 +78,26 @@ impl CampaignConfig {
         Self { is_strict: self.is_strict || has_flag, ..self }
     }
 
-    /// This configuration with engines that can run its profile.
-    pub(crate) fn fitted(self) -> anyhow::Result<Self> {
-        Ok(Self { engines: self.engines.for_profile(&profile::named(&self.profile)?), ..self })
+    /// Returns this configuration with engines that can run its profile.
+    pub(crate) fn fit_engines(self) -> anyhow::Result<Self> {
+        Ok(Self { engines: self.engines.for_profile(&profile::parse(&self.profile)?), ..self })
     }
 
     /// The marks that a campaign of this kind can reach, and should if it is long enough.
     pub(crate) fn expected_marks(&self) -> anyhow::Result<Vec<Mark>> {
         let scenario = self.subject.scenario()?;
-        let own = scenario.situations().into_iter().map(|name| Mark { name, risk: "", needs: Needs::Nothing });
-        // How often marks are reached is known of the built-in profiles alone.
+        let situations = scenario.situations().into_iter().map(|name| Mark { name, risk: "", needs: Needs::Nothing });
+        // How often marks are reached is known only for the built-in profiles.
         if !scenario.leads_everywhere() || Profile::named(&self.profile).is_none() {
-            return Ok(own.collect());
+            return Ok(situations.collect());
         }
-        let reach = Reach::of(&self.subject.to_string(), &profile::named(&self.profile)?, self.engines);
-        Ok(own.chain(Reached::default().missed(&reach)).collect())
+        let reach = Reach::of(&self.subject.to_string(), &profile::parse(&self.profile)?, self.engines);
+        Ok(situations.chain(Reached::default().missed(&reach)).collect())
     }
 
     pub(super) fn policy(&self, scenario: &dyn Scenario) -> Policy {
         let mut policy = Policy::new(self.is_strict, &self.profile, scenario);
-        // Trials have no new kinds of faults, and these planted bugs need them.
+        // Trials have no opt-in faults. The planted bugs below need them.
         policy.draws_new_faults &= !self.subject.has_test();
         policy.draws_new_faults |= matches!(
             self.bug,
@@ -106,19 +106,19 @@ impl CampaignConfig {
         policy
     }
 
-    /// The profile that its plans are drawn from.
-    pub(super) fn drawn_from(&self, scenario: &dyn Scenario) -> anyhow::Result<Profile> {
-        Ok(self.policy(scenario).profile(&profile::named(&self.profile)?, scenario))
+    /// Returns the profile from which plans are drawn, after the policy has been applied.
+    pub(super) fn effective_profile(&self, scenario: &dyn Scenario) -> anyhow::Result<Profile> {
+        Ok(self.policy(scenario).profile(&profile::parse(&self.profile)?, scenario))
     }
 
-    /// The plan of a seed; the scenario is the one that was named.
+    /// Draws the plan of a seed. `scenario` must be that of this configuration's subject.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        Ok(self.policy(scenario).mark_drawn(self.draw(scenario, seed.0, &self.drawn_from(scenario)?)?, scenario))
+        Ok(self.policy(scenario).mark_drawn(self.draw(scenario, seed.0, &self.effective_profile(scenario)?)?, scenario))
     }
 
-    /// The plan by which a campaign judges the seed that has this first plan. Finding it takes that seed's runs.
+    /// Returns the plan by which a campaign judges the seed whose first plan is `plan`. This runs the seed.
     pub(crate) fn judged_plan(&self, plan: &Plan, engine: Engine) -> anyhow::Result<Plan> {
-        let (runner, accepted) = (self.subject.runner()?, super::accepted::of(&self.subject)?);
+        let (runner, accepted) = (self.subject.runner()?, super::accepted::read_all(&self.subject)?);
         let (tester, examination) =
             (Tester::of(runner.scenario()), Examination { accepted: &accepted, ..Examination::PLAIN });
         let result =
@@ -147,7 +147,7 @@ impl CampaignConfig {
         let runs = SeedRuns {
             runner,
             policy: &self.policy(scenario),
-            profile: &profile::named(&self.profile)?,
+            profile: &profile::parse(&self.profile)?,
             draw: &|seed, from| self.draw(scenario, seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
             tester,
             examination,
@@ -161,8 +161,8 @@ impl CampaignConfig {
     }
 }
 
-/// A planted bug by name. In a build without planted bugs, the error says how to build one that has them.
-pub(crate) fn planted(name: &str) -> anyhow::Result<Bug> {
+/// Looks up a planted bug by name. In a build without planted bugs, the error says how to build one that has them.
+pub(crate) fn planted_bug(name: &str) -> anyhow::Result<Bug> {
     let bug: Bug = name.parse().map_err(Usage::error)?;
     demand_planted_bugs(BUILT_IN, &format!("sim --bug {name}"))?;
     Ok(bug)
@@ -179,7 +179,7 @@ pub(crate) fn demand_planted_bugs(built_in: bool, command: &str) -> anyhow::Resu
     )))
 }
 
-/// Runs one seed; runner and tester are those of the scenario. `tell` gets all that is known before the result.
+/// Runs one seed with the scenario's runner and tester. `send` receives progress and violations before the result is ready.
 pub(crate) fn run_seed(
     config: &CampaignConfig,
     runner: &dyn Runner,
@@ -200,8 +200,8 @@ pub(crate) fn run_seed(
     };
     let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| send(Answer::Running(it))), run);
     result.unwrap_or_else(|error| {
-        let failed = if error.is::<Usage>() { SeedResult::unusable } else { SeedResult::harness };
-        failed(seed.0, engine, format!("{error:#}"))
+        let to_result = if error.is::<Usage>() { SeedResult::unusable } else { SeedResult::harness };
+        to_result(seed.0, engine, format!("{error:#}"))
     })
 }
 
@@ -214,7 +214,7 @@ mod tests {
     fn a_build_without_planted_bugs_refuses_them_and_says_how_to_build_the_other() {
         assert!(demand_planted_bugs(true, "bugs planted").is_ok());
         let refusal = demand_planted_bugs(false, "bugs planted").expect_err("there are none");
-        assert_eq!(Exit::of(&refusal), Exit::Usage);
+        assert_eq!(Exit::from_error(&refusal), Exit::Usage);
         assert!(refusal.to_string().contains("`cargo run --release --features planted-bugs -- bugs planted`"));
     }
 }

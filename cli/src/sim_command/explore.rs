@@ -1,4 +1,4 @@
-//! `dacapo sim`: a campaign of many seeds, with processes as its workers.
+//! `dacapo sim`: runs a campaign of many seeds on worker processes, and then judges and reports it.
 
 use std::{cell::LazyCell, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -28,19 +28,19 @@ use super::{
     Answer, CampaignConfig, CampaignInfo, accepted,
     alarm::Alarm,
     arguments::SimArguments,
-    conclusion::{Files, report},
+    conclusion::{Outputs, report},
     earlier::{self, Earlier},
     extent::Extent,
-    missed_faults, partition,
+    list_some, missed_faults, partition,
     pool::Pool,
     profile,
-    report_files::Beginning,
+    report_files::StartInfo,
     review::Review,
-    route_memory, some_of, stories, trials,
+    route_memory, stories, trials,
 };
 use crate::{
     exit::Exit,
-    interrupt::{Interrupt, SearchTime},
+    interrupt::{Interrupt, SearchClock},
     programs::Suite,
     provenance::Provenance,
     report::junit::Junit,
@@ -51,25 +51,22 @@ use crate::{
     work_directory::{self, WorkDirectory},
 };
 
-/// Enough to reach all but the rare coverage marks of the profile `swarm`, in less than a minute.
-const SEEDS: u64 = 100;
-/// The most seeds with `--until-covered`.
+/// This many seeds reach all but the rare coverage marks of the profile `swarm`, in less than a minute.
+const DEFAULT_SEEDS: u64 = 100;
+/// The maximum number of seeds with `--until-covered`.
 const SEEDS_UNTIL_COVERED: u64 = 10_000;
 /// The first seed unless `--seed` names one.
 const FIRST_SEED: Seed = Seed(1);
 
-/// What `.dacapo/seeds.jsonl` says of a run before it starts.
+/// The line that is added to `.dacapo/seeds.jsonl` before a run starts.
 #[derive(Serialize)]
 pub(super) struct RunStart<'a> {
-    /// The seed.
     pub(super) seed: Seed,
-    /// Of which scenario.
     pub(super) scenario: &'a Subject,
-    /// With which profile.
     pub(super) profile: &'a str,
-    /// With which planted bug.
+    /// The planted bug, if any.
     pub(super) bug: Option<&'a str>,
-    /// On which code.
+    /// The commit of the code that is run.
     pub(super) commit: &'a str,
 }
 
@@ -107,7 +104,7 @@ impl<'a> SeedLine<'a> {
     }
 }
 
-/// The worker processes of a running campaign, and what the user sees of them.
+/// The worker processes of a running campaign, and the progress that is shown of them.
 struct Processes<'a> {
     terminal: &'a Terminal,
     config: &'a CampaignConfig,
@@ -120,20 +117,20 @@ struct Processes<'a> {
     watch: &'a Stopwatch,
     time: Option<Duration>,
     progress: Progress,
-    standing: ProgressState,
+    status: ProgressState,
     alarm: Alarm<'a>,
     saver: &'a mut FailureSaver,
-    /// The saved bugs whose stories are told if the campaign does not end soon.
-    untold: Vec<&'a Earlier>,
-    /// A violation that the schedule has not taken yet.
-    seen: Option<SeedResult>,
+    /// The saved bugs that still fail, and whose stories are printed if the campaign does not end soon.
+    pending_stories: Vec<&'a Earlier>,
+    /// A violation that `Schedule` has not taken yet.
+    new_violation: Option<SeedResult>,
     /// The seeds whose violations were reported.
-    reported: Vec<u64>,
-    /// The findings of trials that were told. Many trials of a route find the same.
-    findings: BTreeSet<String>,
-    /// How many trials are to be run, once that is known.
-    trials: &'a dyn Fn() -> Option<u64>,
-    /// The results so far, if the seeds are not in ascending order.
+    reported_seeds: Vec<u64>,
+    /// The findings of trials that were printed. Many trials of one route have the same finding.
+    printed_findings: BTreeSet<String>,
+    /// Returns how many trials are to be run, once that is known.
+    trial_count: &'a dyn Fn() -> Option<u64>,
+    /// The results so far, if the seeds do not run in ascending order.
     unsorted: Option<Vec<SeedResult>>,
 }
 
@@ -146,35 +143,35 @@ struct FinishedCampaign<'a> {
     earlier: Vec<Earlier>,
     share: Option<Share>,
     expected: Vec<Mark>,
-    beginning: &'a Beginning,
+    beginning: &'a StartInfo,
     watch: Stopwatch,
 }
 
 /// Runs a campaign.
 pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Exit> {
-    let beginning = Beginning::now(partition::report_directory(arguments));
+    let beginning = StartInfo::now(partition::report_directory(arguments));
     let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
-    campaign(terminal, arguments, &beginning, junit.as_ref()).inspect_err(|error| {
+    run_campaign(terminal, arguments, &beginning, junit.as_ref()).inspect_err(|error| {
         beginning.write_error(error);
         crate::report::github::publish_error(terminal, error);
-        // If this fails too, the first error is the one to tell.
+        // If this fails too, the first error is still the one to report.
         let _ = junit.as_ref().map(|junit| junit.write_error(&crate::secrets::masked_error(error)));
     })
 }
 
-/// Reads what is to be run, and replaces the report of an earlier campaign.
-fn begin(terminal: &Terminal, arguments: &SimArguments, beginning: &Beginning) -> anyhow::Result<CampaignConfig> {
+/// Builds the campaign's configuration, and replaces the report of an earlier campaign.
+fn begin(terminal: &Terminal, arguments: &SimArguments, beginning: &StartInfo) -> anyhow::Result<CampaignConfig> {
     if arguments.share.partition.is_some() {
         beginning.remove_earlier_journal()?;
     }
     beginning.remove_earlier_report()?;
-    // Images are built next. The directory of a partition would make its images differ from those of the others.
+    // Images are built next. A partition writes nothing yet, since its directory would make its images differ from the others'.
     if beginning.directory.is_some() && arguments.share.partition.is_none() {
         beginning.write_undated()?;
     }
-    let config = config_of(terminal, arguments)?;
-    // Workers read them too, and could not say what is wrong.
-    accepted::of(&config.subject)?;
+    let config = build_config(terminal, arguments)?;
+    // Errors in the acceptances are reported here, because workers read them too, but cannot explain what is wrong.
+    accepted::read_all(&config.subject)?;
     if beginning.directory.is_some() || config.subject.has_test() {
         beginning.write_unfinished()?;
     }
@@ -187,20 +184,20 @@ fn seeds_in_order<'a>(
     suite: Option<&'a Suite>,
     first: Seed,
 ) -> Box<dyn Iterator<Item = u64> + 'a> {
-    let most = seed_count(arguments, suite.is_some()).map_or(usize::MAX, |seeds| seeds as usize);
+    let limit = seed_count(arguments, suite.is_some()).map_or(usize::MAX, |seeds| seeds as usize);
     match suite {
-        Some(suite) if route_memory::is_used(arguments) => Box::new(suite.ordered_seeds().take(most)),
-        Some(suite) => Box::new(suite.seeds_from(first.0).take(most)),
-        None => Box::new((0..u64::MAX).map(move |place| first.plus(place).0).take(most)),
+        Some(suite) if route_memory::is_used(arguments) => Box::new(suite.ordered_seeds().take(limit)),
+        Some(suite) => Box::new(suite.seeds_from(first.0).take(limit)),
+        None => Box::new((0..u64::MAX).map(move |offset| first.plus(offset).0).take(limit)),
     }
 }
 
-fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<CampaignConfig> {
+fn build_config(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<CampaignConfig> {
     let subject = arguments.run.subject(terminal, arguments.scenario.as_deref())?;
     let subject = if arguments.share.partition.is_some() { subject.portable() } else { subject };
     let is_of_programs = subject.is_programs();
     CampaignConfig {
-        telling: stories::of_workers(arguments, &subject),
+        telling: stories::for_workers(arguments, &subject),
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(
             &subject,
@@ -210,10 +207,10 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
         )?
     }
     .strict_if(arguments.strict)
-    .fitted()
+    .fit_engines()
 }
 
-/// How many seeds to run; none when time or the number of trials is the limit.
+/// Returns how many seeds to run, or `None` if time or the number of trials is the limit.
 fn seed_count(arguments: &SimArguments, has_test: bool) -> Option<u64> {
     match (arguments.seeds, arguments.time) {
         (Some(seeds), _) => Some(seeds),
@@ -221,14 +218,14 @@ fn seed_count(arguments: &SimArguments, has_test: bool) -> Option<u64> {
         (None, None) if has_test && arguments.first_seed(true).is_none() => None,
         (None, None) if arguments.until_covered.is_some() => Some(SEEDS_UNTIL_COVERED),
         // `--seed 42` alone means that seed only.
-        (None, None) => Some(if arguments.seed.is_some() { 1 } else { SEEDS }),
+        (None, None) => Some(if arguments.seed.is_some() { 1 } else { DEFAULT_SEEDS }),
     }
 }
 
-fn campaign(
+fn run_campaign(
     terminal: &Terminal,
     arguments: &SimArguments,
-    beginning: &Beginning,
+    beginning: &StartInfo,
     junit: Option<&Junit>,
 ) -> anyhow::Result<Exit> {
     let (config, provenance) = (begin(terminal, arguments, beginning)?, &beginning.provenance);
@@ -238,7 +235,7 @@ fn campaign(
     let seeds = seed_count(arguments, suite.is_some());
     let mut expected = config.expected_marks()?;
     if arguments.until_covered.is_some() {
-        // It does not wait for what takes more seeds than it has.
+        // The campaign does not wait for marks that are too rare to be expected within its seeds.
         expected.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
     }
     let first = arguments.first_seed(suite.is_some()).unwrap_or(FIRST_SEED);
@@ -252,13 +249,13 @@ fn campaign(
     if suite.is_none() {
         announce(terminal, arguments, &config, first, seeds);
     }
-    let is_over = || interrupt.asked() || arguments.time.is_some_and(|time| watch.elapsed() >= time);
-    let earlier = try_earlier(terminal, arguments, &config, suite, &is_over)?;
+    let is_over = || interrupt.is_set() || arguments.time.is_some_and(|time| watch.elapsed() >= time);
+    let earlier = replay_earlier_bugs(terminal, arguments, &config, suite, &is_over)?;
     let jobs = arguments.jobs.count();
     let jobs = jobs.min(seeds_here.map_or(jobs, |seeds| seeds.max(1) as usize));
     let shrinking = Shrinking::of(arguments.no_shrink, arguments.shrink_all);
     let mut saver =
-        FailureSaver::new(&arguments.bugs, shrinking, Arc::new(SearchTime::begin()?), arguments.jobs.count());
+        FailureSaver::new(&arguments.bugs, shrinking, Arc::new(SearchClock::begin()?), arguments.jobs.count());
     let scenario = config.subject.scenario()?;
     let mut processes = Processes {
         terminal,
@@ -272,14 +269,14 @@ fn campaign(
         watch: &watch,
         time: arguments.time,
         progress: Progress::new(seeds_here),
-        standing: ProgressState { of: seeds_here, has_test: suite.is_some(), ..ProgressState::default() },
+        status: ProgressState { total: seeds_here, has_test: suite.is_some(), ..ProgressState::default() },
         alarm: Alarm { terminal, subject: &config.subject, scenario: &*scenario, provenance, junit },
         saver: &mut saver,
-        untold: earlier.iter().filter(|it| it.patience().is_some_and(|time| !time.is_zero())).collect(),
-        seen: None,
-        reported: Vec::new(),
-        findings: BTreeSet::new(),
-        trials: &|| suite?.count().map(|_| *count_here),
+        pending_stories: earlier.iter().filter(|it| it.story_delay().is_some_and(|time| !time.is_zero())).collect(),
+        new_violation: None,
+        reported_seeds: Vec::new(),
+        printed_findings: BTreeSet::new(),
+        trial_count: &|| suite?.count().map(|_| *count_here),
         unsorted: (suite.is_some() && route_memory::is_used(arguments)).then(Vec::new),
     };
     let schedule = Schedule {
@@ -295,15 +292,15 @@ fn campaign(
         ended =
             processes.make_up_for_light_seeds(&all_seeds().collect::<Vec<_>>(), arguments.keep_going, &mut tally)?;
     }
-    let tally = processes.in_order_of_seeds().unwrap_or(tally);
+    let tally = processes.sorted_tally().unwrap_or(tally);
     processes.finish(ended, &tally);
     let finished =
         FinishedCampaign { config: &config, suite, tally, ended, earlier, share, expected, beginning, watch };
-    conclude(terminal, arguments, finished, &mut saver, Files { directory: beginning.directory.as_deref(), junit })
+    conclude(terminal, arguments, finished, &mut saver, Outputs { directory: beginning.directory.as_deref(), junit })
 }
 
-/// Runs the project's saved and promoted bugs. Of partitions the first does; one named seed and a planted bug run alone.
-fn try_earlier(
+/// Runs the saved and promoted bugs. Only the first partition does so, and no campaign of a single seed or a planted bug.
+fn replay_earlier_bugs(
     terminal: &Terminal,
     arguments: &SimArguments,
     config: &CampaignConfig,
@@ -327,29 +324,29 @@ fn conclude(
     arguments: &SimArguments,
     finished: FinishedCampaign<'_>,
     saver: &mut FailureSaver,
-    files: Files<'_>,
+    files: Outputs<'_>,
 ) -> anyhow::Result<Exit> {
     let FinishedCampaign { config, suite, mut tally, ended, mut earlier, share, expected, beginning, watch } = finished;
     suite.inspect(|suite| route_memory::save(terminal, suite, &tally));
-    trials::complete(&mut tally, &trials::routes(suite));
+    trials::add_untried_routes(&mut tally, &trials::routes(suite));
     let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
     extent.add_doubt(&mut tally);
-    extent.settle(&mut tally);
+    extent.fill_ledger(&mut tally);
     if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
         earlier::add_retrials(&mut earlier, config, suite)?;
     }
     let detailed = DetailedRuns::default();
     // A story takes another run, for which an interrupted campaign of programs has no time.
     if !(ended == CampaignEnd::Interrupted && config.subject.is_programs()) {
-        stories::add_all(&mut tally, config, saver.shrinks(), &detailed);
+        stories::explain_all(&mut tally, config, saver.shrinks(), &detailed);
     }
     let mut review = Review::of(&earlier, &config.subject, &mut tally, &arguments.bugs, &detailed)?;
     if extent.is_complete(&tally, ended) {
-        review.name_unused(&earlier, &config.subject, &tally)?;
+        review.warn_of_unused(&earlier, &config.subject, &tally)?;
     }
     if let Some(share) = share.filter(|_| ended != CampaignEnd::Interrupted) {
         share.end(&partition::End {
-            inputs: (!tally.failed.is_empty()).then(|| crate::inputs::of(&config.subject)),
+            inputs: (!tally.failed.is_empty()).then(|| crate::inputs::digests(&config.subject)),
             wall_s: watch.elapsed().as_secs_f64(),
             clean: beginning.provenance.clean,
             strict: config.is_strict,
@@ -370,7 +367,7 @@ fn conclude(
         bug: arguments.bug.as_deref(),
         expected: &expected,
         review: &review,
-        cut: extent.cut(&tally, ended),
+        cut: extent.describe_early_end(&tally, ended),
         incomplete: trials::incomplete(suite, &tally, ended),
         missed_faults: Vec::new(),
         as_drawn: true,
@@ -379,14 +376,14 @@ fn conclude(
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &beginning.provenance,
         began: Some(&beginning.date),
-        runs: work_directory::runs(files.directory),
+        runs_directory: work_directory::runs_dir(files.directory),
         detailed: &detailed,
-        verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, config.is_strict), &tally, ended),
+        verdict: extent.amend(Verdict::of_campaign(&tally, ended, &expected, never, config.is_strict), &tally, ended),
     };
-    missed_faults::judge(&mut info, &tally)?;
+    missed_faults::add_to_verdict(&mut info, &tally)?;
     let carrier =
         files.directory.filter(|_| arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some()));
-    let carried = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
+    let carried = carrier.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
     report(terminal, Some(saver), &tally, &info, files)?;
     suite.inspect(|suite| suite.end_snapshots());
     carried.transpose()?;
@@ -406,49 +403,49 @@ impl Workers<anyhow::Error> for Processes<'_> {
             bug: self.config.bug.map(Bug::name),
             commit: &self.provenance.commit,
         })?;
-        let idle = self.pool.idle().expect("no more seeds run than there are workers");
-        self.pool.give(idle, Seed(seed))
+        let idle = self.pool.idle_worker().expect("no more seeds run than there are workers");
+        self.pool.assign(idle, Seed(seed))
     }
 
     fn wait(&mut self, so_far: &Tally) -> anyhow::Result<Option<SeedResult>> {
-        self.standing.missing = so_far.missing(self.expected).into_iter().map(str::to_owned).collect();
-        self.standing.pulse = self.pool.pulse();
-        self.standing.of = (self.trials)().or(self.standing.of);
-        self.progress.show(self.terminal, &self.standing);
-        for earlier in self.untold.extract_if(.., |it| it.patience() < Some(self.watch.elapsed())) {
-            self.progress.aside(|| earlier.print_failure(self.terminal));
+        self.status.missing_marks = so_far.missing(self.expected).into_iter().map(str::to_owned).collect();
+        self.status.pulse = self.pool.pulse();
+        self.status.total = (self.trial_count)().or(self.status.total);
+        self.progress.show(self.terminal, &self.status);
+        for earlier in self.pending_stories.extract_if(.., |it| it.story_delay() < Some(self.watch.elapsed())) {
+            self.progress.suspend(|| earlier.print_failure(self.terminal));
         }
         let result = match self.pool.next()? {
             None | Some(Answer::Running(_)) => return Ok(None),
             Some(Answer::Seen(result)) => {
-                self.standing.failed += 1;
-                if trials::finding(&result).is_none_or(|finding| self.findings.insert(finding)) {
-                    self.progress.aside(|| self.alarm.raise(Some(self.saver), &result));
+                self.status.failed += 1;
+                if trials::finding_label(&result).is_none_or(|finding| self.printed_findings.insert(finding)) {
+                    self.progress.suspend(|| self.alarm.raise(Some(self.saver), &result));
                 }
-                self.reported.push(result.seed);
-                self.seen = Some(result);
+                self.reported_seeds.push(result.seed);
+                self.new_violation = Some(result);
                 return Ok(None);
             }
             Some(Answer::Done(result)) => result,
         };
-        self.standing.done += 1;
-        self.standing.simulated_s += result.simulated_us as f64 / 1e6;
+        self.status.done += 1;
+        self.status.simulated_s += result.simulated_us as f64 / 1e6;
         let (word, why) = match &result.failure {
             Some(SeedFailure::Undecided(why)) => ("undecided", why.lines().next().unwrap_or_default()),
             Some(SeedFailure::Differs(_) | SeedFailure::Harness(_)) => {
-                self.standing.failed += u64::from(!self.reported.contains(&result.seed));
+                self.status.failed += u64::from(!self.reported_seeds.contains(&result.seed));
                 ("failed", result.failed().unwrap_or_default())
             }
             None | Some(SeedFailure::Violated(_) | SeedFailure::Unusable(_)) => return Ok(Some(result)),
         };
         let run = self.config.subject.run_noun();
         self.progress
-            .aside(|| self.terminal.aside(format_args!("{} {run} {}: {}", bad(word), result.seed, readable(why))));
+            .suspend(|| self.terminal.aside(format_args!("{} {run} {}: {}", bad(word), result.seed, readable(why))));
         Ok(Some(result))
     }
 
     fn seen(&mut self) -> Option<SeedResult> {
-        self.seen.take()
+        self.new_violation.take()
     }
 
     fn counted(&mut self, result: &SeedResult) {
@@ -456,7 +453,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
             results.push(result.clone());
         }
         if self.terminal.is_json() {
-            self.progress.aside(|| SeedLine::write(self.terminal, result));
+            self.progress.suspend(|| SeedLine::write(self.terminal, result));
         }
     }
 
@@ -465,13 +462,13 @@ impl Workers<anyhow::Error> for Processes<'_> {
     }
 
     fn is_interrupted(&self) -> bool {
-        // The first violation decides the verdict, so it is still read.
-        self.interrupt.asked() && !(self.reported.is_empty() && self.pool.has_unread_violation())
+        // An interruption waits until the first violation has been read, because that decides the verdict.
+        self.interrupt.is_set() && !(self.reported_seeds.is_empty() && self.pool.has_unread_violation())
     }
 }
 
 impl Processes<'_> {
-    /// Runs further seeds with all faults while too little is tested.
+    /// Runs further seeds with all faults, for as long as the light seeds, which have fewer, have left too much untested.
     fn make_up_for_light_seeds(
         &mut self,
         seeds: &[u64],
@@ -479,27 +476,27 @@ impl Processes<'_> {
         tally: &mut Tally,
     ) -> anyhow::Result<CampaignEnd> {
         let (config, mut ended) = (self.config, CampaignEnd::SeedsDone);
-        for (place, round) in mix::making_up_for(self.alarm.scenario, seeds).into_iter().enumerate() {
+        for (index, round) in mix::making_up_for(self.alarm.scenario, seeds).into_iter().enumerate() {
             let verdict = Verdict::of_campaign(tally, ended, self.expected, Vec::new(), config.is_strict);
             let lacks_faults =
-                config.is_strict && missed_faults::lacks_faults(&profile::named(&config.profile)?, tally);
+                config.is_strict && missed_faults::lacks_faults(&profile::parse(&config.profile)?, tally);
             let is_tested = verdict.untested.is_empty() && !lacks_faults;
             if is_tested || !tally.failed.is_empty() || ended != CampaignEnd::SeedsDone {
                 break;
             }
-            if place == 0 {
+            if index == 0 {
                 let note = "too little is tested so far, so further seeds follow, with all faults";
-                self.progress.aside(|| self.terminal.aside(note));
+                self.progress.suspend(|| self.terminal.aside(note));
             }
-            self.standing.of = Some(tally.seeds + round.len() as u64);
+            self.status.total = Some(tally.seeds + round.len() as u64);
             let (seeds, engine_of) = (&mut round.into_iter(), &|seed| config.engines.of(seed));
             ended = Schedule { seeds, engine_of, keep_going, until_covered: None, share: None }.run(self, tally)?;
         }
         Ok(ended)
     }
 
-    /// Counts the results anew, so that neither the fingerprint nor the seed of a finding depends on which routes came first.
-    fn in_order_of_seeds(&mut self) -> Option<Tally> {
+    /// Counts the results again, sorted by seed, so that no fingerprint or finding's seed depends on which routes ran first.
+    fn sorted_tally(&mut self) -> Option<Tally> {
         let (mut results, mut tally) = (self.unsorted.take()?, Tally::of(&self.config.profile));
         results.sort_by_key(|result| result.seed);
         for result in results {
@@ -511,26 +508,26 @@ impl Processes<'_> {
     /// Ends the workers, and removes the progress bar.
     fn finish(mut self, ended: CampaignEnd, tally: &Tally) {
         self.progress.finish();
-        // Who interrupts a campaign wants its results now, and can shrink and blame later.
+        // A user who interrupts a campaign wants its results now, and can run `shrink` and `blame` later.
         if ended == CampaignEnd::Interrupted {
             self.saver.stop_shrinking();
         }
         let run = self.config.subject.run_noun();
-        self.reported.retain(|seed| tally.failed.iter().all(|result| result.seed != *seed));
-        if !self.reported.is_empty() {
-            let seeds = some_of(self.reported.iter().map(u64::to_string));
+        self.reported_seeds.retain(|seed| tally.failed.iter().all(|result| result.seed != *seed));
+        if !self.reported_seeds.is_empty() {
+            let seeds = list_some(self.reported_seeds.iter().map(u64::to_string));
             self.terminal
                 .aside(format_args!("not kept, since the results end earlier: {run} {seeds}; --keep-going keeps all"));
         }
         let seeds: Vec<String> = self.pool.in_flight().iter().map(ToString::to_string).collect();
         if ended == CampaignEnd::Interrupted && !seeds.is_empty() {
-            let noun = crate::report::noun_for(seeds.len(), run);
+            let noun = crate::report::pluralise(seeds.len(), run);
             self.terminal.note(format_args!("interrupted while running {noun} {}", seeds.join(", ")));
         }
     }
 }
 
-/// Says what is about to run; `seeds` is none when time is the limit.
+/// Prints what is about to run. `seeds` is `None` if time is the limit.
 fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConfig, first: Seed, seeds: Option<u64>) {
     let run = config.subject.run_noun();
     let what = match (seeds, arguments.time) {
@@ -553,7 +550,7 @@ fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConf
         format!(", with the planted bug {}{story}", bug.name())
     });
     let engines =
-        if arguments.verbose { format!(", {}", engines_words(&config.subject, config.engines)) } else { String::new() };
+        if arguments.verbose { format!(", {}", engines_text(&config.subject, config.engines)) } else { String::new() };
     terminal.aside(format_args!(
         "{} {}, profile {}{engines}: {what}{}{}",
         strong("sim"),
@@ -569,7 +566,7 @@ fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConf
     }
 }
 
-fn engines_words(subject: &Subject, engines: Engines) -> String {
+fn engines_text(subject: &Subject, engines: Engines) -> String {
     match engines {
         Engines::Both => {
             format!("simulation engines: event, stack (1 seed in {FULL_STACK_EVERY}), turmoil (1 in {TURMOIL_EVERY})")

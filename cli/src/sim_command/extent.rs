@@ -1,4 +1,4 @@
-//! How much a campaign had to try, and what it has left untried.
+//! Records how much a campaign had to try, to judge what it has left untried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,30 +9,30 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignConfig, arguments::SimArguments, some_of, word};
+use super::{CampaignConfig, arguments::SimArguments, list_some, quote};
 use crate::{
     programs::{Suite, compose_files},
     seed::Seed,
     terminal::count,
 };
 
-/// The journal of a partition keeps it, since partitions are judged when they are merged.
+/// The scope of a campaign. It is stored in the journal of a partition, since partitions are judged when they are merged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Extent {
     has_test: bool,
     /// How many trials the test has, once that is known.
     trials: Option<u64>,
-    /// Whether it has races and crashes that `--seeds` or `--time` may have left out.
+    /// Whether the test has `[races, crashes]` that `--seeds` or `--time` may have left out.
     at_risk: [bool; 2],
-    /// The compose file beside which the example has run.
+    /// The compose file in the current folder, if the example was run instead of it.
     unused_file: Option<String>,
-    /// What has run in the place of images that failed to come, in sentences.
+    /// Sentences that say what ran in place of images that could not be fetched.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     substitutes: BTreeSet<String>,
-    /// Its trials may have passed as wrong branches.
+    /// Whether trials may have passed only because they were wrongly branched from a snapshot.
     is_in_doubt: bool,
-    /// The requests and rivals of its test. A partition knows the trials up to its last one.
+    /// The test's requests and rivals, with the seeds that cover each. A partition knows them only up to its last trial.
     #[serde(skip_serializing_if = "Option::is_none")]
     claims: Option<Claims>,
     /// The routes whose trials are all known, with their seeds.
@@ -41,7 +41,7 @@ pub(super) struct Extent {
 }
 
 impl Extent {
-    /// That of a campaign which has ended.
+    /// Determines the extent of a campaign that has ended.
     pub(super) fn of(
         arguments: &SimArguments,
         config: &CampaignConfig,
@@ -56,12 +56,12 @@ impl Extent {
             return Ok(Self { unused_file, substitutes, ..Self::default() });
         };
         let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
-        // To look for a crash takes baselines, so it is done only where it can decide.
+        // Looking for a crash trial needs baseline runs, so it is done only if it can change the verdict.
         let may_decide = config.is_strict && tally.failed.is_empty() && tally.tested.never_called().is_empty();
         let mut at_risk = [false; 2];
         if is_limited && (tally.is_part || may_decide && tally.seeds > 0) {
             let [_, crashes] = tally.tested.routes.totals();
-            at_risk = [!suite.is_empty(), crashes > 0 || has_crash(config, suite)?];
+            at_risk = [!suite.is_empty(), crashes > 0 || has_crash_trial(config, suite)?];
         }
         let is_in_doubt = suite.is_in_doubt();
         Ok(Self {
@@ -76,7 +76,7 @@ impl Extent {
         })
     }
 
-    /// That of all partitions together. Each has fetched its own images.
+    /// Merges the extents of all partitions. Each has fetched its own images, so their substitutes may differ.
     pub(super) fn merged<'a>(mut parts: impl Iterator<Item = &'a Self>) -> Self {
         let mut whole = parts.next().cloned().unwrap_or_default();
         for part in parts {
@@ -104,15 +104,15 @@ impl Extent {
         }
     }
 
-    /// Gives a whole campaign its ledger.
-    pub(super) fn settle(&self, tally: &mut Tally) {
+    /// Builds the ledger of which requests and rivals were tried. This is skipped for a partition.
+    pub(super) fn fill_ledger(&self, tally: &mut Tally) {
         if let Some(claims) = self.claims.as_ref().filter(|_| !tally.is_part) {
             tally.tested.routes.settle(claims, tally.trials.keys().copied());
         }
     }
 
-    /// The end of the last line, if the campaign was cut short.
-    pub(super) fn cut(&self, tally: &Tally, ended: CampaignEnd) -> Option<String> {
+    /// Returns the end of the report's last line, if the campaign was cut short.
+    pub(super) fn describe_early_end(&self, tally: &Tally, ended: CampaignEnd) -> Option<String> {
         if !self.has_test {
             // Without a failure, the verdict itself says so.
             let is_cut =
@@ -133,7 +133,7 @@ impl Extent {
         Some(format!("ended early after {trials}{untested}{}", self.complete_routes(tally).unwrap_or_default()))
     }
 
-    /// Says which routes have had all their trials. A partition cannot know, and the journals of 0.3.0 do not tell.
+    /// Describes which routes have had all their trials. A partition cannot know that, nor do the journals of 0.3.0 record it.
     fn complete_routes(&self, tally: &Tally) -> Option<String> {
         let known = self.seeds_by_route.as_ref().filter(|_| !tally.is_part)?;
         let complete = known.iter().filter(|(_, seeds)| seeds.iter().all(|seed| tally.trials.contains_key(seed)));
@@ -144,29 +144,29 @@ impl Extent {
         Some(match routes.len() {
             0 => "; no route had all its trials".to_owned(),
             1 => format!("; {} had all its trials", routes[0]),
-            _ => format!("; {} had all their trials", some_of(routes.into_iter())),
+            _ => format!("; {} had all their trials", list_some(routes.into_iter())),
         })
     }
 
-    /// Whether all was run that the campaign has.
+    /// Whether the campaign has run everything that it had to.
     pub(super) fn is_complete(&self, tally: &Tally, ended: CampaignEnd) -> bool {
         let has_ended = matches!(ended, CampaignEnd::SeedsDone | CampaignEnd::TimeOver | CampaignEnd::Covered);
         let is_whole = !tally.is_part && tally.gaps.is_empty();
-        has_ended && is_whole && self.cut(tally, ended).is_none() && (self.has_test || tally.seeds > 1)
+        has_ended && is_whole && self.describe_early_end(tally, ended).is_none() && (self.has_test || tally.seeds > 1)
     }
 
-    /// Adds to a verdict what was left untried. The table of routes has those without a trial.
-    pub(super) fn judge(&self, mut verdict: Verdict, tally: &Tally, ended: CampaignEnd) -> Verdict {
+    /// Adds what was left untried to the verdict. Routes without a trial are already in the table of routes.
+    pub(super) fn amend(&self, mut verdict: Verdict, tally: &Tally, ended: CampaignEnd) -> Verdict {
         if let Some(file) = &self.unused_file {
             verdict.add_gap(format!(
                 "this was the example bank, and not {file}; test that with `dacapo sim --compose {} --test COMMAND`",
-                word(file)
+                quote(file)
             ));
         }
         for sentence in &self.substitutes {
             verdict.add_gap(sentence.clone());
         }
-        let is_cut = !tally.is_part && self.cut(tally, ended).is_some();
+        let is_cut = !tally.is_part && self.describe_early_end(tally, ended).is_some();
         for ((kind, is_at_risk), tried) in ["race", "crash"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())
         {
             if is_cut && is_at_risk && tried == 0 {
@@ -177,8 +177,8 @@ impl Extent {
     }
 }
 
-fn has_crash(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
-    if super::profile::named(&config.profile)?.families.is_empty() {
+fn has_crash_trial(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
+    if super::profile::parse(&config.profile)?.families.is_empty() {
         return Ok(false);
     }
     let scenario = config.subject.scenario()?;

@@ -1,13 +1,13 @@
-//! Keeps a seed that has failed from passing because its flags were forgotten.
+//! Prevents a failed seed from seeming to pass because its flags were forgotten.
 //!
-//! A seed names a run only together with the flags of its campaign. So a campaign notes the flags of its failed seeds, and a command
-//! that takes a seed compares its own with them:
+//! A seed names a run only together with the flags of its campaign. So a campaign records the flags of its failed seeds, and a
+//! command that takes a seed compares its own flags with them:
 //!
-//! * If it would fall back to the example, and the seed has failed in another scenario, that is a usage error.
-//! * If it lacks other flags, it runs as it was told, and warns.
+//! * If the command would fall back to the example, and the seed has failed in another scenario, that is a usage error.
+//! * If the command lacks other flags, it runs as given, and warns.
 //!
-//! The notes outlast a fix, which is tried with the same flags. They end with a campaign of another scenario.
-//! They are only advice: a file that cannot be used counts as empty.
+//! The records outlast a fix, which is tried with the same flags. A campaign of another scenario replaces them.
+//! They are only advice, so a file that cannot be used counts as empty.
 
 use std::{collections::BTreeMap, fs};
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CampaignInfo,
-    commands::{engine_flag, program, run_flags, word},
+    commands::{engine_flag, program, quote, run_flags},
 };
 use crate::{
     exit::Usage,
@@ -58,17 +58,17 @@ impl<'a> SeedRun<'a> {
         let mut flags = vec![engine_flag(self.subject, self.engine, Engines::Both.of(self.seed))];
         flags.extend(run_flags(self.subject, self.profile));
         flags.extend(self.is_strict.then(|| " --strict".to_owned()));
-        flags.extend(self.bug.map(|bug| format!(" --bug {}", word(bug))));
+        flags.extend(self.bug.map(|bug| format!(" --bug {}", quote(bug))));
         flags.retain(|flag| !flag.is_empty());
         flags
     }
 
-    /// Says which flags it lacks, if its seed has failed here. `is_fallback`: it is of the example since nothing else was named.
+    /// Reports missing flags if this seed has failed here before. `is_fallback` means that the example was chosen by default.
     pub(crate) fn check(&self, terminal: &Terminal, is_fallback: bool) -> anyhow::Result<()> {
         let (failed, seed) = (FailedSeeds::read(), self.seed);
         let Some(needed) = failed.flags.get(&seed) else { return Ok(()) };
         let own = self.flags();
-        let lacking: String = needed.iter().filter(|flag| !own.contains(flag)).map(String::as_str).collect();
+        let missing: String = needed.iter().filter(|flag| !own.contains(flag)).map(String::as_str).collect();
         let command = format!("{} replay {seed}{}", program(), needed.concat());
         if is_fallback && failed.scenario != self.subject.to_string() {
             return Err(Usage::error(format!(
@@ -76,10 +76,10 @@ impl<'a> SeedRun<'a> {
                  (for that, add --scenario bank); to repeat the failure:\n  {command}"
             )));
         }
-        if !lacking.is_empty() {
+        if !missing.is_empty() {
             let run = self.subject.run_noun();
             terminal.aside(format_args!(
-                "{}: this is not the run in which {run} {seed} has failed here, since it lacks{lacking}; to repeat that one:\n  {command}",
+                "{}: this is not the run in which {run} {seed} has failed here, since it lacks{missing}; to repeat that one:\n  {command}",
                 strong("warning")
             ));
         }
@@ -87,15 +87,15 @@ impl<'a> SeedRun<'a> {
     }
 }
 
-/// Notes the failed seeds of a campaign, beside those of the same scenario's earlier campaigns.
-pub(super) fn note(results: &[SeedResult], info: &CampaignInfo<'_>) {
+/// Records the failed seeds of a campaign, in addition to those of earlier campaigns of the same scenario.
+pub(super) fn record(results: &[SeedResult], info: &CampaignInfo<'_>) {
     let (earlier, scenario) = (FailedSeeds::read(), info.subject.to_string());
     let keeps_earlier = earlier.scenario == scenario && earlier.flags.len() + results.len() <= SEEDS_MAX;
     let mut flags = if keeps_earlier { earlier.flags } else { BTreeMap::new() };
     for result in results.iter().take(SEEDS_MAX) {
         flags.insert(result.seed, SeedRun::of(result, info).flags());
     }
-    // The report has the command of each failure, so advice that cannot be kept is no error.
+    // Errors are ignored, since this is only advice, and the report has the command of each failure.
     if flags.is_empty() {
         let _ = fs::remove_file(FILE);
     } else if let Ok(json) = serde_json::to_vec(&FailedSeeds { scenario, flags }) {

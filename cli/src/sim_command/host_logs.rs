@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The logs of the hosts, which lie beside the picture of their run.
+/// Returns the logs of the hosts, which are stored beside `page`, the picture of their run.
 pub(super) fn beside(page: &Path) -> Vec<PathBuf> {
     let files = page.parent().and_then(|folder| fs::read_dir(folder).ok()).into_iter().flatten().flatten();
     let is_log = |file: &PathBuf| {
@@ -14,7 +14,7 @@ pub(super) fn beside(page: &Path) -> Vec<PathBuf> {
     files.map(|file| file.path()).filter(is_log).collect()
 }
 
-/// A pattern for the shell that names those logs, if there are any.
+/// Returns a shell glob that matches those logs, if there are any.
 pub(crate) fn pattern(page: &Path) -> Option<String> {
     (!beside(page).is_empty()).then(|| page.with_extension("*.log").display().to_string())
 }

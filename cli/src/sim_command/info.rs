@@ -19,9 +19,7 @@ use crate::{exit::Exit, provenance::Provenance, subject::Subject};
 pub(crate) struct CampaignInfo<'a> {
     /// What is simulated.
     pub(crate) subject: &'a Subject,
-    /// The profile.
     pub(crate) profile: &'a str,
-    /// The engines.
     pub(crate) engines: Engines,
     /// Why it ended.
     pub(crate) ended: CampaignEnd,
@@ -39,26 +37,26 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) wall_s: f64,
     /// The code that was run.
     pub(crate) provenance: &'a Provenance,
-    /// The date of its beginning, if it is a campaign and that is known.
+    /// When the campaign began, if that is known. A replay has no date.
     pub(crate) began: Option<&'a str>,
-    /// Where the runs of its failures are recorded.
-    pub(crate) runs: &'a std::path::Path,
+    /// The directory in which the runs of its failures are recorded.
+    pub(crate) runs_directory: &'a std::path::Path,
     /// The detailed runs that were made of its failures.
     pub(crate) detailed: &'a DetailedRuns,
-    /// What it comes to.
+    /// The campaign's verdict.
     pub(crate) verdict: Verdict,
-    /// What has become of the project's earlier findings.
+    /// What has happened to the project's earlier findings.
     pub(crate) review: &'a Review,
     /// What was left untried, if the campaign was cut short.
     pub(crate) cut: Option<String>,
     /// How to run the rest, if a flag has left trials out.
     pub(crate) incomplete: Option<String>,
-    /// The names of the profile or the faults that were asked for, and have tested nothing.
+    /// The names of the requested profile or faults that have tested nothing.
     pub(crate) missed_faults: Vec<String>,
 }
 
 impl CampaignInfo<'_> {
-    /// Runs a plan in detail, unless that was done.
+    /// Runs a plan in detail, or returns the cached run.
     pub(crate) fn detailed_run(&self, plan: &Plan, engine: Engine, depth: Depth) -> anyhow::Result<Rc<DetailedRun>> {
         Ok(self.detailed.of(&*self.subject.runner()?, plan, engine, depth)?)
     }

@@ -1,12 +1,12 @@
-//! What was learned of a test, on the terminal.
+//! Prints the labelled lines that say what was learned from a recorded test.
 //!
-//! A line is printed at once if its reader can act on it. One that names something as not tested becomes an entry of the report.
-//! Any other needs `--stats`, or a campaign that cannot begin. The page and `--json` have all lines.
+//! A line is printed at once if the reader can act on it. A line that names something as not tested becomes an entry of the
+//! report. Any other is printed only with `--stats`, or if the campaign cannot begin. The page and `--json` have all lines.
 
 use crate::terminal::Terminal;
 
 /// The labels of the lines that need `--stats`.
-const DETAILS: [&str; 21] = [
+const DETAIL_LABELS: [&str; 21] = [
     "recorded",
     "test",
     "suite",
@@ -30,15 +30,15 @@ const DETAILS: [&str; 21] = [
     "branches",
 ];
 
-/// Prints a line if it is wanted, and keeps it for the report.
+/// Prints a line unless it is held back, and stores it for the report.
 pub(super) fn report(terminal: &Terminal, with_details: bool, label: &str, line: &str) {
     if with_details || !is_held_back(label) {
         print(terminal, label, line);
     }
-    terminal.keep_learned(label, line);
+    terminal.record_learned(label, line);
 }
 
-/// Prints the lines that were left to the report, since there will be none.
+/// Prints the lines that were held back for the report. This is for when there will be no report.
 pub(super) fn print_held_back(terminal: &Terminal) {
     for (label, line) in terminal.learned_lines() {
         if is_held_back(&label) {
@@ -47,8 +47,8 @@ pub(super) fn print_held_back(terminal: &Terminal) {
     }
 }
 
-/// The words before a line that names something as not tested. None for any other line.
-pub(crate) fn lead_of_untested(label: &str) -> Option<&'static str> {
+/// Returns the prefix for a line that names something as not tested, or `None` for any other label.
+pub(crate) fn untested_prefix(label: &str) -> Option<&'static str> {
     match label {
         "differs" => Some("a replay differs: "),
         "left out" | "stores" | "unseen" => Some(""),
@@ -56,9 +56,9 @@ pub(crate) fn lead_of_untested(label: &str) -> Option<&'static str> {
     }
 }
 
-/// A label and its line as people read them. Programs match the labels in `--json`, so those stay.
-pub(crate) fn explained<'a>(label: &'a str, line: &str) -> (&'a str, String) {
-    let (label, lead) = match label {
+/// Rewords a label and its line for display. Other programs match the labels in `--json`, so those are not changed there.
+pub(crate) fn for_display<'a>(label: &'a str, line: &str) -> (&'a str, String) {
+    let (label, prefix) = match label {
         "flows" => ("reused", "taken from responses for later requests: "),
         "reads" => ("reads", "treated as reads in spite of their method: "),
         "changes" => ("writes", "treated as writes in spite of their method: "),
@@ -70,14 +70,14 @@ pub(crate) fn explained<'a>(label: &'a str, line: &str) -> (&'a str, String) {
         "branches" | "cold" => ("snapshots", ""),
         _ => (label, ""),
     };
-    (label, format!("{lead}{line}"))
+    (label, format!("{prefix}{line}"))
 }
 
 fn is_held_back(label: &str) -> bool {
-    DETAILS.contains(&label) || lead_of_untested(label).is_some()
+    DETAIL_LABELS.contains(&label) || untested_prefix(label).is_some()
 }
 
 fn print(terminal: &Terminal, label: &str, line: &str) {
-    let (label, line) = explained(label, line);
+    let (label, line) = for_display(label, line);
     terminal.status_lines(label, &line);
 }

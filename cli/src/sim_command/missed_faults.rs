@@ -1,8 +1,8 @@
-//! The faults that a campaign was asked for, and that have tested nothing. Each is a gap, which the last line names.
+//! Finds the requested faults that have tested nothing. Each is a gap, which the report's last line names.
 //!
 //! * A **profile** is missed if the kind of fault that it exists for never began, or if trials have none of its kinds.
-//! * A **named kind** is missed if trials do not have it, or none of a whole test had it. Without a test, a named kind that never
-//!   began makes any campaign inconclusive (`profile::never_began`).
+//! * A **named kind** is missed if trials do not support it, or if no trial of a whole test had it. Without a test, a named kind
+//!   that never began makes any campaign inconclusive (`profile::never_began`).
 //! * **All faults** are missed if none was active while a client ran, a request waited or an event was handled. A short campaign with
 //!   light seeds only gets a warning, since those may have no fault at all. It also gets one if it had only the faults of light seeds.
 
@@ -15,11 +15,11 @@ use dacapo_sim::{Family, Profile};
 use super::{CampaignInfo, profile};
 
 /// The kinds of faults that trials have.
-const OF_TRIALS: [Family; 3] = [Family::CrashInstance, Family::Reset, Family::PowerCut];
-const ONLY_THOSE: &str =
+const TRIAL_FAULTS: [Family; 3] = [Family::CrashInstance, Family::Reset, Family::PowerCut];
+const NOT_IN_TRIALS: &str =
     "trials have only crash-instance, reset and power-cut; for other faults use --workload or --client";
 
-/// From so many seeds on, a campaign that begins at seed 1 has two with all faults. One that begins elsewhere may have none.
+/// With this many seeds, a campaign that begins at seed 1 has two with all faults. One that begins elsewhere may have none.
 const SEEDS_WITH_ALL_FAULTS: u64 = 4;
 const ONLY_LIGHT_FAULTS: &str =
     "neither the bus nor its disk failed, and no connection broke; run more seeds, or add --profile swarm";
@@ -34,21 +34,21 @@ const MAIN_KINDS: [(&str, Family); 4] = [
 
 struct MissedFault {
     name: String,
-    /// Why, and what to do.
+    /// Why the fault was missed, and what to do.
     sentence: String,
 }
 
-/// Adds them to the verdict of a whole campaign that has run to its end.
-pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Result<()> {
+/// Adds the missed faults to the verdict, if the campaign is no partition and has run to its end.
+pub(super) fn add_to_verdict(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Result<()> {
     let has_test = info.subject.has_test();
     let has_stopped = info.ended == CampaignEnd::Interrupted || (!has_test && !tally.failed.is_empty());
     if has_stopped || tally.is_part || tally.seeds == 0 || !tally.gaps.is_empty() {
         return Ok(());
     }
-    let profile = profile::named(info.profile)?;
-    let mut all = Vec::new();
+    let profile = profile::parse(info.profile)?;
+    let mut missed = Vec::new();
     if has_test {
-        all.extend(in_trials(&profile, tally, info.cut.is_none()));
+        missed.extend(in_trials(&profile, tally, info.cut.is_none()));
     } else if profile::mix(info.subject, info.profile).applies_to(&*info.subject.scenario()?)
         && tally.seeds < mix::TURNS
     {
@@ -58,17 +58,17 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
             info.verdict.add_doubt(ONLY_LIGHT_FAULTS.to_owned());
         }
     } else {
-        all.extend(idle_faults(&profile, tally));
+        missed.extend(idle_faults(&profile, tally));
     }
-    all.extend(of_profile(&profile, tally, info.subject.is_programs(), has_test));
-    for MissedFault { name, sentence } in all {
+    missed.extend(missed_profile(&profile, tally, info.subject.is_programs(), has_test));
+    for MissedFault { name, sentence } in missed {
         info.verdict.add_gap(sentence);
         info.missed_faults.push(name);
     }
     Ok(())
 }
 
-/// Whether no fault of a campaign with light seeds has met any work, although it is long enough for that to count.
+/// Whether no fault has hit any work, although the campaign is long enough to have had seeds with all faults.
 pub(super) fn lacks_faults(profile: &Profile, tally: &Tally) -> bool {
     tally.seeds >= mix::TURNS && idle_faults(profile, tally).is_some()
 }
@@ -82,7 +82,7 @@ fn has_begun(kind: Family, tally: &Tally) -> bool {
     tally.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
 }
 
-fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: bool) -> Option<MissedFault> {
+fn missed_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: bool) -> Option<MissedFault> {
     let name = profile.name.split(':').next()?;
     let has = |kind: &Family| profile.families.contains_key(kind);
     let main_kind = MAIN_KINDS.into_iter().find(|(own, _)| *own == name).map(|(_, kind)| kind);
@@ -90,8 +90,8 @@ fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: 
         "programs get no cluster of buses; use another profile".to_owned()
     } else if profile.families.is_empty() || !profile::named_kinds(&profile.name).is_empty() {
         return None;
-    } else if has_test && (main_kind.is_some() || !OF_TRIALS.iter().any(has)) {
-        ONLY_THOSE.to_owned()
+    } else if has_test && (main_kind.is_some() || !TRIAL_FAULTS.iter().any(has)) {
+        NOT_IN_TRIALS.to_owned()
     } else {
         let kind = main_kind.filter(|kind| !has_begun(*kind, tally))?;
         format!("no fault of the kind `{kind}` ever began; `dacapo list faults` says what can meet it")
@@ -102,29 +102,29 @@ fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: 
     })
 }
 
-/// `is_whole` says whether all trials have run.
+/// Returns the named kinds of faults that no trial has had. `is_whole` says whether all trials have run.
 fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<MissedFault> {
-    // A failed call of an external service and the restart of an idle program are no faults of a plan.
+    // A failed call to an external service and the restart of an idle program count too, but are not faults of a plan.
     let has_restarts = tally.tested.exposure.is_some_and(|exposure| exposure.runs_with_restart > 0);
     let has_failed_calls = tally.tested.routes.rows().any(|row| row.trials(TrialKind::Provider).is_some());
-    let mut all = Vec::new();
+    let mut missed = Vec::new();
     for kind in profile::named_kinds(&profile.name) {
         let has_happened = has_begun(kind, tally)
             || (kind == Family::Reset && has_failed_calls)
             || (kind == Family::CrashInstance && has_restarts);
-        let why = if !OF_TRIALS.contains(&kind) {
-            ONLY_THOSE
+        let why = if !TRIAL_FAULTS.contains(&kind) {
+            NOT_IN_TRIALS
         } else if is_whole && !has_happened {
             "no request has a step that it could interrupt; leave it out of --faults"
         } else {
             continue;
         };
-        all.push(MissedFault {
+        missed.push(MissedFault {
             name: format!("the fault {kind}"),
             sentence: format!("the fault {kind} was asked for, but {why}"),
         });
     }
-    all
+    missed
 }
 
 fn idle_faults(profile: &Profile, tally: &Tally) -> Option<MissedFault> {
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     fn named(name: &str) -> Profile {
-        profile::named(name).unwrap()
+        profile::parse(name).unwrap()
     }
 
     fn tally_with(kind: Family) -> Tally {
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_profile_is_missed_without_the_fault_that_it_exists_for() {
-        let is_missed = |name, begun| of_profile(&named(name), &tally_with(begun), true, false).is_some();
+        let is_missed = |name, begun| missed_profile(&named(name), &tally_with(begun), true, false).is_some();
         assert!(is_missed("restore", Family::Partition) && is_missed("cluster", Family::Partition));
         assert!(is_missed("follower", Family::Partition) && !is_missed("follower", Family::Follower));
         assert!(!is_missed("restore", Family::Restore) && !is_missed("swarm", Family::Partition));

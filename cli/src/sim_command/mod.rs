@@ -1,8 +1,7 @@
 //! `sim` and `replay`: the simulator at the command line.
 //!
-//! A campaign is that of [`dacapo_harness::campaign`], with processes as its workers ([`pool`], [`worker`]); a replay
-//! runs one plan in this process. [`conclusion`] saves what was found, and gives the [report](crate::report) to
-//! each output.
+//! A campaign runs [`dacapo_harness::campaign`] with worker processes ([`pool`], [`worker`]). A replay runs one plan in
+//! this process. [`conclusion`] saves what was found, and passes the [report](crate::report) to each output.
 
 pub(crate) mod accepted;
 mod alarm;
@@ -42,21 +41,21 @@ use dacapo_sim::narrate;
 
 use crate::terminal::Terminal;
 
-pub(crate) use crate::report::some_of;
-pub(crate) use commands::{engine_flag, program, replay_of_seed, word};
+pub(crate) use crate::report::list_some;
+pub(crate) use commands::{engine_flag, program, quote, replay_of_seed};
 pub(crate) use conclusion::{FailedRun, SavedFailure};
-pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted, run_seed};
+pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted_bug, run_seed};
 pub(crate) use info::CampaignInfo;
 pub(crate) use pool::Pool;
 pub(crate) use profile::ShapeArguments;
 pub(crate) use worker::Answer;
 
-/// A trace record as a line for people.
+/// Formats a trace record as a human-readable line.
 pub(crate) fn record_line(record: &Record) -> String {
     narrate::line(record).to_string()
 }
 
-/// Prints what a plan violates and what led to it, for verbs that go on in their own way.
+/// Prints what a plan violates and what led to it, for commands that print the rest themselves.
 pub(crate) fn print_violation(terminal: &Terminal, result: &SeedResult, plan: &Plan) {
     if let Some(violated) = result.violated() {
         FailureReport::of(violated, plan).print_beginning(terminal, result.finding().as_ref(), &result.diagnosis());

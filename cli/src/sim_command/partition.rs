@@ -1,4 +1,4 @@
-//! `sim --partition`: what its journal holds, and the report over the journals of all partitions.
+//! `sim --partition`: writes the journal of one partition, and builds the report from the journals of all partitions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     CampaignConfig, CampaignInfo,
     arguments::SimArguments,
-    conclusion::{Files, report},
+    conclusion::{Outputs, report},
     earlier::Earlier,
     explore::SeedLine,
     extent::Extent,
@@ -45,7 +45,7 @@ use crate::{
     terminal::Terminal,
 };
 
-/// The name of the journals of `sim`. Those of checks in Rust are named after their tests.
+/// The name of the journals of `sim`. The journals of Rust checks are named after their tests.
 pub(crate) const NAME: &str = "sim";
 
 /// Where partitions report unless `--report` names another directory.
@@ -60,13 +60,13 @@ pub(crate) struct PartitionArguments {
     pub(super) partition: Option<Partition>,
 }
 
-/// What is the same in all partitions of a campaign.
+/// The header of a journal: the settings that are the same in all partitions of a campaign.
 #[derive(Serialize, Deserialize)]
 struct Whole {
     #[serde(flatten)]
     config: CampaignConfig,
     first: Seed,
-    /// None when time is the limit.
+    /// The number of seeds, or `None` if time is the limit.
     seeds: Option<u64>,
     keep_going: bool,
     dacapo: String,
@@ -75,25 +75,25 @@ struct Whole {
     files: Option<u64>,
 }
 
-/// What a partition ends with.
+/// The last record of a partition's journal.
 #[derive(Serialize, Deserialize)]
 pub(super) struct End {
     pub(super) wall_s: f64,
     pub(super) clean: Option<bool>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
-    /// What it was run with, if it has failures.
+    /// The inputs with which the partition ran, if it has failures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) inputs: Option<Inputs>,
-    /// The routes of its test, each with why it would have had no trial.
+    /// The routes of the test, each with the reason to report if it has had no trial.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) routes: BTreeMap<String, String>,
-    /// The date of its beginning.
+    /// When the partition began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) began: Option<String>,
     #[serde(default, skip_serializing_if = "Extent::is_empty")]
     pub(super) extent: Extent,
-    /// The saved and promoted bugs that it had.
+    /// The saved and promoted bugs that the partition knew.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) earlier: Vec<Earlier>,
 }
@@ -121,7 +121,7 @@ pub(super) fn begin(
         return Ok(None);
     };
     let whole = Whole {
-        // Strict partitions and others can be merged, and each may have built its own images.
+        // These two are left out, since strict and other partitions can be merged, and each may have built its own images.
         config: CampaignConfig { is_strict: false, images: Pins::new(), ..config.clone() },
         first,
         seeds,
@@ -139,7 +139,7 @@ pub(super) fn begin(
 /// The versions of Dacapo whose journals this one can merge.
 const MERGEABLE: [&str; 8] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", env!("CARGO_PKG_VERSION")];
 
-/// Ends the campaign as one run of it would have. It is strict if that is asked for here, or was of any partition.
+/// Concludes the merged campaign as a single run would have. It is strict if the merge or any partition was strict.
 pub(crate) fn conclude(
     terminal: &Terminal,
     merged: &Merged,
@@ -150,7 +150,7 @@ pub(crate) fn conclude(
     let (directory, junit) = (arguments.report.as_deref(), arguments.junit.as_deref().map(Junit::begin).transpose()?);
     let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
     let config = &whole.config;
-    // Failures are shrunk and drawn here.
+    // The code must be the same, because failures are shrunk and drawn here.
     if whole.files != scenario_files::digest(&config.subject) || !MERGEABLE.contains(&whole.dacapo.as_str()) {
         return Err(Usage::error(format!(
             "cannot merge here: the partitions ran other code; use dacapo {}, in a directory that has the files of {} as \
@@ -158,27 +158,26 @@ pub(crate) fn conclude(
             whole.dacapo, config.subject
         )));
     }
-    config.bug.map(|bug| super::planted(bug.name())).transpose()?;
+    config.bug.map(|bug| super::planted_bug(bug.name())).transpose()?;
     if let Some(inputs) = ends.iter().find_map(|end| end.inputs.clone()) {
-        saver.found_with(|| (inputs, super::accepted::of(&config.subject).unwrap_or_default()));
+        saver.found_with(|| (inputs, super::accepted::read_all(&config.subject).unwrap_or_default()));
     }
 
     let mut tally = Tally::of(&config.profile);
     let ended = share::count(merged, whole.keep_going, &mut tally, &|result| SeedLine::write(terminal, result))?;
-    let beside =
+    let candidates =
         journals.iter().flat_map(|it| it.ancestors().skip(1).take(2)).map(|it| it.join("repeat").join(CARRIED_IMAGES));
-    let carried: Vec<PathBuf> = beside.filter(|it| it.is_dir()).collect();
+    let carried: Vec<PathBuf> = candidates.filter(|it| it.is_dir()).collect();
     let began = ends.iter().filter_map(|end| end.began.clone()).min();
-    let earlier = earlier_of(&ends, began.as_deref().unwrap_or_default());
+    let earlier = earlier_bugs(&ends, began.as_deref().unwrap_or_default());
     let failed = tally.failed.iter().chain(earlier.iter().filter_map(Earlier::failure));
-    let config =
-        &CampaignConfig { subject: as_it_failed(terminal, &config.subject, failed, &carried), ..config.clone() };
+    let config = &CampaignConfig { subject: pin_images(terminal, &config.subject, failed, &carried), ..config.clone() };
     let expected = config.expected_marks()?;
     if !config.subject.scenario()?.demands_baseline_endings() {
         tally.tested.workflows.forget_comparison();
     }
     for end in &ends {
-        super::trials::complete(&mut tally, &end.routes);
+        super::trials::add_untried_routes(&mut tally, &end.routes);
         end.extent.add_doubt(&mut tally);
     }
     let ended = ended.unwrap_or(if whole.seeds.is_some() || config.subject.has_test() {
@@ -187,13 +186,13 @@ pub(crate) fn conclude(
         CampaignEnd::TimeOver
     });
     let extent = Extent::merged(ends.iter().map(|end| &end.extent));
-    extent.settle(&mut tally);
+    extent.fill_ledger(&mut tally);
     let detailed = DetailedRuns::default();
-    super::stories::add_all(&mut tally, config, saver.shrinks(), &detailed);
+    super::stories::explain_all(&mut tally, config, saver.shrinks(), &detailed);
     let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory(), &detailed)?;
     review.began = began;
     if extent.is_complete(&tally, ended) {
-        review.name_unused(&earlier, &config.subject, &tally)?;
+        review.warn_of_unused(&earlier, &config.subject, &tally)?;
     }
     let is_strict = arguments.strict || ends.iter().any(|end| end.strict);
     let never = profile::never_began(&config.profile, config.engines, &tally);
@@ -205,36 +204,36 @@ pub(crate) fn conclude(
         bug: config.bug.map(dacapo_core::planted::Bug::name),
         expected: &expected,
         review: &review,
-        cut: extent.cut(&tally, ended),
+        cut: extent.describe_early_end(&tally, ended),
         incomplete: None,
         missed_faults: Vec::new(),
         began: review.began.as_deref(),
-        runs: crate::work_directory::runs(directory),
+        runs_directory: crate::work_directory::runs_dir(directory),
         detailed: &detailed,
         as_drawn: true,
         verbose: arguments.verbose,
         is_replay: false,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
-        verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, is_strict), &tally, ended),
+        verdict: extent.amend(Verdict::of_campaign(&tally, ended, &expected, never, is_strict), &tally, ended),
     };
-    missed_faults::judge(&mut info, &tally)?;
+    missed_faults::add_to_verdict(&mut info, &tally)?;
     let carrier = directory.filter(|_| !carried.is_empty());
-    let written = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
-    report(terminal, Some(saver), &tally, &info, Files { directory, junit: junit.as_ref() })?;
+    let written = carrier.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
+    report(terminal, Some(saver), &tally, &info, Outputs { directory, junit: junit.as_ref() })?;
     written.transpose()?;
     Ok(info.verdict.conclusion)
 }
 
-/// The bugs that any partition had before the first began, each once.
-fn earlier_of(ends: &[End], began: &str) -> Vec<Earlier> {
+/// Returns the bugs that any partition knew and that were found before the first partition began, each once.
+fn earlier_bugs(ends: &[End], began: &str) -> Vec<Earlier> {
     let mut names = BTreeSet::new();
     let all = ends.iter().flat_map(|end| &end.earlier);
     all.filter(|earlier| earlier.first_seen.as_str() < began && names.insert(earlier.name())).cloned().collect()
 }
 
-/// The subject with the images of the first violation, if they can be had. Without a violation, nothing runs here.
-fn as_it_failed<'a>(
+/// Returns the subject with the images of the first violation, if they are available. Without one, nothing runs here.
+fn pin_images<'a>(
     terminal: &Terminal,
     subject: &Subject,
     mut failed: impl Iterator<Item = &'a SeedResult>,
@@ -242,7 +241,7 @@ fn as_it_failed<'a>(
 ) -> Subject {
     let pins = failed.find_map(|it| Some(Plan::from_json(&it.violated()?.plan).ok()?.details().images));
     let choice =
-        ImageChoice { is_outline: pins.is_none(), pins: pins.clone(), archives: carried.to_vec(), renews: false };
+        ImageChoice { is_outline: pins.is_none(), pins: pins.clone(), archives: carried.to_vec(), renews_pins: false };
     let pinned = subject.clone().with_images(choice);
     if pinned.images() == pins.unwrap_or_default() {
         return pinned;

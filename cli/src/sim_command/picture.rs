@@ -17,7 +17,7 @@ use dacapo_sim::{
 
 use super::{
     CampaignInfo,
-    commands::{program, replay_of_seed, word},
+    commands::{program, quote, replay_of_seed},
     repeat,
 };
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
     view::record::{self, Recording},
 };
 
-/// For a saved bug: the page, and the directory of the run that it shows.
+/// Records and draws a saved bug. Returns the page, and the directory of the run that it shows.
 pub(super) fn of_bug(
     terminal: &Terminal,
     violated: &Violated,
@@ -33,13 +33,13 @@ pub(super) fn of_bug(
     bugs: &str,
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<(PathBuf, PathBuf)> {
-    let runs = info.runs;
+    let runs = info.runs_directory;
     let small_id = format!("{}-small", bug.id);
     let command = |verb: &str| format!("{} {verb} {}{bugs}", program(), bug.id);
     let commands = |flag: &str| further_commands(info, &|verb| command(verb) + flag);
-    // The bug may have been found again by another plan that shrinks to the same.
+    // The bug may have been found again by another plan that shrinks to the same one.
     let is_original = Plan::from_json(&violated.plan)? == bug.plan;
-    let found = Recording {
+    let original = Recording {
         name: if bug.small.is_none() && info.subject.has_test() {
             bug.id.clone()
         } else {
@@ -54,11 +54,11 @@ pub(super) fn of_bug(
         provenance: info.provenance,
         replay: format!("{} --as-found", command("replay")),
         commands: commands(" --as-found"),
-        needed: if is_original { needed(violated) } else { Vec::new() },
+        needed: if is_original { fault_needs(violated) } else { Vec::new() },
         beside: bug.small.iter().map(|_| ("smallest plan".to_owned(), small_id.clone())).collect(),
     };
     let mut path = runs.join(&bug.id);
-    let mut run = record::record(&path, found)?;
+    let mut run = record::record(&path, original)?;
     if let Some(Small { minimality, plan }) = &bug.small {
         let is_minimal = *minimality == Minimality::Minimal;
         path = runs.join(&small_id);
@@ -74,7 +74,7 @@ pub(super) fn of_bug(
         };
         run = record::record(&path, small)?;
     }
-    let page = record::page(&run, runs.join(format!("{}.html", bug.id)))?;
+    let page = record::write_page(&run, runs.join(format!("{}.html", bug.id)))?;
     let shown = |path: &Path| path.display().to_string();
     terminal.object("picture", &serde_json::json!({ "page": shown(&page), "run": shown(&path) }));
     Ok((page, path))
@@ -91,13 +91,13 @@ pub(super) fn of_bug_in_report(
     run.manifest.replay = command("replay");
     run.manifest.commands = vec![("repeat this run".to_owned(), command("replay"))];
     run.manifest.commands.extend(further_commands(info, &command));
-    record::page(&run, directory.join(format!("{}.html", bug.id))).map(drop)
+    record::write_page(&run, directory.join(format!("{}.html", bug.id))).map(drop)
 }
 
-/// What else can be done with a run, each with its command. `command` makes that of a verb.
+/// Returns further commands for a run, as `(description, command)`. `command` builds the command line for a subcommand.
 fn further_commands(info: &CampaignInfo<'_>, command: &dyn Fn(&str) -> String) -> Vec<(String, String)> {
     let hold = info.subject.is_programs().then(|| ("step into it".to_owned(), command("replay") + " --hold"));
-    // A trial names its own moment.
+    // A trial already names the moment of its fault, so it needs no `blame`.
     let blame = (!info.subject.has_test()).then(|| ("find the step that decided it".to_owned(), command("blame")));
     hold.into_iter().chain(blame).collect()
 }
@@ -116,20 +116,20 @@ pub(super) fn of_report(
         format!("{} {}", program(), replay_of_seed(result, info))
     } else {
         let plan = directory.join(format!("plan-{}.json", result.seed));
-        format!("{} replay {}", program(), word(plan.display()))
+        format!("{} replay {}", program(), quote(plan.display()))
     };
-    let mut recording = of_seed(&plan, result.engine, info, replay, needed(violated))?;
+    let mut recording = of_seed(&plan, result.engine, info, replay, fault_needs(violated))?;
     if let Some(bug) = bug {
         recording
             .commands
             .push(("repeat its bug on any machine".to_owned(), repeat::command("replay", bug, info.subject)));
     }
     let run = record::record(&directory.join(&name), recording)?;
-    record::page(&run, directory.join(format!("{name}.html")))?;
+    record::write_page(&run, directory.join(format!("{name}.html")))?;
     Ok(())
 }
 
-/// The plan generated from a seed.
+/// Prepares the recording of the plan that was generated from a seed.
 pub(super) fn of_seed<'a>(
     plan: &Plan,
     engine: Engine,
@@ -149,6 +149,7 @@ pub(super) fn of_seed<'a>(
     })
 }
 
-fn needed(violated: &Violated) -> Vec<(u32, bool)> {
+/// Returns `(fault id, whether the violation needs it)` for each fault for which that is known.
+fn fault_needs(violated: &Violated) -> Vec<(u32, bool)> {
     violated.faults.iter().filter_map(|line| line.needed.map(|needed| (line.fault, needed))).collect()
 }

@@ -1,6 +1,6 @@
 //! The pool of workers: distributes seeds, collects results.
 //!
-//! Workers are processes. Those of a recorded test are threads, since its trials share their baselines.
+//! Workers are processes. For a recorded test they are threads instead, since its trials share their baselines.
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -21,7 +21,7 @@ use super::{Answer, CampaignConfig, worker::work};
 use crate::seed::Seed;
 
 /// How often a waiting campaign checks for Ctrl-C and its deadline.
-pub(crate) const LOOK_UP_EVERY: Duration = Duration::from_millis(100);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Workers, each with at most one seed in flight.
 pub(crate) struct Pool {
@@ -29,18 +29,18 @@ pub(crate) struct Pool {
     answers: Receiver<(usize, Option<Answer>)>,
     sender: Sender<(usize, Option<Answer>)>,
     config: CampaignConfig,
-    /// How many violations wait among the answers.
+    /// How many `Answer::Seen` messages, which announce violations, are waiting in `answers`.
     unread: Arc<AtomicUsize>,
 }
 
 struct Worker {
-    line: Line,
+    link: Link,
     in_flight: Option<Seed>,
     pulse: Option<Pulse>,
 }
 
 /// How a worker gets its seeds.
-enum Line {
+enum Link {
     Process(Child),
     Thread(Sender<Seed>, JoinHandle<()>),
 }
@@ -52,7 +52,7 @@ impl Pool {
         let mut pool =
             Self { workers: Vec::with_capacity(jobs), answers, sender, config: config.clone(), unread: Arc::default() };
         for index in 0..jobs {
-            let worker = if config.subject.has_test() { pool.spawn_thread(index)? } else { pool.spawn(index)? };
+            let worker = if config.subject.has_test() { pool.spawn_thread(index)? } else { pool.spawn_process(index)? };
             pool.workers.push(worker);
         }
         Ok(pool)
@@ -72,10 +72,10 @@ impl Pool {
                 }
             }
         })?;
-        Ok(Worker { line: Line::Thread(orders, thread), in_flight: None, pulse: None })
+        Ok(Worker { link: Link::Thread(orders, thread), in_flight: None, pulse: None })
     }
 
-    fn spawn(&self, index: usize) -> anyhow::Result<Worker> {
+    fn spawn_process(&self, index: usize) -> anyhow::Result<Worker> {
         let program =
             std::env::current_exe().context("cannot find the file of this program, from which workers are started")?;
         let mut child = Command::new(program)
@@ -94,31 +94,31 @@ impl Pool {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
                 let Ok(answer) = serde_json::from_str(&line) else { break };
                 unread.fetch_add(usize::from(matches!(answer, Answer::Seen(_))), Ordering::SeqCst);
-                // Nobody receives it when the campaign is over.
+                // Sending fails when the campaign is over, which is harmless.
                 drop(sender.send((index, Some(answer))));
             }
             drop(sender.send((index, None)));
         })?;
-        Ok(Worker { line: Line::Process(child), in_flight: None, pulse: None })
+        Ok(Worker { link: Link::Process(child), in_flight: None, pulse: None })
     }
 
-    /// A worker without a seed.
-    pub(crate) fn idle(&self) -> Option<usize> {
+    /// Returns the index of a worker that has no seed.
+    pub(crate) fn idle_worker(&self) -> Option<usize> {
         self.workers.iter().position(|worker| worker.in_flight.is_none())
     }
 
     /// Gives a seed to a worker.
-    pub(crate) fn give(&mut self, index: usize, seed: Seed) -> anyhow::Result<()> {
+    pub(crate) fn assign(&mut self, index: usize, seed: Seed) -> anyhow::Result<()> {
         let worker = &mut self.workers[index];
         assert!(worker.in_flight.is_none(), "a worker has one seed at a time");
         worker.in_flight = Some(seed);
         // If the worker has died, its reader thread reports it, and the seed is counted as failed there.
-        match &mut worker.line {
-            Line::Process(child) => {
+        match &mut worker.link {
+            Link::Process(child) => {
                 let order = serde_json::to_string(&seed)?;
                 let _ = child.stdin.as_mut().map(|stdin| writeln!(stdin, "{order}").and_then(|()| stdin.flush()));
             }
-            Line::Thread(orders, _) => orders.send(seed).context("a worker has ended")?,
+            Link::Thread(orders, _) => orders.send(seed).context("a worker has ended")?,
         }
         Ok(())
     }
@@ -128,26 +128,26 @@ impl Pool {
         self.workers.iter().filter_map(|worker| worker.in_flight).collect()
     }
 
-    /// Whether a violation waits among the answers.
+    /// Whether a violation has been announced, but not yet returned by `next`.
     pub(crate) fn has_unread_violation(&self) -> bool {
         self.unread.load(Ordering::SeqCst) > 0
     }
 
-    /// Where the lowest seed stands that has said so.
+    /// Returns the latest progress of the lowest running seed that has reported any.
     pub(crate) fn pulse(&self) -> Option<Pulse> {
         let all = self.workers.iter().filter_map(|worker| worker.in_flight.zip(worker.pulse));
         all.min_by_key(|(seed, _)| seed.0).map(|(_, pulse)| pulse)
     }
 
-    /// The next answer, if one comes within [`LOOK_UP_EVERY`]. A worker that dies is replaced; the seed that it had
+    /// The next answer, if one comes within [`POLL_INTERVAL`]. A worker that dies is replaced; the seed that it had
     /// counts as a failure of the simulator.
     pub(crate) fn next(&mut self) -> anyhow::Result<Option<Answer>> {
-        match self.answers.recv_timeout(LOOK_UP_EVERY) {
+        match self.answers.recv_timeout(POLL_INTERVAL) {
             Ok((index, Some(answer))) => {
                 let worker = &mut self.workers[index];
                 match &answer {
-                    // A trial stands still while its baselines are made.
-                    Answer::Running(_) if matches!(worker.line, Line::Thread(..)) => {}
+                    // The progress of a trial is not shown, because it stands still while the trial's baselines run.
+                    Answer::Running(_) if matches!(worker.link, Link::Thread(..)) => {}
                     Answer::Running(pulse) => worker.pulse = Some(*pulse),
                     Answer::Seen(_) => _ = self.unread.fetch_sub(1, Ordering::SeqCst),
                     Answer::Done(_) => (worker.in_flight, worker.pulse) = (None, None),
@@ -155,10 +155,10 @@ impl Pool {
                 Ok(Some(answer))
             }
             Ok((index, None)) => {
-                let Line::Process(child) = &mut self.workers[index].line else { unreachable!("only a process ends") };
+                let Link::Process(child) = &mut self.workers[index].link else { unreachable!("only a process ends") };
                 let status = child.wait()?;
                 let lost = self.workers[index].in_flight.take();
-                self.workers[index] = self.spawn(index)?;
+                self.workers[index] = self.spawn_process(index)?;
                 let reason = format!("its worker process ended ({status}); see its output above");
                 Ok(lost.map(|seed| Answer::Done(SeedResult::harness(seed.0, self.config.engines.of(seed.0), reason))))
             }
@@ -171,16 +171,16 @@ impl Pool {
 impl Drop for Pool {
     /// Ends every worker; a run whose result is not needed is killed.
     fn drop(&mut self) {
-        for Worker { line, in_flight, .. } in self.workers.drain(..) {
-            match (line, in_flight) {
-                (Line::Process(mut child), Some(_)) => kill(&mut child),
-                // This closes its input.
-                (Line::Process(mut child), None) => drop(child.wait()),
-                (Line::Thread(orders, thread), None) => {
+        for Worker { link: handle, in_flight, .. } in self.workers.drain(..) {
+            match (handle, in_flight) {
+                (Link::Process(mut child), Some(_)) => kill(&mut child),
+                // `wait` closes the worker's input, which ends it.
+                (Link::Process(mut child), None) => drop(child.wait()),
+                (Link::Thread(orders, thread), None) => {
                     drop(orders);
                     drop(thread.join());
                 }
-                (Line::Thread(..), Some(_)) => {}
+                (Link::Thread(..), Some(_)) => {}
             }
         }
     }
@@ -197,7 +197,7 @@ fn kill(worker: &mut Child) {
     let _ = worker.kill().and_then(|()| worker.wait());
     let _ = set_child_subreaper(None);
     for child in children.split_ascii_whitespace().filter_map(|number| Pid::from_raw(number.parse().ok()?)) {
-        // This says that the number is still that of our child.
+        // This checks that the id still belongs to a running child of ours.
         if matches!(waitpid(Some(child), WaitOptions::NOHANG), Ok(None)) {
             let _ = kill_process(child, Signal::KILL).and_then(|()| waitpid(Some(child), WaitOptions::empty()));
         }

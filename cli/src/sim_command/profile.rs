@@ -1,5 +1,5 @@
-//! Profiles on the command line: a built-in one, with a size and kinds of faults of one's own. Its name holds all of it
-//! (`swarm:customers=8:faults=reset+pause`), so that a plan knows where it comes from, and a printed command repeats it.
+//! Parses and builds the names of profiles: a built-in profile, followed by modifiers for its size and its kinds of faults
+//! (`swarm:customers=8:faults=reset+pause`). So a plan records where it comes from, and a printed command repeats it.
 
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{exit::Usage, subject::Subject};
 /// The default profile.
 pub(super) const DEFAULT: &str = "swarm";
 
-/// The part of a name which says that the user has asked for the default profile, and so for all its faults in every seed.
+/// The modifier which says that the user has named the default profile, so that every seed has all its faults.
 pub(super) const NO_LIGHT_SEEDS: &str = "light=no";
 
 /// How long a run may last.
@@ -40,22 +40,22 @@ pub(crate) struct ShapeArguments {
 }
 
 impl ShapeArguments {
-    /// The name of this profile with these changes.
-    pub(crate) fn name(&self, profile: &str) -> String {
-        let number = |name: &str, value: Option<String>| value.map(|value| format!(":{name}={value}"));
+    /// Returns the name `profile`, with a modifier for each of these flags.
+    pub(crate) fn profile_name(&self, profile: &str) -> String {
+        let modifier = |name: &str, value: Option<String>| value.map(|value| format!(":{name}={value}"));
         let faults = Some(self.faults.join("+")).filter(|faults| !faults.is_empty());
         let changes = [
-            number("customers", self.customers.map(|count| count.to_string())),
-            number("operations", self.operations.map(|count| count.to_string())),
-            number("lasting", self.lasting.map(|lasting| format!("{}ms", lasting.as_millis()))),
-            number("faults", faults),
+            modifier("customers", self.customers.map(|count| count.to_string())),
+            modifier("operations", self.operations.map(|count| count.to_string())),
+            modifier("lasting", self.lasting.map(|lasting| format!("{}ms", lasting.as_millis()))),
+            modifier("faults", faults),
         ];
         changes.into_iter().flatten().fold(profile.to_owned(), |name, change| name + &change)
     }
 }
 
-/// The profile of this name.
-pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
+/// Parses the name of a profile, with its modifiers.
+pub(crate) fn parse(name: &str) -> anyhow::Result<Profile> {
     let mut parts = name.split(':');
     let built_in = parts.next().unwrap_or_default();
     let mut profile = Profile::named(built_in).ok_or_else(|| {
@@ -64,26 +64,26 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     })?;
     let mut left_out = Vec::new();
     for part in parts.filter(|part| *part != NO_LIGHT_SEEDS) {
-        let wrong = |why: &str| Usage::error(format!("the profile {name:?} has the part {part:?}: {why}"));
-        let (what, value) = part.split_once('=').ok_or_else(|| wrong("use NAME=VALUE"))?;
-        let no_number = || wrong("that is not a whole number");
+        let invalid = |why: &str| Usage::error(format!("the profile {name:?} has the part {part:?}: {why}"));
+        let (what, value) = part.split_once('=').ok_or_else(|| invalid("use NAME=VALUE"))?;
+        let no_number = || invalid("that is not a whole number");
         match what {
             "customers" => profile.customers = value.parse().map_err(|_| no_number())?,
             "operations" => profile.operations = value.parse().map_err(|_| no_number())?,
             "lasting" => {
-                let lasting = duration::parse(value).ok_or_else(|| wrong("that is not a duration, such as 30s"))?;
+                let lasting = duration::parse(value).ok_or_else(|| invalid("that is not a duration, such as 30s"))?;
                 profile.duration_us = lasting.as_micros() as u64;
             }
             "faults" => {
-                let kinds = value.split('+').map(family).collect::<anyhow::Result<Vec<Family>>>()?;
+                let kinds = value.split('+').map(parse_family).collect::<anyhow::Result<Vec<Family>>>()?;
                 let cluster = profile.is_of_cluster().then_some(Family::Cluster);
                 Faults::only(kinds.into_iter().chain(cluster)).apply(&mut profile);
             }
-            "without" => left_out.push(family(value)?),
-            _ => return Err(wrong("use customers, operations, lasting, faults or without")),
+            "without" => left_out.push(parse_family(value)?),
+            _ => return Err(invalid("use customers, operations, lasting, faults or without")),
         }
     }
-    // `cluster` says what is simulated, and is no fault. A new kind stays out because the name has it.
+    // `cluster` says what is simulated, and is no fault. An opt-in kind stays out because the name still has its `without`.
     profile.families.retain(|kind, _| *kind == Family::Cluster || !left_out.contains(kind));
     if !(1..=100).contains(&profile.customers)
         || !(1..1_000_000).contains(&profile.operations)
@@ -97,15 +97,15 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     Ok(profile)
 }
 
-/// This name of a profile without the kinds of these values of `--without`. It stays the same if it has left them out already.
-pub(super) fn leaving_out(mut name: String, values: &[String]) -> anyhow::Result<String> {
+/// Adds a `without` modifier to `name` for each kind in these values of `--without`, unless it has one already.
+pub(super) fn with_exclusions(mut name: String, values: &[String]) -> anyhow::Result<String> {
     for value in values {
         if value.contains(':') {
             return Err(Usage::error(format!("--without {value}: only programs can be named; give the kinds alone")));
         }
         for kind in value.split(',') {
-            let part = format!("without={}", family(kind)?);
-            if named_kinds(&name).contains(&family(kind)?) {
+            let part = format!("without={}", parse_family(kind)?);
+            if named_kinds(&name).contains(&parse_family(kind)?) {
                 return Err(Usage::error(format!("{kind} is in --faults and in --without; take it out of one")));
             }
             if !name.split(':').any(|known| known == part) {
@@ -116,7 +116,7 @@ pub(super) fn leaving_out(mut name: String, values: &[String]) -> anyhow::Result
     Ok(name)
 }
 
-/// Whether a subject gets light seeds under this name of a profile.
+/// Decides whether `subject` gets light seeds, which have fewer faults, under the profile `name`.
 pub(super) fn mix(subject: &Subject, name: &str) -> Mix {
     let has_part = |begin: &str| name.split(':').any(|part| part.starts_with(begin));
     if !subject.has_own_services() || !has_part(DEFAULT) || has_part("faults=") || has_part(NO_LIGHT_SEEDS) {
@@ -128,21 +128,21 @@ pub(super) fn mix(subject: &Subject, name: &str) -> Mix {
     }
 }
 
-/// The kinds of faults that this name of a profile asks for.
+/// Returns the kinds of faults in the `faults` modifier of a profile's name.
 pub(super) fn named_kinds(name: &str) -> Vec<Family> {
     let kinds = name.rsplit(':').find_map(|part| part.strip_prefix("faults=")).into_iter().flat_map(|it| it.split('+'));
-    kinds.filter_map(|kind| family(kind).ok()).collect()
+    kinds.filter_map(|kind| parse_family(kind).ok()).collect()
 }
 
-/// Says which of the kinds of faults that this name of a profile asks for never began in a campaign.
+/// Describes the kinds of faults that the profile `name` asks for, and that never began in the campaign.
 pub(super) fn never_began(name: &str, engines: Engines, tally: &Tally) -> Vec<String> {
     // A request that reaches one host has no connection to reset.
     let named = if tally.tested.routes.is_empty() { named_kinds(name) } else { Vec::new() };
     verdict::never_began(&named, |kind| engines.can_do(kind) && tally.faults.get(kind.name()).is_some_and(|n| *n > 0))
 }
 
-/// The kind of faults of this name.
-pub(crate) fn family(name: &str) -> anyhow::Result<Family> {
+/// Looks up a kind of faults by its name.
+pub(crate) fn parse_family(name: &str) -> anyhow::Result<Family> {
     let named = Family::ALL.iter().find(|family| family.name() == name.trim()).copied();
     named.ok_or_else(|| Usage::error(format!("there are no faults of the kind {name:?}; see `dacapo list faults`")))
 }
@@ -159,20 +159,20 @@ mod tests {
             lasting: Some(Duration::from_secs(5)),
             faults: vec!["reset".to_owned(), "pause".to_owned()],
         };
-        let name = shape.name("calm");
+        let name = shape.profile_name("calm");
         assert_eq!(name, "calm:customers=8:lasting=5000ms:faults=reset+pause");
-        let profile = named(&name).expect("it was made so");
+        let profile = parse(&name).expect("it was made so");
         assert_eq!((profile.customers, profile.duration_us, profile.name), (8, 5_000_000, name));
         assert!(profile.families.keys().eq([&Family::Reset, &Family::Pause]));
-        assert_eq!(ShapeArguments::default().name("swarm"), "swarm");
+        assert_eq!(ShapeArguments::default().profile_name("swarm"), "swarm");
     }
 
     #[test]
     fn a_printed_name_stays_when_the_workload_leaves_out_its_kinds_again() {
         let without = ["reset,pause".to_owned()];
-        let name = leaving_out(DEFAULT.to_owned(), &without).expect("both are kinds");
+        let name = with_exclusions(DEFAULT.to_owned(), &without).expect("both are kinds");
         assert_eq!(name, "swarm:without=reset:without=pause");
-        assert_eq!(leaving_out(name.clone(), &without).expect("both are kinds"), name);
+        assert_eq!(with_exclusions(name.clone(), &without).expect("both are kinds"), name);
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
             ("swarm:lasting=1ms", "1 s to 30 days"),
             ("swarm:size=1", "use customers, operations, lasting, faults or without"),
         ] {
-            assert!(named(name).is_err_and(|error| error.to_string().contains(words)), "{name}");
+            assert!(parse(name).is_err_and(|error| error.to_string().contains(words)), "{name}");
         }
     }
 }

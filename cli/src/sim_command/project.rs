@@ -1,4 +1,4 @@
-//! The project in the current folder, as `dacapo new` lays it out: what a bare `dacapo sim` tests.
+//! Detects the project in the current folder, as `dacapo new` lays it out. A bare `dacapo sim` tests that project.
 
 use std::{fs, io, path::Path};
 
@@ -12,41 +12,41 @@ use crate::{
 const WORKLOAD: &str = "workload.lua";
 const SERVICES: &str = "services";
 
-/// Begins the line of a workload that has flags: those of its programs, `--strict`, `--operations` and `--without`.
-const FLAGS: &str = "-- sim:";
+/// The prefix of a workload's lines that hold flags: those of its programs, `--strict`, `--operations` and `--without`.
+const FLAGS_PREFIX: &str = "-- sim:";
 
-/// What those lines say.
+/// The flags in those lines.
 #[derive(Default)]
 struct WorkloadFlags {
     is_strict: bool,
     operations: Option<String>,
-    of_programs: String,
+    program_flags: String,
     /// The values of `--without`, if there is no other flag of programs. They are then meant for services in Lua.
     without: Vec<String>,
 }
 
 impl WorkloadFlags {
     fn parse(workload: &str) -> Self {
-        let lines: Vec<&str> = workload.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
+        let lines: Vec<&str> = workload.lines().filter_map(|line| line.trim().strip_prefix(FLAGS_PREFIX)).collect();
         let flags = lines.join(" ");
-        // Whoever reads the flags of programs reports an open quotation mark.
-        let Some(words) = shlex::split(&flags) else { return Self { of_programs: flags, ..Self::default() } };
-        let (mut said, mut others, mut words) = (Self::default(), Vec::new(), words.into_iter());
+        // An unclosed quotation mark is reported later, when the flags of programs are parsed.
+        let Some(words) = shlex::split(&flags) else { return Self { program_flags: flags, ..Self::default() } };
+        let (mut parsed, mut others, mut words) = (Self::default(), Vec::new(), words.into_iter());
         while let Some(word) = words.next() {
             match word.split_once('=') {
-                Some(("--operations", count)) => said.operations = Some(count.to_owned()),
-                None if word == "--operations" => said.operations = Some(words.next().unwrap_or_default()),
-                None if word == "--strict" => said.is_strict = true,
+                Some(("--operations", count)) => parsed.operations = Some(count.to_owned()),
+                None if word == "--operations" => parsed.operations = Some(words.next().unwrap_or_default()),
+                None if word == "--strict" => parsed.is_strict = true,
                 _ => others.push(word),
             }
         }
         let without = only_without(&others).unwrap_or_default();
-        let others: Vec<String> = others.iter().map(super::word).collect();
-        Self { of_programs: others.join(" "), without, ..said }
+        let others: Vec<String> = others.iter().map(super::quote).collect();
+        Self { program_flags: others.join(" "), without, ..parsed }
     }
 }
 
-/// The values of `--without`; none if these words have another flag.
+/// Returns the values of `--without`, or `None` if `words` has any other flag.
 fn only_without(words: &[String]) -> Option<Vec<String>> {
     let (mut values, mut words) = (Vec::new(), words.iter());
     while let Some(word) = words.next() {
@@ -56,48 +56,48 @@ fn only_without(words: &[String]) -> Option<Vec<String>> {
     Some(values)
 }
 
-/// The kinds of faults that the workload of services in Lua leaves out, as values of `--without`.
-pub(super) fn without(subject: &Subject) -> Vec<String> {
-    // Whoever loads the workload says why it cannot be read.
+/// Returns the kinds of faults that the workload of Lua services leaves out, as values of `--without`.
+pub(super) fn excluded(subject: &Subject) -> Vec<String> {
+    // An unreadable workload is reported later, when it is loaded.
     let Some(Ok(text)) = subject.workload().map(|file| files::read(file, "the workload")) else { return Vec::new() };
     WorkloadFlags::parse(&text).without
 }
 
-/// The number of operations that its workload asks for.
+/// Returns the number of operations that the subject's workload asks for.
 pub(super) fn operations(subject: &Subject) -> anyhow::Result<Option<u64>> {
-    // Whoever loads the workload says why it cannot be read.
+    // An unreadable workload is reported later, when it is loaded.
     let Some(Ok(text)) = subject.workload().map(|file| files::read(file, "the workload")) else { return Ok(None) };
     let Some(written) = WorkloadFlags::parse(&text).operations else { return Ok(None) };
     match written.parse() {
         Ok(count @ 1..1_000_000) => Ok(Some(count)),
         _ => Err(Usage::error(format!(
-            "the workload's line `{FLAGS} --operations` has {written:?}; use a whole number from 1 to 999999"
+            "the workload's line `{FLAGS_PREFIX} --operations` has {written:?}; use a whole number from 1 to 999999"
         ))),
     }
 }
 
-/// Whether its workload makes each campaign strict, also one that names the workload by a flag.
+/// Whether the subject's workload makes every campaign strict, even one that names the workload by a flag.
 pub(super) fn is_strict(subject: &Subject) -> anyhow::Result<bool> {
     let Some(workload) = subject.workload() else { return Ok(false) };
     Ok(WorkloadFlags::parse(&files::read(workload, "the workload")?).is_strict)
 }
 
-/// Its scenario; none if this folder is no project.
-pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
+/// Returns the subject of the project in the current folder, or `None` if there is no project.
+pub(super) fn detect(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let (workload, services) = (Path::new(WORKLOAD), Path::new(SERVICES));
     if !workload.is_file() {
-        return composed_here(env_files);
+        return detect_compose(env_files);
     }
-    let WorkloadFlags { of_programs: flags, without, .. } =
+    let WorkloadFlags { program_flags: flags, without, .. } =
         WorkloadFlags::parse(&files::read(workload, "the workload")?);
-    let wrong = |why: String| Usage::error(format!("{WORKLOAD}: its lines `{FLAGS} …` cannot be used: {why}"));
+    let invalid = |why: String| Usage::error(format!("{WORKLOAD}: its lines `{FLAGS_PREFIX} …` cannot be used: {why}"));
     // Compose projects often keep their own code in a folder of that name.
     let has_services = has_scripts(services) || (services.is_dir() && compose_files(env_files).is_empty());
     let is_for_scripts = has_services && !without.is_empty();
     match (flags.is_empty() || is_for_scripts, has_services) {
-        (false, _) => Programs::of_workload(&flags, workload).map(|it| Some(it.into())).map_err(wrong),
+        (false, _) => Programs::of_workload(&flags, workload).map(|it| Some(it.into())).map_err(invalid),
         (true, true) => Subject::scripts(services, Some(workload)).map(Some),
-        (true, false) => composed_here(env_files),
+        (true, false) => detect_compose(env_files),
     }
 }
 
@@ -106,9 +106,9 @@ fn has_scripts(folder: &Path) -> bool {
     files.any(|file| file.path().extension().is_some_and(|ending| ending.eq_ignore_ascii_case("lua")))
 }
 
-/// The compose files here, if they give Dacapo anything to do: with keys of their own, or by lying beside a workload.
-/// If they cannot be read, they may have such keys: so that is an error where they mention Dacapo.
-fn composed_here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
+/// Returns the subject of the compose files here, if they have Dacapo's keys or lie beside a workload. Files that
+/// cannot be parsed may have such keys, so they are an error if they mention Dacapo.
+fn detect_compose(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let Some(subject) = of_compose_files(env_files)? else { return Ok(None) };
     let settings = subject.compose_settings();
     if subject.has_test() {
@@ -118,16 +118,16 @@ fn composed_here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
         let arguments = ProgramArguments { compose: compose_files(env_files), ..ProgramArguments::default() };
         return Ok(Some(Programs::new(arguments, Some(WORKLOAD.into())).into()));
     }
-    // With `--env-file`, the example cannot be meant. If there are no clients, the campaign says what is missing.
-    if !env_files.is_empty() || settings.has_own_keys {
+    // With `--env-file`, the user cannot mean the example. If there are no clients, the campaign says what is missing.
+    if !env_files.is_empty() || settings.has_dacapo_keys {
         return Ok(Some(subject));
     }
-    let Some(mistake) = settings.mistake else { return Ok(None) };
-    // A mistake begins with its file, which may be an included one.
+    let Some(error) = settings.error else { return Ok(None) };
+    // The error begins with the name of its file, which may be an included one.
     let mut files = compose_files(env_files);
-    files.extend(mistake.split(':').next().filter(|file| Path::new(file).is_file()).map(str::to_owned));
+    files.extend(error.split(':').next().filter(|file| Path::new(file).is_file()).map(str::to_owned));
     if files.iter().any(|file| may_mention_dacapo(file)) {
-        return Err(Usage::error(format!("{mistake}\nTo run the example instead, name it: `dacapo sim bank`")));
+        return Err(Usage::error(format!("{error}\nTo run the example instead, name it: `dacapo sim bank`")));
     }
     Ok(None)
 }
@@ -140,10 +140,10 @@ fn may_mention_dacapo(file: &str) -> bool {
     }
 }
 
-/// The services of the compose files that Compose would take here.
+/// Returns the subject of the compose files that Compose would use here.
 pub(super) fn of_compose_files(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let arguments = ProgramArguments { compose: compose_files(env_files), ..ProgramArguments::default() };
-    if arguments.are_given() {
+    if arguments.has_programs() {
         return Ok(Some(Programs::new(arguments, None).into()));
     }
     // A file that cannot be read may be the one with `COMPOSE_FILE`.
@@ -154,8 +154,8 @@ pub(super) fn of_compose_files(env_files: &[String]) -> anyhow::Result<Option<Su
 }
 
 /// Whether a command that names no scenario would run the example here.
-pub(super) fn is_none_here() -> bool {
-    here(&[]).is_ok_and(|project| project.is_none())
+pub(super) fn is_absent() -> bool {
+    detect(&[]).is_ok_and(|project| project.is_none())
 }
 
 #[cfg(test)]
@@ -167,7 +167,7 @@ mod tests {
         let program = "--program 'app=./app --strict'";
         for (more, is_strict) in [("", false), (" --strict", true), ("\n-- sim: --strict", true)] {
             let flags = WorkloadFlags::parse(&format!("-- sim: {program}{more}"));
-            assert_eq!((flags.is_strict, flags.of_programs.as_str()), (is_strict, program));
+            assert_eq!((flags.is_strict, flags.program_flags.as_str()), (is_strict, program));
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The folder `repeat` of a report, which can be taken to another machine; and what a replay there may lack.
+//! The `repeat` folder of a report, which has what is needed to replay its failures on another machine. This module
+//! writes the folder, and finds out what a replay from it lacks.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +20,7 @@ use dacapo_harness::{
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignInfo, FailedRun, engine_flag, saved_run, some_of};
+use super::{CampaignInfo, FailedRun, engine_flag, list_some, saved_run};
 use crate::{
     exit::Usage,
     inputs::{self, Differences},
@@ -29,22 +30,21 @@ use crate::{
     terminal::Terminal,
 };
 
-/// Its name in the report's directory.
 pub(super) const FOLDER: &str = "repeat";
 
-/// What stands before the file of a plan in the list of commands.
+/// The text before the file of a plan in the list of commands.
 const REPLAY: &str = "    dacapo replay ./";
 
-/// The file of a [`Manifest`]. Only plans end with `.json` there.
+/// The file of the [`Manifest`]. It does not end with `.json`, because only plans do so in that folder.
 const MANIFEST: &str = "how-to-repeat.inputs";
 
-/// What the failures of programs in such a folder were found with.
+/// The inputs with which the failures in a `repeat` folder were found. Only programs have a manifest.
 #[derive(Default, Serialize, Deserialize)]
 struct Manifest {
-    /// The property and the message, by the file of each plan.
+    /// The violation of each plan as `(property, message)`, by the plan's file name.
     violations: BTreeMap<String, (String, String)>,
     inputs: Inputs,
-    /// What lay beside the programs, and was not copied.
+    /// The files near the programs that were not copied.
     left: Vec<String>,
     /// What Compose called the project.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,16 +53,16 @@ struct Manifest {
     layout: scenario_files::Layout,
 }
 
-/// How such a folder differs from the project that it is a copy of.
+/// How a `repeat` folder differs from the project that it is a copy of.
 #[cfg(target_os = "linux")]
 pub(crate) struct Report {
     /// The name of the project, which by default is that of its folder.
     pub(crate) project: String,
-    /// The files that the project did not have.
+    /// The files that Dacapo has added, and that the project did not have.
     pub(crate) own_files: Vec<String>,
 }
 
-/// None unless the current directory is such a folder, with compose files.
+/// Returns `None` unless the current directory is the `repeat` folder of a compose project.
 #[cfg(target_os = "linux")]
 pub(crate) fn report_here() -> Option<Report> {
     let manifest: Manifest = serde_json::from_slice(&fs::read(MANIFEST).ok()?).ok()?;
@@ -70,7 +70,7 @@ pub(crate) fn report_here() -> Option<Report> {
     Some(Report { project: manifest.project?, own_files })
 }
 
-/// Gives the files beside the plan of a report back what a download has lost, and says what stays lost.
+/// Restores the metadata that a download has lost for the files beside a report's plan, and prints what stays lost.
 pub(crate) fn restore(terminal: &Terminal, plan: &Path) {
     let Some(Manifest { layout, .. }) = manifest_of(plan) else { return };
     let directory = plan.with_file_name("");
@@ -85,18 +85,18 @@ pub(crate) fn restore(terminal: &Terminal, plan: &Path) {
         terminal.aside(format_args!(
             "note: the report has lost its hidden files ({}); copy them from the project, or upload it with \
              `include-hidden-files: true`",
-            readable(&some_of(lost.into_iter()))
+            readable(&list_some(lost.into_iter()))
         ));
     }
 }
 
-/// None if the plan in this file belongs to no report.
+/// Reads the manifest beside `plan`. Returns `None` if the plan belongs to no report.
 fn manifest_of(plan: &Path) -> Option<Manifest> {
     let manifest: Manifest = serde_json::from_slice(&fs::read(plan.with_file_name(MANIFEST)).ok()?).ok()?;
     manifest.violations.contains_key(plan.file_name()?.to_str()?).then_some(manifest)
 }
 
-/// What the plan in this file was found with, if it lies in such a folder, or is that of a seed in the report above.
+/// Returns the inputs with which `plan` was found, if it is in a `repeat` folder, or is a seed's plan in the report above one.
 pub(super) fn inputs_beside(plan: &Path) -> Option<Inputs> {
     let seed = plan.file_stem()?.to_str()?.strip_prefix("plan-");
     if seed.is_none_or(|seed| seed.parse::<u64>().is_err()) {
@@ -106,15 +106,15 @@ pub(super) fn inputs_beside(plan: &Path) -> Option<Inputs> {
     Some(serde_json::from_slice::<Manifest>(&json).ok()?.inputs)
 }
 
-/// What a campaign has written into such a folder, besides images.
+/// What a campaign has written into a `repeat` folder, apart from images.
 pub(super) struct Contents {
     /// The ids of its bugs.
     pub(super) bugs: BTreeSet<String>,
-    /// Relative to the folder.
+    /// Its files, relative to the folder.
     pub(super) paths: Vec<PathBuf>,
 }
 
-/// None if this is no such folder.
+/// Lists what a campaign has written into `folder`, or returns `None` if it is not a `repeat` folder.
 pub(super) fn contents(folder: &Path) -> Option<Contents> {
     let how = fs::read_to_string(folder.join(scenario_files::HOW)).ok()?;
     let plans: Vec<&str> = how.lines().filter_map(|line| line.strip_prefix(REPLAY)?.split(' ').next()).collect();
@@ -128,7 +128,7 @@ pub(super) fn contents(folder: &Path) -> Option<Contents> {
     Some(Contents { bugs, paths })
 }
 
-/// A command for the smallest plan of a bug, which works in the report's directory on any machine.
+/// Returns a command for the smallest plan of a bug, which works in the report's directory on any machine.
 pub(crate) fn command(verb: &str, bug: &KnownBug, subject: &Subject) -> String {
     let name = if bug.small.is_some() { "small" } else { "as-found" };
     let engine = engine_flag(subject, bug.engine, Engines::Both.of(bug.seed));
@@ -148,9 +148,9 @@ pub(super) fn write(
     let left = copy.left.iter().map(|file| inputs::name(file)).collect();
     let project = subject.compose_settings().name;
     let mut manifest =
-        Manifest { inputs: inputs::of(&subject), left, project, layout: copy.layout, ..Manifest::default() };
-    saved_run::note(&mut manifest.inputs, failed);
-    saved_run::note(&mut manifest.inputs, found.iter().filter_map(|(_, saved)| saved.as_ref()?.small.as_ref()));
+        Manifest { inputs: inputs::digests(&subject), left, project, layout: copy.layout, ..Manifest::default() };
+    saved_run::record_runs(&mut manifest.inputs, failed);
+    saved_run::record_runs(&mut manifest.inputs, found.iter().filter_map(|(_, saved)| saved.as_ref()?.small.as_ref()));
     let version = crate::arguments::VERSION;
     let mut how = format!("Found by dacapo {version}, {}.\nTo repeat it, run in this directory:\n", info.provenance);
     for bug in found.iter().filter_map(|(_, saved)| Some(&saved.as_ref()?.added.bug)) {
@@ -186,8 +186,8 @@ pub(super) fn write(
     Ok(fs::write(directory.join(scenario_files::HOW), how)?)
 }
 
-/// Adds the images of its plans to such a folder.
-pub(super) fn carry_images(terminal: &Terminal, directory: &Path, subject: &Subject) -> anyhow::Result<()> {
+/// Adds the images of the subject's programs to the `repeat` folder `directory`.
+pub(super) fn export_images(terminal: &Terminal, directory: &Path, subject: &Subject) -> anyhow::Result<()> {
     if let Subject::Programs(programs) = subject
         && !programs.images().is_empty()
     {
@@ -198,17 +198,17 @@ pub(super) fn carry_images(terminal: &Terminal, directory: &Path, subject: &Subj
     Ok(())
 }
 
-/// A plan from such a folder, at a place that differs from where it was found.
-pub(super) struct Elsewhere {
+/// A plan from a `repeat` folder, and how this machine differs from the one where it was found.
+pub(super) struct PortedPlan {
     property: String,
     message: String,
     pub(super) differences: Differences,
-    /// Of what was not copied.
-    lacking: Vec<String>,
+    /// The files that were not copied, and do not exist here.
+    missing_files: Vec<String>,
 }
 
-impl Elsewhere {
-    /// None if the plan in this file is of no such folder.
+impl PortedPlan {
+    /// Returns `None` if the plan in `file` is not in a `repeat` folder.
     pub(super) fn of(file: &Path, subject: &Subject) -> Option<Self> {
         let mut manifest = manifest_of(file)?;
         let (property, message) = manifest.violations.remove(file.file_name()?.to_str()?)?;
@@ -217,19 +217,19 @@ impl Elsewhere {
             property,
             message,
             differences: Differences::since(&manifest.inputs, subject),
-            lacking: manifest.left,
+            missing_files: manifest.left,
         })
     }
 
-    /// What may keep the failure from repeating here. Who has edited a file is trying a fix, and expects another result.
+    /// Describes what may keep the failure from repeating here. Edited files mean an attempt at a fix, so nothing is reported.
     pub(super) fn obstacles(&self) -> Option<String> {
-        let lacking = self.lacking.iter().map(|path| format!("{path} is missing"));
+        let lacking = self.missing_files.iter().map(|path| format!("{path} is missing"));
         let all: Vec<String> = self.differences.all().into_iter().chain(lacking).collect();
         let is_fix = !self.differences.edited.is_empty() && self.differences.variables.is_empty();
-        (!all.is_empty() && !is_fix).then(|| some_of(all.into_iter()))
+        (!all.is_empty() && !is_fix).then(|| list_some(all.into_iter()))
     }
 
-    /// An error if the run has another result than the report, and an input may be the reason.
+    /// Fails if the run has another result than the report, and a different input may be the reason.
     pub(super) fn check(
         &self,
         scenario: &dyn Scenario,
@@ -238,7 +238,7 @@ impl Elsewhere {
     ) -> anyhow::Result<()> {
         let Some(obstacles) = self.obstacles() else { return Ok(()) };
         let kinds = Kinds::in_plans(scenario, &[plan]);
-        // Paths in a message differ from place to place.
+        // Paths are removed from messages, because they differ between machines.
         let kind = |property: &str, message: &str| {
             kinds.of(
                 property,

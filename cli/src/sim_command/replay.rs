@@ -33,11 +33,11 @@ use super::{
     CampaignInfo,
     alarm::Alarm,
     arguments::ReplayArguments,
-    commands::{program, run_flags, word},
-    conclusion::{Files, report},
+    commands::{program, quote, run_flags},
+    conclusion::{Outputs, report},
     explore::RunStart,
     picture,
-    repeat::Elsewhere,
+    repeat::PortedPlan,
     review::Review,
     saved_run::SavedRun,
 };
@@ -55,17 +55,17 @@ use crate::{
     work_directory::WorkDirectory,
 };
 
-/// Records printed before the step of `--until`, unless `--trace` asks for all.
+/// How many records before the step of `--until` are printed, unless `--trace` asks for all.
 const RECORDS_BEFORE_UNTIL: usize = 20;
 
-/// A run says in this interval how far it is.
+/// How often a run reports its progress.
 const PULSE_EVERY: Duration = Duration::from_secs(10);
 
-/// Replays.
+/// Runs the plan once, and reports it like a campaign of one seed.
 pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::Result<Exit> {
     let (subject, named) = arguments.plan.find(terminal)?;
     let (engine, known) = (arguments.plan.engine(&subject, &named), named.known.clone());
-    let plan = plan_of(arguments, named)?;
+    let plan = select_plan(arguments, named)?;
     let runner = subject.runner()?;
     plan.check(runner.scenario()).map_err(|error| Usage::error(error.to_string()))?;
     if arguments.hold.is_some() && !subject.is_programs() {
@@ -75,45 +75,45 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let provenance = Provenance::here();
     let bug = plan.bug.map(Bug::name);
     announce(terminal, &subject, &plan, engine, &provenance, &arguments.plan.bugs)?;
-    let whole = arguments.without_fault.is_empty() && arguments.without_operation.is_empty();
-    let known = known.map(|bug| (changes(arguments, &subject, &bug), bug));
-    let is_as_reported = whole && arguments.until.is_none() && !arguments.plan.run.change_scenario();
-    let elsewhere = Elsewhere::of(Path::new(&arguments.plan.what), &subject).filter(|_| is_as_reported);
+    let is_uncut = arguments.without_fault.is_empty() && arguments.without_operation.is_empty();
+    let known = known.map(|bug| (changes_since(arguments, &subject, &bug), bug));
+    let is_as_reported = is_uncut && arguments.until.is_none() && !arguments.plan.run.changes_scenario();
+    let elsewhere = PortedPlan::of(Path::new(&arguments.plan.what), &subject).filter(|_| is_as_reported);
     let differences =
         known.as_ref().map(|(changes, _)| &changes.inputs).or(elsewhere.as_ref().map(|it| &it.differences));
     if let Some(differences) = differences.filter(|it| !it.is_empty()) {
         terminal.aside(format_args!("note: not all is as when it was found: {differences}"));
     }
     let saved_run = match &known {
-        _ if !whole || arguments.until.is_some() => None,
+        _ if !is_uncut || arguments.until.is_some() => None,
         Some((changes, bug)) if engine == bug.engine => SavedRun::of_bug(bug, changes, &plan),
         None if is_as_reported => SavedRun::in_report(Path::new(&arguments.plan.what), &subject, &plan),
         _ => None,
     };
-    let is_repeated = |result: &SeedResult| {
+    let check_repeats = |result: &SeedResult| {
         elsewhere
             .as_ref()
             .filter(|_| !attended.was_entered())
             .map_or(Ok(()), |it| it.check(runner.scenario(), &plan, result.violated()))
     };
-    // A plan from which something was left out is an experiment, and a saved bug is known: neither is saved again.
+    // A plan from which something was left out is an experiment, and a saved bug is already known. Neither is saved.
     let saver = FailureSaver::new(&arguments.plan.bugs, Shrinking::None, Arc::new(SystemClock::default()), 1);
-    let saver = RefCell::new((whole && known.is_none()).then_some(saver));
+    let saver = RefCell::new((is_uncut && known.is_none()).then_some(saver));
     let alarm =
         Alarm { terminal, subject: &subject, scenario: runner.scenario(), provenance: &provenance, junit: None };
-    let seen = |result: &SeedResult| {
+    let on_seen = |result: &SeedResult| {
         // A debugger may have changed the run.
         saver.borrow_mut().take_if(|_| attended.was_entered());
-        if is_repeated(result).is_ok() {
+        if check_repeats(result).is_ok() {
             alarm.raise(saver.borrow_mut().as_mut(), result);
         }
     };
     let (watch, tester) = (Stopwatch::start(), Tester::of(runner.scenario()));
     tester.prepare_for(&plan);
-    let options = tester.watching(options(arguments, &subject, engine));
+    let options = tester.watching(run_options(arguments, &subject, engine));
     let attributes = arguments.until.is_none() && !subject.is_programs();
     let telling = if attributes { Telling::Attributed } else { Telling::Story };
-    let examination = Examination { twice: arguments.verify, telling, seen: &seen, ..Examination::PLAIN };
+    let examination = Examination { twice: arguments.verify, telling, seen: &on_seen, ..Examination::PLAIN };
     let run = |options: &RunOptions| logged(|| examination.run(&attended, &plan, options));
     let noun = if plan.has_trial() { "trial" } else { "seed" };
     let on_pulse = |pulse: Pulse| {
@@ -127,19 +127,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         if arguments.trace.is_some() {
             terminal.note("the run was left before its end, so it has no trace; replay it without --hold");
         }
-        // The code is that of the user's command, as with `docker exec`, and so no `Exit`.
+        // The code is that of the user's command, as with `docker exec`, so it is not an `Exit`.
         std::process::exit(code.into());
     }
     if let (Err(_), Subject::Programs(programs)) = (&ran, &subject) {
         terminal.aside(programs.date_line());
     }
-    let ran = ran.map_err(|error| match elsewhere.as_ref().and_then(Elsewhere::obstacles) {
+    let ran = ran.map_err(|error| match elsewhere.as_ref().and_then(PortedPlan::obstacles) {
         Some(obstacles) => Usage::error(format!("{error}\nNot all is as where it was found: {obstacles}")),
         None => Usage::error(error.to_string()),
     })?;
     let wall_s = watch.elapsed().as_secs_f64();
     show_records(terminal, arguments, &ran, &logs)?;
-    is_repeated(&ran.result)?;
+    check_repeats(&ran.result)?;
     let ran_partly = ran.outcome.end == End::Stopped;
     if let (Some(until), false) = (arguments.until, ran_partly) {
         terminal.note(format_args!("the run ended at step {}, before step {until}", ran.result.records));
@@ -152,8 +152,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     }
     let mut tally = Tally::default();
     tally.add(ran.result);
-    let as_drawn = whole && arguments.plan.what.parse::<Seed>().is_ok();
-    // One plan is not judged by what it tests.
+    let as_drawn = is_uncut && arguments.plan.what.parse::<Seed>().is_ok();
+    // A single plan is not judged by its coverage.
     let verdict = Verdict::of_campaign(&tally, ended, &[], Vec::new(), false);
     tally.tested = tester.take();
     tally.tested.routes.conclude(plan.seed, tally.failed.first().and_then(SeedResult::failed));
@@ -170,7 +170,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         incomplete: None,
         missed_faults: Vec::new(),
         began: None,
-        runs: Path::new(record::DIRECTORY),
+        runs_directory: Path::new(record::DIRECTORY),
         detailed: &DetailedRuns::default(),
         as_drawn,
         verbose: arguments.verbose,
@@ -180,27 +180,27 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         verdict,
     };
     let exit = Exit::from(info.verdict.conclusion);
-    report(terminal, saver.borrow_mut().as_mut(), &tally, &info, Files::default())?;
+    report(terminal, saver.borrow_mut().as_mut(), &tally, &info, Outputs::default())?;
     if let Some(other_run) = &other_run {
         terminal.sentence(format_args!("{}: {other_run}", strong("warning")));
     }
-    let has_passed = whole && exit == Exit::Passed && !ran_partly && !attended.was_entered();
+    let has_passed = is_uncut && exit == Exit::Passed && !ran_partly && !attended.was_entered();
     if let Some((changes, bug)) = known.filter(|_| has_passed && !terminal.is_json()) {
         if let Some(missed) = fix_check::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
             terminal.sentence(format_args!("{}: {missed}", strong("warning")));
         }
-        if !changes.is_other_setting() {
+        if !changes.env_differs() {
             terminal.note("trying other timings; only `dacapo bugs rerun` saves what they show");
         }
         terminal.sentence(fix_check::quick_verdict(terminal, &subject, &*runner, &bug, &plan, &changes)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
-        let again = format!("{} {}", program(), typed(arguments, &subject, &plan));
-        record::record(&path, picture::of_seed(&plan, engine, &info, again, Vec::new())?)?;
+        let command = format!("{} {}", program(), replay_command(arguments, &subject, &plan));
+        record::record(&path, picture::of_seed(&plan, engine, &info, command, Vec::new())?)?;
         view::show_run(terminal, &path)?;
     }
-    // What a release has saved has no fingerprint, and keeps its exit code.
+    // A run that an older release has saved has no fingerprint, and keeps its exit code.
     let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
     let fails_for_gaps = Policy::strict_if(is_strict).fails(Needs::GAP);
     let is_refused =
@@ -208,7 +208,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     Ok(if is_refused { Exit::Inconclusive } else { exit })
 }
 
-/// Says what is about to run, also in the work directory.
+/// Prints what is about to run, and records it in the work directory.
 fn announce(
     terminal: &Terminal,
     subject: &Subject,
@@ -250,7 +250,7 @@ fn announce(
     Ok(())
 }
 
-fn options(arguments: &ReplayArguments, subject: &Subject, engine: Engine) -> RunOptions {
+fn run_options(arguments: &ReplayArguments, subject: &Subject, engine: Engine) -> RunOptions {
     let keep = match (&arguments.trace, arguments.until) {
         (Some(_), _) => Keep::All,
         (None, Some(_)) => Keep::Last(RECORDS_BEFORE_UNTIL),
@@ -261,17 +261,17 @@ fn options(arguments: &ReplayArguments, subject: &Subject, engine: Engine) -> Ru
     RunOptions { engine, keep, until: arguments.until, ..RunOptions::default() }
 }
 
-/// What has changed since the bug was found that is named by its id or its file.
-fn changes(arguments: &ReplayArguments, subject: &Subject, bug: &KnownBug) -> fix_check::Changes {
+/// Finds what has changed since the bug was found. The arguments name the bug by its id or its file.
+fn changes_since(arguments: &ReplayArguments, subject: &Subject, bug: &KnownBug) -> fix_check::Changes {
     let what = &arguments.plan.what;
     let file = if bugbase::is_id(what) { BugBase::at(&arguments.plan.bugs).path(bug) } else { what.into() };
-    fix_check::Changes::of(subject, bug, &file)
+    fix_check::Changes::detect(subject, bug, &file)
 }
 
 fn report_second_run(terminal: &Terminal, arguments: &ReplayArguments, ran: &FinishedRun) {
     let is_unequal = matches!(ran.result.failure, Some(SeedFailure::Differs(_) | SeedFailure::Harness(_)));
     if let Some(warning) = ran.result.calls_differ() {
-        // The summary of a plan that passes has the warning.
+        // For a plan that passes, the warning is already in the summary.
         warning.lines().filter(|_| ran.result.failure.is_some()).for_each(|line| terminal.note(line));
     } else if arguments.verify && !is_unequal {
         terminal.note("the plan ran twice, and both runs are equal");
@@ -279,17 +279,17 @@ fn report_second_run(terminal: &Terminal, arguments: &ReplayArguments, ran: &Fin
 }
 
 /// The command that repeats this replay.
-fn typed(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -> String {
+fn replay_command(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -> String {
     let given = &arguments.plan;
-    let mut command = format!("replay {}{}", word(&given.what), bugs::flag(&given.bugs));
+    let mut command = format!("replay {}{}", quote(&given.what), bugs::bugs_flag(&given.bugs));
     if given.what.parse::<Seed>().is_ok() {
         command.push_str(&run_flags(subject, plan.profile_name()).concat());
     } else if let Ok(Some(own)) = given.run.own_subject() {
         command.push_str(&own.own_flags());
-    } else if given.run.change_scenario() {
+    } else if given.run.changes_scenario() {
         command.push_str(&subject.own_flags());
     }
-    let mut flag = |name: &str, value: &str| command.extend([" --", name, " ", word(value).as_str()]);
+    let mut flag = |name: &str, value: &str| command.extend([" --", name, " ", quote(value).as_str()]);
     if let Some(engine) = given.engine.and_then(|engine| engine.to_possible_value()) {
         flag("engine", engine.get_name());
     }
@@ -311,25 +311,25 @@ fn typed(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -> String 
     command
 }
 
-/// The plan without what is to be left out.
-fn plan_of(arguments: &ReplayArguments, named: NamedPlan) -> anyhow::Result<Plan> {
+/// Returns the plan to run, without the faults and operations that the flags leave out.
+fn select_plan(arguments: &ReplayArguments, named: NamedPlan) -> anyhow::Result<Plan> {
     let mut plan = if arguments.as_found { named.plan } else { named.smallest() };
     for id in &arguments.without_fault {
         let ids: Vec<u32> = plan.faults.iter().map(|fault| fault.id).collect();
-        is_in_plan("fault", id, &ids)?;
+        require_in_plan("fault", id, &ids)?;
         plan = plan.without_fault(*id);
     }
     for id in &arguments.without_operation {
         let trial = plan.trial_outline().unwrap_or_default();
         let of_trial = trial.requests.iter().filter(|it| !trial.tried.contains(&it.id)).map(|it| it.id.into());
         let ids: Vec<u64> = plan.operations.iter().map(|operation| operation.id).chain(of_trial).collect();
-        is_in_plan("operation", id, &ids)?;
+        require_in_plan("operation", id, &ids)?;
         plan = plan.without_operation(*id);
     }
     Ok(plan)
 }
 
-fn is_in_plan<T: PartialEq + ToString>(what: &str, id: &T, ids: &[T]) -> anyhow::Result<()> {
+fn require_in_plan<T: PartialEq + ToString>(what: &str, id: &T, ids: &[T]) -> anyhow::Result<()> {
     if ids.contains(id) {
         return Ok(());
     }
@@ -337,7 +337,7 @@ fn is_in_plan<T: PartialEq + ToString>(what: &str, id: &T, ids: &[T]) -> anyhow:
     Err(Usage::error(format!("the plan has no {what} {}; it has: {}", id.to_string(), ids.join(", "))))
 }
 
-/// Prints what handlers have logged, among the records, or writes these into the file of `--trace`.
+/// Prints what handlers have logged, interleaved with the records if those are wanted. With `--trace FILE`, writes the file.
 fn show_records(
     terminal: &Terminal,
     arguments: &ReplayArguments,

@@ -1,4 +1,4 @@
-//! The directory of `sim --report`. From the moment that a campaign begins, it tells of no earlier one.
+//! Writes the directory of `sim --report`. As soon as a campaign begins, the directory shows no earlier campaign any more.
 
 use std::{
     collections::BTreeMap,
@@ -22,28 +22,28 @@ use crate::{
     view::record,
 };
 
-/// The results of the failed seeds. It also marks its directory as a report.
+/// The file with the results of the failed seeds. It also marks its directory as a report.
 pub(super) const FAILURES: &str = "failures.jsonl";
 pub(super) const COVERED: &str = "covered.json";
-/// Only a merge writes it.
+/// Only a merge writes this file.
 pub(crate) const PARTITIONS: &str = "partitions.json";
 
-/// What a report can tell before its campaign has a result.
-pub(crate) struct Beginning {
-    /// None without `--report`. The page of a test then lies beside the recorded runs.
+/// What is known for the report before a campaign has a result: its directory, its date and its code.
+pub(crate) struct StartInfo {
+    /// This is `None` without `--report`. The page of a test is then written beside the recorded runs.
     pub(super) directory: Option<PathBuf>,
     pub(super) date: String,
     pub(super) provenance: Provenance,
 }
 
-impl Beginning {
+impl StartInfo {
     pub(crate) fn now(directory: Option<PathBuf>) -> Self {
         let date = calendar::rfc3339_millis(SystemClock::default().now().wall);
         Self { directory, date, provenance: Provenance::here() }
     }
 
-    /// A merge would take the journal of an earlier campaign for that of this partition.
-    /// An unfinished one stays: it cannot pass, and the new journal takes over the seeds that were in flight.
+    /// Removes the journal of an earlier campaign, which a merge would mistake for that of this partition.
+    /// An unfinished journal stays: it cannot pass, and the new journal takes over the seeds that were in flight.
     pub(super) fn remove_earlier_journal(&self) -> anyhow::Result<()> {
         self.in_directory(|directory| {
             let journal = partition::journal_in(directory);
@@ -57,21 +57,21 @@ impl Beginning {
         self.in_directory(stale_report::remove)
     }
 
-    /// Writes that the campaign has not ended. If that fails, a long campaign would end without its report.
+    /// Writes a page that says that the campaign has not ended. An error here spares a long campaign that could not report.
     pub(super) fn write_unfinished(&self) -> anyhow::Result<()> {
         self.write_page(Some((&self.date, &self.provenance)), None)
     }
 
-    /// Writes that page without date and commit. It may lie in the context of an image, which must not change with each campaign.
+    /// Writes that page without date and commit, since it may be in an image's build context, which must not change each time.
     pub(super) fn write_undated(&self) -> anyhow::Result<()> {
         self.write_page(None, None)
     }
 
     /// Writes why there is no result.
     pub(crate) fn write_error(&self, error: &anyhow::Error) {
-        // A whole report may be followed by an error, as when its images cannot be written.
+        // A complete report is kept if an error follows it, as when its images cannot be written.
         if !self.directory.as_ref().is_some_and(|directory| directory.join(COVERED).exists()) {
-            // If this fails too, the first error is the one to tell.
+            // If this fails too, the first error is still the one to report.
             let _ = self.write_page(Some((&self.date, &self.provenance)), Some(error));
         }
     }
@@ -90,7 +90,7 @@ impl Beginning {
         }
         let runs = Path::new(record::DIRECTORY);
         if runs.join(page::FILE).exists() {
-            // Nobody has asked for this page.
+            // Errors are ignored, since the user has not asked for this page.
             let _ = write(runs);
         }
         Ok(())
@@ -103,14 +103,14 @@ impl Beginning {
     }
 }
 
-/// Whether its `index.html` is that of no report. Only a campaign's result may replace that, and no mistyped command.
+/// Whether `directory` has an `index.html` that is not a report's. Only a result may replace that, not a mistyped command.
 fn has_foreign_page(directory: &Path) -> bool {
     directory.join(page::FILE).is_file()
         && !directory.join(FAILURES).exists()
         && !directory.ends_with(record::DIRECTORY)
 }
 
-/// The index; all counters; of each failed seed its plan, its recording and its picture; and of each bug what repeats it elsewhere.
+/// Writes the index, all counters, the plan, recording and picture of each failed seed, and the `repeat` folder.
 pub(super) fn write(directory: &Path, sources: &Sources<'_>, report: &Report) -> anyhow::Result<()> {
     let Sources { tally, found, info, .. } = *sources;
     fs::create_dir_all(directory)?;
@@ -121,7 +121,7 @@ pub(super) fn write(directory: &Path, sources: &Sources<'_>, report: &Report) ->
     // This comes first, since the next campaign removes only the files of the seeds that it lists.
     fs::write(directory.join(FAILURES), failures)?;
     for result in &tally.failed {
-        // The seed of a saved bug may stand for another plan today.
+        // Saved bugs are skipped, because their seeds may draw another plan by now.
         if let Some(violated) = result.violated().filter(|_| !result.is_saved) {
             fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
             let saved = found.iter().find_map(|(first, saved)| {
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_campaign_that_cannot_run_leaves_a_page_of_the_user() {
         let scratch = dacapo_testkit::Scratch::new("foreign-page");
-        let (page, beginning) = (scratch.path().join(page::FILE), Beginning::now(Some(scratch.path().to_owned())));
+        let (page, beginning) = (scratch.path().join(page::FILE), StartInfo::now(Some(scratch.path().to_owned())));
         fs::write(&page, "mine").unwrap();
         beginning.write_error(&anyhow::anyhow!("there is no such file"));
         beginning.remove_earlier_report().unwrap();
@@ -167,7 +167,7 @@ mod tests {
     fn the_page_before_images_are_built_is_the_same_on_each_day() {
         let scratch = dacapo_testkit::Scratch::new("undated-page");
         let pages = ["2026-01-01", "2026-01-02"].map(|date| {
-            let beginning = Beginning { date: date.to_owned(), ..Beginning::now(Some(scratch.path().to_owned())) };
+            let beginning = StartInfo { date: date.to_owned(), ..StartInfo::now(Some(scratch.path().to_owned())) };
             beginning.remove_earlier_report().unwrap();
             beginning.write_undated().unwrap();
             fs::read_to_string(scratch.path().join(page::FILE)).unwrap()

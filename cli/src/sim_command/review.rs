@@ -1,4 +1,4 @@
-//! What a campaign shows of the project's earlier findings.
+//! Decides the state of the project's earlier findings from the results of a campaign.
 //!
 //! * A bug is **known** if its plan or any seed fails in its way. It is reported once, by the seed if there is one.
 //! * A finding **follows a rename**. If neither application nor test has its route any more, another route with the same property
@@ -27,17 +27,17 @@ use dacapo_harness::{
 use super::{
     accepted,
     earlier::{Earlier, Replay},
-    some_of, stories,
+    list_some, stories,
 };
 use crate::{
     bugs::{retrial, save, state::QuietFinding},
     subject::Subject,
 };
 
-/// What has become of saved, promoted and accepted findings.
+/// What has happened to the saved, promoted and accepted findings.
 #[derive(Default)]
 pub(crate) struct Review {
-    /// By state.
+    /// The findings that do not fail, sorted by state.
     pub(crate) quiet: Vec<QuietFinding>,
     /// Sentences on acceptances that match nothing, and on bugs that do not fit the campaign.
     pub(crate) warnings: Vec<String>,
@@ -59,26 +59,26 @@ impl Review {
         for result in all.iter().filter_map(Earlier::failure) {
             if position_of_same(subject, tally, result)?.is_none() {
                 let mut result = result.clone();
-                stories::add(&mut result, subject, detailed, Depth::Needs);
+                stories::explain(&mut result, subject, detailed, Depth::Needs);
                 tally.add_saved(result);
             }
         }
         let (mut review, mut by_warning) = (Self::default(), BTreeMap::<String, Vec<String>>::new());
         let identities: Vec<Option<Identity>> =
             tally.failed.iter().map(|result| Some(result.occurrence()?.identity)).collect();
-        let found = |is_it: &dyn Fn(&Identity) -> bool| identities.iter().position(|it| it.as_ref().is_some_and(is_it));
+        let find = |test: &dyn Fn(&Identity) -> bool| identities.iter().position(|it| it.as_ref().is_some_and(test));
         for earlier in all {
             let mut position = match &earlier.replay {
                 _ if earlier.is_covered => None,
                 Replay::Fails { result, is_same: true } => position_of_same(subject, tally, result)?,
-                _ => found(&|later| earlier.identity.is_like(later)),
+                _ => find(&|later| earlier.identity.is_like(later)),
             };
             let replayed = earlier.failure().and_then(SeedResult::occurrence);
             let is_outdated =
                 position.is_none() || replayed.is_some_and(|now| earlier.identity.has_moved(&now.identity));
             if position.is_none() && !earlier.is_covered {
                 position =
-                    found(&|later| is_renamed(earlier, later) && all.iter().all(|it| !it.identity.is_like(later)));
+                    find(&|later| is_renamed(earlier, later) && all.iter().all(|it| !it.identity.is_like(later)));
             }
             if is_outdated
                 && let Some((now, plan)) = position.and_then(|position| tally.failed[position].occurrence_in_plan())
@@ -93,10 +93,10 @@ impl Review {
             if let Some(warning) = warning_of(earlier, subject) {
                 by_warning.entry(warning).or_default().push(earlier.name());
             }
-            review.settle(earlier, tally, bugs);
+            review.decide_state(earlier, tally, bugs);
         }
         for (warning, names) in by_warning {
-            review.warnings.push(readable(&format!("{}: {warning}", some_of(names.into_iter()))).to_string());
+            review.warnings.push(readable(&format!("{}: {warning}", list_some(names.into_iter()))).to_string());
         }
         for (identity, reason) in tally.accepted.iter().cloned() {
             if !review.quiet.iter().any(|saved| saved.state == State::Accepted && saved.identity.is_like(&identity)) {
@@ -107,9 +107,9 @@ impl Review {
         Ok(review)
     }
 
-    /// Names the acceptances that have matched nothing in a complete campaign.
-    pub(super) fn name_unused(&mut self, all: &[Earlier], subject: &Subject, tally: &Tally) -> anyhow::Result<()> {
-        for acceptance in accepted::of(subject)? {
+    /// Warns of the acceptances that have matched nothing in a complete campaign.
+    pub(super) fn warn_of_unused(&mut self, all: &[Earlier], subject: &Subject, tally: &Tally) -> anyhow::Result<()> {
+        for acceptance in accepted::read_all(subject)? {
             if acceptance.property == workflows::PROPERTY && !subject.scenario()?.demands_baseline_endings() {
                 continue;
             }
@@ -126,8 +126,8 @@ impl Review {
         Ok(())
     }
 
-    /// The state of the failure at this position of the tally, and the file of its promoted bug.
-    pub(super) fn of_failure(&self, position: usize, added: &Added) -> (State, Option<PathBuf>) {
+    /// Returns the state of the failure at this position of the tally, and the file of its promoted bug.
+    pub(super) fn failure_state(&self, position: usize, added: &Added) -> (State, Option<PathBuf>) {
         let is_of_partition = self.began.as_ref().is_some_and(|began| *began <= added.bug.first_seen);
         match self.known.get(&position) {
             None if added.is_new || is_of_partition => (State::New, None),
@@ -135,8 +135,8 @@ impl Review {
         }
     }
 
-    /// Gives its state to a saved bug that was tried and does not fail. A partition leaves that to the merge.
-    fn settle(&mut self, earlier: &Earlier, tally: &Tally, bugs: &Path) {
+    /// Decides and saves the state of a saved bug that was tried and does not fail. A partition leaves that to the merge.
+    fn decide_state(&mut self, earlier: &Earlier, tally: &Tally, bugs: &Path) {
         let Earlier { id, identity, replay, retrial, .. } = earlier;
         if id.is_none() || tally.is_part {
             return;
@@ -156,7 +156,7 @@ impl Review {
             _ => Standing::new(State::Undecided, "its plan passes; `dacapo bugs rerun` tells whether it is fixed"),
         };
         if standing.state == State::Undecided && !is_hidden {
-            standing = Standing::saved_in(&file).filter(|former| former.state == State::Fixed).unwrap_or(standing);
+            standing = Standing::saved_in(&file).filter(|previous| previous.state == State::Fixed).unwrap_or(standing);
         }
         standing.save_in(&file);
         let (identity, bug) = (identity.clone(), id.clone());
@@ -169,6 +169,7 @@ fn position_of_same(subject: &Subject, tally: &Tally, result: &SeedResult) -> an
     Ok(tally.failed.iter().position(|other| result.fails_like(other, &*scenario)))
 }
 
+/// Whether `later` is the earlier finding under a new route or place, as the module's documentation describes.
 fn is_renamed(Earlier { identity, replay, retrial, .. }: &Earlier, later: &Identity) -> bool {
     let Some(retrial) = retrial.as_ref().filter(|_| identity.property == later.property) else { return false };
     if retrial.is_route_gone {
@@ -182,7 +183,7 @@ fn warning_of(earlier: &Earlier, subject: &Subject) -> Option<String> {
     match &earlier.replay {
         Replay::Unfit(why) => Some(format!("not tried in this campaign: {why}")),
         Replay::Undecided(why) if is_promoted => Some(format!("undecided: {why}")),
-        // New trials decide a saved one.
+        // A saved bug of a test needs no warning, because new trials decide it.
         Replay::Passes(missed) if is_promoted || !subject.has_test() => missed.clone(),
         _ => None,
     }

@@ -1,4 +1,4 @@
-//! The file by which the campaign of a test tries changed routes first. It is only advice, so no problem with it is an error.
+//! Remembers a test's routes in a file, so that the next campaign tries changed routes first. Problems with it are no errors.
 
 use std::{collections::BTreeSet, fs, io};
 
@@ -9,7 +9,7 @@ use crate::{programs::Suite, terminal::Terminal};
 
 const FILE: &str = ".dacapo/routes.json";
 
-/// Whether the campaign reads and writes it. A named seed and a partition must run the same trials on every machine.
+/// Whether the campaign uses the file. A named seed and a partition must run the same trials on every machine.
 /// A short strict campaign must reach every route, and changed ones could use up its trials.
 pub(super) const fn is_used(arguments: &SimArguments) -> bool {
     let is_short = arguments.seeds.is_some() || arguments.time.is_some() || arguments.until_covered.is_some();
@@ -17,17 +17,17 @@ pub(super) const fn is_used(arguments: &SimArguments) -> bool {
     arguments.seed.is_none() && arguments.share.partition.is_none() && !must_reach_all_soon
 }
 
-/// Gives it to the suite, and says which routes come first. Returns whether it exists.
+/// Passes the file's content to the suite, and prints which routes come first. Returns whether the file exists.
 pub(super) fn recall(terminal: &Terminal, suite: &Suite) -> bool {
-    // A pipe or a device would never end.
+    // Only a regular file is read, because a pipe or a device might never end.
     let remembered = fs::metadata(FILE).ok().filter(fs::Metadata::is_file).and_then(|_| fs::read(FILE).ok());
     for (label, line) in suite.recall(remembered.as_deref()) {
-        terminal.learned(label, &line);
+        terminal.print_learned(label, &line);
     }
     remembered.is_some()
 }
 
-/// Writes it anew, if the suite has recalled it.
+/// Rewrites the file, if `recall` was called for the suite.
 pub(super) fn save(terminal: &Terminal, suite: &Suite, tally: &Tally) {
     let failed: BTreeSet<u64> = tally.failed.iter().filter(|it| !it.is_saved).map(|it| it.seed).collect();
     let passed = tally.trials.keys().copied().filter(|seed| !failed.contains(seed)).collect();
@@ -40,9 +40,9 @@ pub(super) fn save(terminal: &Terminal, suite: &Suite, tally: &Tally) {
 
 fn write(json: &str) -> io::Result<()> {
     secrets::create_directory(".dacapo")?;
-    let unfinished = format!("{FILE}.{}.unfinished", std::process::id());
-    let written = fs::write(&unfinished, json).and_then(|()| fs::rename(&unfinished, FILE));
-    written.inspect_err(|_| drop(fs::remove_file(&unfinished)))
+    let temporary = format!("{FILE}.{}.unfinished", std::process::id());
+    let written = fs::write(&temporary, json).and_then(|()| fs::rename(&temporary, FILE));
+    written.inspect_err(|_| drop(fs::remove_file(&temporary)))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Compares a replay with the run that was saved.
 //!
-//! With the same code, a plan must give the same run. If it does not, something has reached the run that was not saved, and a
-//! pass is no sign of a fix. Bugs and reports keep the fingerprints of their runs beside the digests of their inputs.
+//! With the same code, a plan must give the same run. If it does not, the run depends on something that was not saved, and a
+//! pass is no sign of a fix. Bugs and reports store the fingerprints of their runs beside the digests of their inputs.
 
 use std::{fmt, path::Path};
 
@@ -16,8 +16,8 @@ use serde::Serialize;
 use super::{SavedFailure, repeat};
 use crate::{bugs::fix_check::Changes, inputs::Differences, subject::Subject};
 
-/// Notes the fingerprints of those results that are violations.
-pub(super) fn note<'a>(inputs: &mut Inputs, results: impl IntoIterator<Item = &'a SeedResult>) {
+/// Records in `inputs` the fingerprints of those results that are violations.
+pub(super) fn record_runs<'a>(inputs: &mut Inputs, results: impl IntoIterator<Item = &'a SeedResult>) {
     for result in results {
         if let Some(Ok(plan)) = result.violated().map(|violated| Plan::from_json(&violated.plan)) {
             inputs.note_run(&plan, result.fingerprint);
@@ -26,20 +26,20 @@ pub(super) fn note<'a>(inputs: &mut Inputs, results: impl IntoIterator<Item = &'
 }
 
 /// Adds the fingerprints of a new bug's plans to its file.
-pub(super) fn keep(bugs: &Path, first: &SeedResult, saved: &SavedFailure) -> anyhow::Result<()> {
+pub(super) fn save_fingerprints(bugs: &Path, first: &SeedResult, saved: &SavedFailure) -> anyhow::Result<()> {
     let mut inputs = Inputs::saved_in(&saved.added.path).unwrap_or_default();
-    note(&mut inputs, saved.small.iter().chain([first]));
+    record_runs(&mut inputs, saved.small.iter().chain([first]));
     Ok(BugBase::at(bugs).keep_inputs(&saved.added, &inputs)?)
 }
 
 /// A run that has failed, and whose code is unchanged.
 pub(super) struct SavedRun {
-    /// None if an earlier release has saved it.
+    /// This is `None` if an earlier release has saved the run.
     fingerprint: Option<String>,
 }
 
 impl SavedRun {
-    /// The run of one of a bug's plans. None if its code has changed.
+    /// Returns the saved run of one of a bug's plans, or `None` if the code has changed.
     pub(super) fn of_bug(bug: &KnownBug, changes: &Changes, plan: &Plan) -> Option<Self> {
         if !changes.is_same_code || (*plan != bug.plan && plan != bug.smallest()) {
             return None;
@@ -47,11 +47,11 @@ impl SavedRun {
         Some(Self { fingerprint: changes.saved.fingerprint_of(plan).map(str::to_owned) })
     }
 
-    /// The run of a plan in a report. None if the file is in none, or its code has changed.
+    /// Returns the saved run of a plan in a report, or `None` if `file` is in no report or the code has changed.
     pub(super) fn in_report(file: &Path, subject: &Subject, plan: &Plan) -> Option<Self> {
         let inputs = repeat::inputs_beside(file)?;
         let fingerprint = inputs.fingerprint_of(plan).map(str::to_owned);
-        // Among the plans whose reports have fingerprints, one without has been edited.
+        // Reports have fingerprints for all portable plans, so such a plan without one has been edited.
         let is_edited = fingerprint.is_none() && plan.behaviour().portable;
         if is_edited || !Differences::since(&inputs, subject).is_empty() {
             return None;
@@ -59,7 +59,7 @@ impl SavedRun {
         Some(Self { fingerprint })
     }
 
-    /// None if a replay has repeated it, as far as can be told.
+    /// Returns the difference, or `None` if the replay has repeated the saved run, as far as is known.
     pub(super) fn compare(self, replayed: &SeedResult) -> Option<OtherRun> {
         let (fingerprint, has_passed) = (Fingerprint(replayed.fingerprint).to_string(), replayed.failure.is_none());
         let is_other = has_passed || self.fingerprint.as_ref().is_some_and(|saved| *saved != fingerprint);

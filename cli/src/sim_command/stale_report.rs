@@ -1,7 +1,7 @@
 //! Removes the report of an earlier campaign from a directory, which may also hold the user's files and other partitions.
 //!
 //! Only what that report itself names is removed: the files of the seeds in its list of failures, and those of the bugs and copies
-//! in its folder `repeat`. No link is followed. A folder goes only if it is empty then, or is a recorded run or the carried images.
+//! in its folder `repeat`. No link is followed. A folder is removed only if it is then empty, a recorded run or the images.
 
 use std::{
     env, fs, io,
@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{programs::CARRIED_IMAGES, report::page};
 
-/// What lies beside the page of a run, besides its logs.
-const ENDINGS: [&str; 3] = ["html", "history.json", "history-of-key.json"];
+/// The extensions of the files of a run, apart from its logs.
+const EXTENSIONS: [&str; 3] = ["html", "history.json", "history-of-key.json"];
 
 #[derive(Deserialize)]
 struct Failure {
@@ -51,7 +51,7 @@ pub(super) fn remove_file(path: &Path) -> io::Result<()> {
 
 fn remove_run(run: &Path) -> io::Result<()> {
     let logs = host_logs::beside(&run.with_extension("html"));
-    for file in logs.into_iter().chain(ENDINGS.map(|ending| run.with_extension(ending))) {
+    for file in logs.into_iter().chain(EXTENSIONS.map(|ending| run.with_extension(ending))) {
         remove_file(&file)?;
     }
     if run.join("run.json").is_file() { fs::remove_dir_all(run) } else { Ok(()) }
@@ -61,10 +61,10 @@ fn remove_copies(folder: &Path, paths: Vec<PathBuf>) -> io::Result<()> {
     if folder.join(CARRIED_IMAGES).is_dir() {
         fs::remove_dir_all(folder.join(CARRIED_IMAGES))?;
     }
-    let top = folder.canonicalize()?;
-    for path in paths.into_iter().filter_map(|path| place_below(&top, &path)) {
+    let root = folder.canonicalize()?;
+    for path in paths.into_iter().filter_map(|path| resolve_below(&root, &path)) {
         remove_file(&path)?;
-        for parent in path.ancestors().take_while(|parent| parent.starts_with(&top)) {
+        for parent in path.ancestors().take_while(|parent| parent.starts_with(&root)) {
             // This fails unless it is an empty folder.
             let _ = fs::remove_dir(parent);
         }
@@ -72,10 +72,10 @@ fn remove_copies(folder: &Path, paths: Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-/// None if the path leads out of the folder. A report may come from anywhere.
-fn place_below(top: &Path, path: &Path) -> Option<PathBuf> {
-    let whole = top.join(path);
-    let parent = whole.parent()?.canonicalize().ok().filter(|parent| parent.starts_with(top))?;
+/// Resolves `path` below `root`, or returns `None` if it leads outside. A report may come from anywhere, so it is not trusted.
+fn resolve_below(root: &Path, path: &Path) -> Option<PathBuf> {
+    let whole = root.join(path);
+    let parent = whole.parent()?.canonicalize().ok().filter(|parent| parent.starts_with(root))?;
     Some(parent.join(whole.file_name()?))
 }
 
@@ -83,8 +83,8 @@ fn place_below(top: &Path, path: &Path) -> Option<PathBuf> {
 fn is_in_use(folder: &Path) -> bool {
     let Ok(folder) = folder.canonicalize() else { return false };
     let is_inside = |path: &str| Path::new(path).canonicalize().is_ok_and(|path| path.starts_with(&folder));
-    let names_it = |argument: &str| is_inside(argument) || argument.split([' ', '=', ':']).any(is_inside);
-    is_inside(".") || env::args_os().any(|argument| names_it(&argument.to_string_lossy()))
+    let points_inside = |argument: &str| is_inside(argument) || argument.split([' ', '=', ':']).any(is_inside);
+    is_inside(".") || env::args_os().any(|argument| points_inside(&argument.to_string_lossy()))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What is special about the campaign of a recorded test: it begins by learning, and its findings go by route.
+//! What is special about the campaign of a recorded test: it begins by learning, and its findings are grouped by route.
 
 use std::{
     collections::BTreeMap,
@@ -23,10 +23,10 @@ use crate::{
     terminal::{Activity, Terminal, count, roughly, strong},
 };
 
-/// From this time of all trials on, a user may rather limit the campaign, and is told its estimate.
+/// If all trials take at least this long, the estimate is printed, since the user may prefer to limit the campaign.
 const LONG_CAMPAIGN: Duration = Duration::from_secs(120);
 
-/// Records the test and prints what was learned; none if the subject has no test.
+/// Records the test and prints what was learned. Returns `None` if the subject has no test.
 pub(super) fn learn<'a>(
     terminal: &Terminal,
     arguments: &SimArguments,
@@ -40,11 +40,11 @@ pub(super) fn learn<'a>(
     if arguments.verify {
         programs::verify_branches(programs)?;
     }
-    let how_far = || Some(format!("learning: {}", programs::learning_progress(programs)?));
-    let suite = Activity::show(terminal, &how_far, |activity| {
+    let progress = || Some(format!("learning: {}", programs::learning_progress(programs)?));
+    let suite = Activity::show(terminal, &progress, |activity| {
         let report =
-            |label: &str, line: &str| activity.aside(|| learned::report(terminal, arguments.verbose, label, line));
-        programs::suite(programs, &profile::named(&config.profile)?, &report)
+            |label: &str, line: &str| activity.suspend(|| learned::report(terminal, arguments.verbose, label, line));
+        programs::suite(programs, &profile::parse(&config.profile)?, &report)
     });
     if suite.is_err() && !arguments.verbose {
         // The date explains a certificate or a token that is not valid.
@@ -53,18 +53,18 @@ pub(super) fn learn<'a>(
     }
     let suite = suite?;
     let is_ordered = route_memory::is_used(arguments) && route_memory::recall(terminal, suite);
-    // An estimate takes baselines of a route that may not have changed.
+    // The estimate is skipped when time is short, because it needs baselines of a route that may not have changed.
     let is_hurried = is_ordered && arguments.time.is_some();
     if !is_hurried
         && arguments.first_seed(true).is_none()
         && arguments.seeds.is_none()
-        && let Some((trials, time)) = Activity::show(terminal, &how_far, |_| suite.estimate())
+        && let Some((trials, time)) = Activity::show(terminal, &progress, |_| suite.estimate())
     {
         let estimate = estimate(trials, time, arguments.jobs.count(), arguments.verify);
         if arguments.verbose || time >= LONG_CAMPAIGN {
             terminal.status("estimate", &estimate);
         }
-        terminal.keep_learned("estimate", &estimate);
+        terminal.record_learned("estimate", &estimate);
     }
     if let Some(Seed(first)) = arguments.first_seed(true).filter(|first| !suite.has(first.0)) {
         let Some(next) = suite.seeds_from(first).next() else {
@@ -74,12 +74,12 @@ pub(super) fn learn<'a>(
         };
         terminal.aside(format_args!("note: no trial has the number {first}; the next one is {next}"));
     }
-    // A partition has to know all trials, and surveys the requests of the others now.
-    arguments.share.partition.inspect(|_| _ = Activity::show(terminal, &how_far, |_| suite.has(u64::MAX)));
+    // A partition has to know all trials, so it also surveys the requests of the other partitions here.
+    arguments.share.partition.inspect(|_| _ = Activity::show(terminal, &progress, |_| suite.has(u64::MAX)));
     Ok(Some(suite))
 }
 
-/// `time` is that of all trials in one job.
+/// Words the estimate. `time` is how long all trials would take in one job.
 fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> String {
     let at_once = std::thread::available_parallelism().map_or(jobs, |processors| jobs.min(processors.get()));
     format!(
@@ -91,17 +91,17 @@ fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> Stri
     )
 }
 
-/// Says what is known only at the end: which runs have used snapshots, and which trials lie beyond a limit.
+/// Reports what is known only at the end: which runs have used snapshots, and which trials were left out by a limit.
 pub(super) fn report_the_rest(terminal: &Terminal, suite: Option<&Suite>, with_details: bool) {
     for (label, line) in suite.into_iter().flat_map(Suite::use_of_snapshots) {
         learned::report(terminal, with_details, label, &line);
     }
     for line in suite.into_iter().flat_map(Suite::left_out) {
-        terminal.keep_learned("left out", &line);
+        terminal.record_learned("left out", &line);
     }
 }
 
-/// Says so if not all trials were run.
+/// Returns a sentence on how to run the remaining trials, if not all were run.
 pub(super) fn incomplete(suite: Option<&Suite>, tally: &Tally, ended: CampaignEnd) -> Option<String> {
     let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all} trials", tally.seeds),
@@ -111,28 +111,28 @@ pub(super) fn incomplete(suite: Option<&Suite>, tally: &Tally, ended: CampaignEn
     Some(format!("{done}; to run all trials, leave out --seed, --seeds and --time"))
 }
 
-/// The routes of a test, each with why it would have had no trial.
+/// Returns the routes of a test, each with the reason to report if it has had no trial.
 pub(super) fn routes(suite: Option<&Suite>) -> BTreeMap<String, String> {
     suite.into_iter().flat_map(Suite::routes).map(|(route, why)| (route.to_owned(), why.to_owned())).collect()
 }
 
-/// Adds those to the table that have had none.
-pub(super) fn complete(tally: &mut Tally, routes: &BTreeMap<String, String>) {
+/// Adds those of `routes` that have had no trial to the table of routes.
+pub(super) fn add_untried_routes(tally: &mut Tally, routes: &BTreeMap<String, String>) {
     for (route, why) in routes.iter().filter(|_| !tally.is_part) {
         tally.tested.routes.add_untried(route, why);
     }
 }
 
-/// `POST /orders (all_or_nothing)`, if this is a trial with a violation.
-pub(crate) fn finding(result: &SeedResult) -> Option<String> {
+/// Returns a label such as `POST /orders (all_or_nothing)`, if this is a trial with a violation.
+pub(crate) fn finding_label(result: &SeedResult) -> Option<String> {
     let violated = result.violated()?;
     let route = Plan::from_json(&violated.plan).ok()?.trial_outline()?.route;
     Some(format!("{} ({})", readable(&route), violated.property))
 }
 
-/// False if an earlier trial of the campaign has the same finding. Only the first is reported, so only it is explained.
+/// Returns false if an earlier trial has the same finding. Only the first is reported, so only the first is explained.
 pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
-    // The workers of trials are threads of the campaign's process.
+    // Statics suffice, because the workers of trials are threads of the campaign's process.
     static EXPLAINED: Mutex<Vec<(u64, Identity)>> = Mutex::new(Vec::new());
     static LENIENT: Mutex<Vec<(u64, (String, Verdict))>> = Mutex::new(Vec::new());
     if let Some(finding) = result.lenient_finding() {

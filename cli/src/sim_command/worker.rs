@@ -1,4 +1,4 @@
-//! A worker process of a campaign: `dacapo worker`, a hidden verb.
+//! A worker process of a campaign: the hidden subcommand `dacapo worker`.
 //!
 //! A worker is a process of its own, since SQLite's random generator and the panic hook are global to a process; and a
 //! session of its own, since a kernel that schedules by session would keep all workers on one core. It reads a
@@ -21,15 +21,15 @@ use serde::{Deserialize, Serialize};
 use super::{CampaignConfig, accepted, run_seed};
 use crate::{exit::Exit, programs::ImageChoice, seed::Seed};
 
-/// What a worker says of its seed.
+/// A message from a worker about its current seed.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Answer {
-    /// It is still running.
+    /// The seed is still running.
     Running(Pulse),
-    /// It has violated a property; further runs find out more.
+    /// The seed has violated a property. Further runs are finding out more.
     Seen(SeedResult),
-    /// The worker is free for the next.
+    /// The final result. The worker is free for the next seed.
     Done(SeedResult),
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn run() -> anyhow::Result<Exit> {
     Ok(Exit::Passed)
 }
 
-/// Runs each seed that comes, and sends all that is known of it.
+/// Runs each seed that arrives, and sends its progress and its result.
 pub(super) fn work(
     config: &CampaignConfig,
     seeds: &mut dyn Iterator<Item = anyhow::Result<Seed>>,
@@ -59,11 +59,11 @@ pub(super) fn work(
 ) -> anyhow::Result<()> {
     let runner = config.subject.runner()?;
     let tester = Tester::of(runner.scenario());
-    let accepted = accepted::of(&config.subject)?;
+    let accepted = accepted::read_all(&config.subject)?;
     let mut baselines = CommonBaselines::default();
     for seed in seeds {
         let seed = seed?;
-        // If the campaign is gone, the last answer fails too.
+        // Errors of early messages are ignored: if the campaign is gone, sending the result fails too.
         let run = || run_seed(config, &*runner, &tester, &mut baselines, seed, &accepted, &|answer| drop(send(answer)));
         send(Answer::Done(run_safely(config, seed, run)))?;
     }
@@ -78,7 +78,7 @@ fn send(answer: &Answer) -> anyhow::Result<()> {
     Ok(out.flush()?)
 }
 
-/// A panic outside the simulated run is a failure of the simulator at this seed, and does not end the campaign.
+/// Turns a panic outside the simulated run into a failure of the simulator at this seed, so that the campaign continues.
 fn run_safely(config: &CampaignConfig, seed: Seed, run: impl FnOnce() -> SeedResult) -> SeedResult {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let message = panic

@@ -1,4 +1,4 @@
-//! The workflows of a campaign at its end: the warnings about them, and the file of their variants.
+//! Concludes the workflows of a campaign: builds the warnings about them, and writes the file of their variants.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -11,7 +11,7 @@ use dacapo_harness::{
 
 use super::{
     CampaignInfo, accepted,
-    commands::{engine_flag, program, word},
+    commands::{engine_flag, program, quote},
     conclusion::FailedRun,
     failed_seeds::SeedRun,
 };
@@ -38,14 +38,14 @@ pub(super) fn conclude(
         directory: &Path::new(HOME).join("workflows"),
         replay_plan: &|file, plan, engine| {
             let engine = engine_flag(subject, engine, Engines::of_plan(plan));
-            format!("{} replay {}{engine}", program(), word(file.display()))
+            format!("{} replay {}{engine}", program(), quote(file.display()))
         },
         replay_seed: &|it| {
             let run = SeedRun { seed: it.seed, subject, profile, engine: it.engine, is_strict: it.is_strict, bug };
             format!("{} replay {}{}", program(), it.seed, masked_flags(&run.flags().concat()))
         },
         accept: &accept,
-        // Beside a violation, nobody waits for a warning.
+        // If there is a violation, the user should not have to wait while a warning is shrunk.
         shrink_within: match saver {
             Some(saver) if saver.shrinks() && tally.failed.is_empty() => Duration::MAX,
             _ => Duration::ZERO,
@@ -65,7 +65,7 @@ pub(super) fn conclude(
     }
     match subject.runner() {
         Ok(runner) => teller.warnings(summary, &*runner),
-        // Partitions may be merged where the services are not.
+        // Partitions may be merged on a machine that does not have the services.
         Err(_) => summary.brief_warnings().map(|warning| (warning, None)).collect(),
     }
 }
@@ -98,7 +98,7 @@ fn replay_of_bug(found: &[FailedRun<'_>], seed: u64, invariant: &str) -> Option<
         let Some(saved) = saved else { continue };
         let is_of_seed = result.seed == seed || saved.again.contains(&seed);
         if is_of_seed && saved.added.bug.property == invariant {
-            return Some(format!("{} replay {}{}", program(), saved.added.bug.id, saved.bugs));
+            return Some(format!("{} replay {}{}", program(), saved.added.bug.id, saved.bugs_flag));
         }
     }
     None

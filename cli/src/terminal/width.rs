@@ -1,19 +1,19 @@
-//! Fitting text into the width of a terminal. In a pipe or a file, a line may have any length.
+//! Wraps text to the width of a terminal. In a pipe or a file, a line may have any length.
 
 use std::env;
 
 /// A narrower terminal gets lines of this width, which it breaks itself.
 const WIDTH_MIN: usize = 40;
 
-/// The columns of the terminal, or what `COLUMNS` says; none if stdout is none.
+/// Returns the value of `COLUMNS`, or else the terminal's width, or `None` if stdout is not a terminal.
 pub(super) fn columns() -> Option<usize> {
-    let named = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
+    let from_env = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     let columns =
-        named.or_else(|| terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| usize::from(width.0)));
+        from_env.or_else(|| terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| usize::from(width.0)));
     columns.map(|columns: usize| columns.max(WIDTH_MIN))
 }
 
-/// The text in lines of this width, broken between words. What begins a line is counted as `indent`.
+/// Wraps `text` between words to `columns`. The first line begins at the column `indent`, and the others are indented to it.
 pub(super) fn wrapped(text: &str, indent: usize, columns: Option<usize>) -> String {
     wrapped_from(indent, text, indent, columns)
 }
@@ -22,35 +22,35 @@ pub(super) fn wrapped(text: &str, indent: usize, columns: Option<usize>) -> Stri
 pub(super) fn wrapped_from(start: usize, text: &str, indent: usize, columns: Option<usize>) -> String {
     let Some(columns) = columns else { return text.to_owned() };
     let mut out = String::with_capacity(text.len());
-    let mut at = start;
+    let mut column = start;
     for (index, word) in text.split(' ').enumerate() {
-        let width = shown(word);
-        if index > 0 && at + 1 + width > columns {
+        let width = display_width(word);
+        if index > 0 && column + 1 + width > columns {
             out.push('\n');
             out.extend(std::iter::repeat_n(' ', indent));
-            at = indent;
+            column = indent;
         } else if index > 0 {
             out.push(' ');
-            at += 1;
+            column += 1;
         }
         out.push_str(word);
-        at = word.rsplit_once('\n').map_or(at + width, |(_, last)| shown(last));
+        column = word.rsplit_once('\n').map_or(column + width, |(_, last)| display_width(last));
     }
     out
 }
 
-/// How many columns a word takes: colours take none.
-fn shown(word: &str) -> usize {
-    let (mut shown, mut escaped) = (0, false);
+/// Returns how many columns a word takes. Colour codes take none.
+fn display_width(word: &str) -> usize {
+    let (mut width, mut escaped) = (0, false);
     for letter in word.chars() {
         match letter {
             '\x1b' => escaped = true,
             'm' if escaped => escaped = false,
             _ if escaped => {}
-            _ => shown += 1,
+            _ => width += 1,
         }
     }
-    shown
+    width
 }
 
 #[cfg(test)]

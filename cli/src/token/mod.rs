@@ -33,7 +33,7 @@ use crate::{
     terminal::{Terminal, faint, strong},
 };
 use offline::Offline;
-pub(crate) use offline::somebody_administers;
+pub(crate) use offline::has_admin_token;
 
 /// `token`
 #[derive(Debug, Args)]
@@ -136,11 +136,11 @@ const LIFETIME_MAX: Duration = Duration::from_secs(100 * 366 * 86_400);
 
 /// A duration that may also be given in days.
 fn lifetime(text: &str) -> Result<Duration, String> {
-    let whole = |unit: char, seconds: u64| {
+    let parse_unit = |unit: char, seconds: u64| {
         let number = text.strip_suffix(unit)?.parse::<u64>().ok()?;
         Some(Duration::from_secs(number.saturating_mul(seconds)))
     };
-    let lifetime = match whole('d', 86_400).or_else(|| whole('h', 3_600)) {
+    let lifetime = match parse_unit('d', 86_400).or_else(|| parse_unit('h', 3_600)) {
         Some(lifetime) => lifetime,
         None => crate::arguments::duration(text).map_err(|error| error.replace("or h", "h or d"))?,
     };
@@ -178,16 +178,16 @@ struct RevocationLine<'a> {
     name: &'a TokenName,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(terminal: &Terminal, arguments: &TokenArguments) -> anyhow::Result<Exit> {
     match &arguments.what {
-        What::New(arguments) => make(terminal, arguments),
+        What::New(arguments) => create(terminal, arguments),
         What::List(arguments) => list(terminal, arguments),
         What::Revoke(arguments) => revoke(terminal, arguments),
     }
 }
 
-fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
+fn create(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
     let NewArguments { name, publish, service, read, read_types, administer, expires, output, place } = arguments;
     let rights = Rights { publish: publish.clone(), services: service.clone(), read: *read, administer: *administer };
     let rights = Grant::new(rights, read_types.clone()).map_err(Usage::error)?;
@@ -197,11 +197,11 @@ fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
     }
     let now = SystemClock::new().now().wall;
     let expires = expires.map(|lifetime| WallTime(now.0 + lifetime.as_micros() as u64));
-    let secret = draw()?;
+    let secret = generate_secret()?;
     // The file is created first: otherwise a failure would leave a valid token whose secret is lost.
-    let file = output.as_deref().map(|path| new_file(path).map(|file| (path, file))).transpose()?;
-    let made = place.place().and_then(|place| match place {
-        Place::Running(bus) => {
+    let file = output.as_deref().map(|path| create_private(path).map(|file| (path, file))).transpose()?;
+    let created = place.target().and_then(|place| match place {
+        Target::Running(bus) => {
             let body = serde_json::json!({ "name": name, "hash": secret.hash(), "rights": rights, "expires": expires });
             let _: Value =
                 production::runtime()?.block_on(bus.call(Method::Post, &["v1", "tokens"], &body)).map_err(|error| {
@@ -212,13 +212,13 @@ fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
                 })?;
             Ok(())
         }
-        Place::File(path) => Offline::open(&path)?.make(name, secret.hash(), rights.clone(), expires),
+        Target::File(path) => Offline::open(&path)?.create(name, secret.hash(), rights.clone(), expires),
     });
-    if let (Err(_), Some((path, _))) = (&made, &file) {
-        // Otherwise the same command would be refused once the cause is gone.
+    if let (Err(_), Some((path, _))) = (&created, &file) {
+        // The file is removed, or else it would make the same command fail after the cause is fixed.
         let _ = std::fs::remove_file(path);
     }
-    made?;
+    created?;
     if let Some((path, mut file)) = file {
         writeln!(file, "{}", secret.reveal()).and_then(|()| file.sync_all()).with_context(|| {
             format!("the token {name} was created, but its secret cannot be written to {}; revoke it", path.display())
@@ -245,12 +245,12 @@ fn list(terminal: &Terminal, arguments: &PlaceArguments) -> anyhow::Result<Exit>
     struct Tokens {
         tokens: Vec<TokenEntry>,
     }
-    let tokens = match arguments.place()? {
-        Place::Running(bus) => {
+    let tokens = match arguments.target()? {
+        Target::Running(bus) => {
             let listed = bus.call::<Tokens>(Method::Get, &["v1", "tokens"], &Value::Null);
             production::runtime()?.block_on(listed)?.tokens
         }
-        Place::File(path) => offline::list(&path)?,
+        Target::File(path) => offline::list(&path)?,
     };
     let now = SystemClock::new().now().wall;
     for token in &tokens {
@@ -271,43 +271,43 @@ fn list(terminal: &Terminal, arguments: &PlaceArguments) -> anyhow::Result<Exit>
 
 fn revoke(terminal: &Terminal, arguments: &RevokeArguments) -> anyhow::Result<Exit> {
     let name = &arguments.name;
-    match arguments.place.place()? {
-        Place::Running(bus) => {
+    match arguments.place.target()? {
+        Target::Running(bus) => {
             let path = ["v1", "tokens", name.as_str()];
             let _: Value = production::runtime()?.block_on(bus.call(Method::Delete, &path, &Value::Null))?;
         }
-        Place::File(path) => Offline::open_existing(&path)?.revoke(name)?,
+        Target::File(path) => Offline::open_existing(&path)?.revoke(name)?,
     }
     terminal.object("revoked", &RevocationLine { name });
     terminal.line(format_args!("revoked {name}"));
     Ok(Exit::Passed)
 }
 
-/// Where the tokens are.
-enum Place {
+/// Where the tokens are: with a running bus, or in a store that is opened directly.
+enum Target {
     Running(Client),
     File(PathBuf),
 }
 
 impl PlaceArguments {
-    fn place(&self) -> anyhow::Result<Place> {
+    fn target(&self) -> anyhow::Result<Target> {
         match (&self.bus, &self.db) {
-            (Some(url), _) => Ok(Place::Running(self.client.bus(url)?)),
-            (None, Some(path)) => Ok(Place::File(path.clone())),
+            (Some(url), _) => Ok(Target::Running(self.client.bus(url)?)),
+            (None, Some(path)) => Ok(Target::File(path.clone())),
             (None, None) => Err(Usage::error("--db or --bus is missing")),
         }
     }
 }
 
-/// A secret from the system's random number generator.
-fn draw() -> anyhow::Result<Secret> {
+/// Generates a secret with the system's random number generator.
+fn generate_secret() -> anyhow::Result<Secret> {
     let mut random = [0; 32];
     getrandom::fill(&mut random).context("cannot generate a secret: the system's random number generator fails")?;
     Ok(Secret::of(random))
 }
 
-/// A new file that only this user can read.
-fn new_file(path: &Path) -> anyhow::Result<std::fs::File> {
+/// Creates a new file that only this user can read.
+fn create_private(path: &Path) -> anyhow::Result<std::fs::File> {
     OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -332,6 +332,6 @@ mod tests {
 
     #[test]
     fn no_two_secrets_are_alike() {
-        assert_ne!(draw().expect("draws"), draw().expect("draws"));
+        assert_ne!(generate_secret().expect("draws"), generate_secret().expect("draws"));
     }
 }

@@ -1,4 +1,4 @@
-//! The tokens of a store that no bus is using. It writes the same events as a bus would.
+//! Manages the tokens of a store that no bus is using, by writing the same events as a bus would.
 
 use std::{path::Path, sync::Arc};
 
@@ -17,8 +17,8 @@ use dacapo_core::{
 use super::TokenEntry;
 use crate::{exit::Usage, production, store::cli_error, wrong_store};
 
-/// The author for the audit trail: somebody who may write the file.
-const BY: &str = "$file";
+/// The author that the audit trail shows: anybody who may write to the file.
+const AUTHOR: &str = "$file";
 
 /// A store that no bus is using.
 pub(super) struct Offline {
@@ -52,7 +52,7 @@ impl Writer {
 }
 
 impl Offline {
-    /// Refuses a store that is missing.
+    /// Opens a store, and fails if it is missing.
     pub(super) fn open_existing(path: &Path) -> anyhow::Result<Self> {
         if let Some(address) = location::address(path).map_err(cli_error)? {
             if production::runtime()?.block_on(Postgres::is_missing(&address)).map_err(cli_error)? {
@@ -64,16 +64,16 @@ impl Offline {
         Self::open(path)
     }
 
-    /// Creates a store that is missing.
+    /// Opens a store, and creates it if it is missing.
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         // The new term fences any bus that believes that it still owns the store.
         let (recovered, book, mut store) = if let Some(address) = location::address(path).map_err(cli_error)? {
             let mut store = Blocking::open(async move { Postgres::open(&address).await }).map_err(cli_error)?;
-            (store.recover_alone().map_err(cli_error)?, read(&mut store)?, Writer::Postgres(store))
+            (store.recover_alone().map_err(cli_error)?, read_tokens(&mut store)?, Writer::Postgres(store))
         } else {
             let options = Options { alone: true, ..Options::default() };
             let mut store = SqliteStore::open_with(path, options).map_err(cli_error)?;
-            (store.recover()?, read(&mut store)?, Writer::File(store))
+            (store.recover()?, read_tokens(&mut store)?, Writer::File(store))
         };
         let first = offline::first_commit(store.reader(), &recovered)?;
         let Some(position) = first.events.last().map(|event| event.position) else {
@@ -83,24 +83,24 @@ impl Offline {
         Ok(Self { store, committed: first, position, book })
     }
 
-    pub(super) fn make(
+    pub(super) fn create(
         &mut self,
         name: &TokenName,
         hash: SecretHash,
         rights: Grant,
         expires: Option<WallTime>,
     ) -> anyhow::Result<()> {
-        let former = self.book.get(name);
-        if former.is_some_and(|token| !token.revoked) {
+        let previous = self.book.get(name);
+        if previous.is_some_and(|token| !token.revoked) {
             return Err(Usage::error(format!("there is a token {name} already; revoke it first, or use another name")));
         }
-        let head = former.map_or(Version::ZERO, |token| token.version);
-        self.append(access::granted(name, hash, rights, expires, Some(BY.to_owned()), head))
+        let head = previous.map_or(Version::ZERO, |token| token.version);
+        self.append(access::granted(name, hash, rights, expires, Some(AUTHOR.to_owned()), head))
     }
 
     pub(super) fn revoke(&mut self, name: &TokenName) -> anyhow::Result<()> {
         match self.book.get(name).filter(|token| !token.revoked) {
-            Some(token) => self.append(access::revoked(token, Some(BY.to_owned()))),
+            Some(token) => self.append(access::revoked(token, Some(AUTHOR.to_owned()))),
             None => Err(Usage::error(format!("there is no valid token {name}; see `dacapo token list`"))),
         }
     }
@@ -135,9 +135,9 @@ fn no_store(path: &Path) -> anyhow::Error {
     Usage::error(format!("there is no store {}; check its name and its disk", location::shown(path)))
 }
 
-/// The tokens of a store. It is only read, so a bus may be using it, and its disk may be read-only.
+/// Lists the tokens of a store. The store is only read, so a bus may be using it, and its disk may be read-only.
 pub(super) fn list(path: &Path) -> anyhow::Result<Vec<TokenEntry>> {
-    let book = read(&mut StoreReader::open(path).map_err(cli_error)?)?;
+    let book = read_tokens(&mut StoreReader::open(path).map_err(cli_error)?)?;
     let entry = |token: &Arc<access::AccessToken>| TokenEntry {
         name: token.name.clone(),
         rights: book.grant(token),
@@ -148,16 +148,16 @@ pub(super) fn list(path: &Path) -> anyhow::Result<Vec<TokenEntry>> {
     Ok(book.tokens().map(entry).collect())
 }
 
-/// All tokens of a store.
-fn read(store: &mut impl Reader) -> Result<TokenBook, StoreError> {
+/// Reads all tokens of a store.
+fn read_tokens(store: &mut impl Reader) -> Result<TokenBook, StoreError> {
     let mut book = TokenBook::default();
     let mut cursor = None;
     loop {
-        let answer = store.query(&Query { cursor, types: TokenBook::types(), ..Query::default() })?;
-        for event in &answer.events {
+        let page = store.query(&Query { cursor, types: TokenBook::types(), ..Query::default() })?;
+        for event in &page.events {
             book.apply(event);
         }
-        cursor = answer.next;
+        cursor = page.next;
         if cursor.is_none() {
             return Ok(book);
         }
@@ -165,10 +165,10 @@ fn read(store: &mut impl Reader) -> Result<TokenBook, StoreError> {
 }
 
 /// Whether there is a valid token that may administer.
-pub(crate) fn somebody_administers(store: &mut impl Reader, now: WallTime) -> Result<bool, StoreError> {
-    let book = read(store)?;
-    let counts = |token: &Arc<access::AccessToken>| {
+pub(crate) fn has_admin_token(store: &mut impl Reader, now: WallTime) -> Result<bool, StoreError> {
+    let book = read_tokens(store)?;
+    let is_admin = |token: &Arc<access::AccessToken>| {
         !token.revoked && token.rights.administer && token.expires.is_none_or(|expires| expires > now)
     };
-    Ok(book.tokens().any(counts))
+    Ok(book.tokens().any(is_admin))
 }

@@ -1,6 +1,6 @@
 //! Judges the log of the demo by the bank's own workflow and invariants.
 //!
-//! The demo keeps the cache of that beside its store. So a later viewer knows that the store is the bank's, without a guess from names.
+//! The demo stores this check's cache beside its store. That file tells a later viewer that the store is the bank's.
 
 use std::{
     path::{Path, PathBuf},
@@ -14,14 +14,14 @@ use dacapo_service::lua::{LuaSettings, LuaWorkload};
 
 use crate::{check::cli_error, terminal::Terminal};
 
-/// Follows the demo's store. `beside` is the file beside which the demo keeps its own.
+/// Starts a monitor of the demo's store. The cache is stored beside the file `beside`.
 pub(crate) fn of_demo(terminal: &Terminal, store: &Path, beside: &Path) -> Option<Arc<Monitor>> {
-    // The viewer is of use without verdicts, too.
+    // An error is only printed, because the viewer is useful without verdicts too.
     let note = |error| terminal.note(format_args!("workflows are only guessed: {error}"));
     start(store, &cache_beside(beside)).map(Arc::new).map_err(note).ok()
 }
 
-/// Follows a store that a demo has judged, unless this directory has invariants of its own.
+/// Starts a monitor of a store that a demo has judged, unless this directory has invariants of its own.
 pub(super) fn after_demo(terminal: &Terminal, store: &Path) -> Option<Arc<Monitor>> {
     if Path::new(super::INVARIANTS).exists() || !cache_beside(store).is_file() {
         return None;

@@ -1,4 +1,4 @@
-//! `dacapo view --bus`: the running bus, as the viewer asks it.
+//! `dacapo view --bus`: lets the viewer query the running bus.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,14 +15,14 @@ use tokio::{runtime::Handle, time::timeout};
 
 use crate::why;
 
-/// After this, the page shows what the store tells.
+/// If the bus does not respond within this time, the page shows only what is in the store.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct ViewedBus {
     pub(super) url: String,
     pub(super) client: Client,
-    /// The server's runtime. Pages are made on other threads.
+    /// The server's runtime, which is needed because pages are rendered on other threads.
     pub(super) runtime: Handle,
 }
 
@@ -48,9 +48,9 @@ impl RunningBus for ViewedBus {
     }
 
     fn readers(&self) -> Result<BTreeMap<String, BTreeSet<EventType>>, String> {
-        let answer: Readers = self.wait_for(self.client.call(Method::Get, &["v1", "readers", "*"], &Value::Null))?;
+        let response: Readers = self.wait_for(self.client.call(Method::Get, &["v1", "readers", "*"], &Value::Null))?;
         let mut readers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for Reading { reader, event_type } in answer.reads {
+        for Reading { reader, event_type } in response.reads {
             readers.entry(reader).or_default().insert(event_type);
         }
         Ok(readers)

@@ -3,20 +3,20 @@
 use dacapo_reporting::run::{Run, divergence};
 use dacapo_sim::narrate;
 
-use super::export::found;
+use super::export::locate;
 use crate::{
     arguments::DiffArguments,
     exit::{Exit, Usage},
     terminal::{Terminal, faint, grouped, strong},
 };
 
-/// Records shown before the first that differs.
-const BEFORE: usize = 5;
+/// How many records are shown before the first one that differs.
+const CONTEXT: usize = 5;
 
-/// Compares.
+/// Compares the two runs, and prints where they begin to differ.
 pub(crate) fn run(terminal: &Terminal, arguments: &DiffArguments) -> anyhow::Result<Exit> {
     let open = |path| {
-        let path = found(path)?;
+        let path = locate(path)?;
         Run::open(&path).map_err(|error| Usage::error(error.to_string()))
     };
     let (one, other) = (open(&arguments.one)?, open(&arguments.other)?);
@@ -30,7 +30,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DiffArguments) -> anyhow::Res
         return Ok(Exit::Passed);
     };
     terminal.line(format_args!("equal for {} records", grouped(at as u64)));
-    for record in &one.records[at.saturating_sub(BEFORE)..at] {
+    for record in &one.records[at.saturating_sub(CONTEXT)..at] {
         terminal.line(faint(narrate::line(record)));
     }
     for run in [&one, &other] {

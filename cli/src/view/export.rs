@@ -20,7 +20,7 @@ use dacapo_reporting::{
     run::{Knew, PACKETS, Run},
 };
 
-use super::{campaigns, declared, invariants, record::DIRECTORY};
+use super::{open_check, read_campaigns, read_money, record::DIRECTORY};
 use crate::{
     arguments::{ExportArguments, ThemeName},
     exit::{Exit, Usage},
@@ -28,12 +28,12 @@ use crate::{
     terminal::Terminal,
 };
 
-/// The most events in one file; a filter selects fewer.
+/// At most this many events go into one file. Beyond that, the user must narrow the filter.
 const EVENTS_MAX: usize = 20_000;
-/// Events that are asked for at once.
+/// How many events are read with one query.
 const PAGE: usize = 1_000;
 
-/// The format of a file, by its ending.
+/// The format of a file, chosen by its extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Format {
     Html,
@@ -74,11 +74,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     if !is_variants && !arguments.map && arguments.invariants.is_some() {
         terminal.note("--invariants is for .json and --map, and changes nothing here");
     }
-    let path = found(&arguments.what)?;
+    let path = locate(&arguments.what)?;
     let bytes = match format {
         _ if arguments.map || is_variants => of_workflows(terminal, &path, arguments, format)?.into_bytes(),
-        Some(format) => text(terminal, &path, arguments, format)?.into_bytes(),
-        None => packets(&path, arguments)?,
+        Some(format) => render(terminal, &path, arguments, format)?.into_bytes(),
+        None => read_packets(&path, arguments)?,
     };
     files::write_like(&path, &arguments.output, &bytes)
         .with_context(|| format!("cannot write {}", arguments.output.display()))?;
@@ -88,8 +88,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     Ok(Exit::Passed)
 }
 
-/// A path, the address of a database, or the name of a run below `.dacapo/runs`.
-pub(crate) fn found(what: &Path) -> anyhow::Result<PathBuf> {
+/// Resolves `what`, which is a path, the address of a database, or the name of a run below `.dacapo/runs`.
+pub(crate) fn locate(what: &Path) -> anyhow::Result<PathBuf> {
     let recorded = Path::new(DIRECTORY).join(what);
     if what.exists() || location::is_address(what) {
         Ok(what.to_owned())
@@ -103,7 +103,7 @@ pub(crate) fn found(what: &Path) -> anyhow::Result<PathBuf> {
     }
 }
 
-fn text(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
+fn render(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
     if Run::is_at(path) {
         let run = Run::open(path).map_err(|error| Usage::error(error.to_string()))?;
         if arguments.filter.is_empty() {
@@ -119,7 +119,7 @@ fn text(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format: F
     }
 }
 
-/// The map in a format of pictures, or else the variants as JSON.
+/// Renders the map of workflows in a picture format, or their variants as JSON if `format` is `None`.
 fn of_workflows(
     terminal: &Terminal,
     path: &Path,
@@ -143,7 +143,7 @@ fn of_workflows(
     } else {
         Log::open(path).map_err(|error| Usage::error(store::cli_error(error).to_string()))?
     };
-    let mut check = invariants(terminal, arguments.invariants.as_deref(), Some(path).filter(|it| !Run::is_at(it)))?;
+    let mut check = open_check(terminal, arguments.invariants.as_deref(), Some(path).filter(|it| !Run::is_at(it)))?;
     if let Some(check) = &mut check {
         check.catch_up(terminal)?;
     }
@@ -155,7 +155,7 @@ fn of_workflows(
         }
     }
     if let (Some(snapshot), None) = (&snapshot, format) {
-        return Ok(declared_json(&mut log, &filter, snapshot, &campaigns(terminal, &arguments.variants)?)?);
+        return Ok(declared_json(&mut log, &filter, snapshot, &read_campaigns(terminal, &arguments.variants)?)?);
     }
     if format.is_none() {
         terminal.aside(
@@ -171,12 +171,12 @@ fn of_workflows(
         Some(Format::Html) => workflows.html(),
         Some(Format::Svg) => svg::themed(&workflows.svg(), theme(arguments)),
         Some(Format::Dot) => workflows.dot(),
-        Some(Format::JsonLines) | None => workflows.json(&campaigns(terminal, &arguments.variants)?),
+        Some(Format::JsonLines) | None => workflows.json(&read_campaigns(terminal, &arguments.variants)?),
     })
 }
 
-/// What the programs of a run sent each other.
-fn packets(path: &Path, arguments: &ExportArguments) -> anyhow::Result<Vec<u8>> {
+/// Reads the capture of the packets that the programs of a run sent each other.
+fn read_packets(path: &Path, arguments: &ExportArguments) -> anyhow::Result<Vec<u8>> {
     let file = path.join(PACKETS);
     if !file.is_file() {
         return Err(Usage::error(format!(
@@ -193,7 +193,7 @@ fn packets(path: &Path, arguments: &ExportArguments) -> anyhow::Result<Vec<u8>> 
 
 fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
     Ok(match format {
-        Format::Html => html::run(run, Some(&declared(arguments.money.as_deref())?))?,
+        Format::Html => html::run(run, Some(&read_money(arguments.money.as_deref())?))?,
         Format::Svg => svg::themed(&svg::run(run, arguments.rows), theme(arguments)),
         Format::JsonLines => lines::records(run),
         Format::Dot if !run.has_bus() => dot::hosts(run),
@@ -209,12 +209,12 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
             if events.is_empty() {
                 events = log.newest(PAGE)?;
             }
-            dot::graph(&Graph::in_log(&mut log, Some(&declared(arguments.money.as_deref())?), &events)?)
+            dot::graph(&Graph::in_log(&mut log, Some(&read_money(arguments.money.as_deref())?), &events)?)
         }
     })
 }
 
-/// The matching events of a store, or of a run's log.
+/// Renders the events of a store, or of a run's log, that match the filter.
 fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
     let filter = Filter::parse(&arguments.filter).map_err(|error| Usage::error(error.to_string()))?;
     if let Some(beyond) = log.beyond_end(&filter)? {
@@ -241,7 +241,7 @@ fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format
     if format == Format::JsonLines {
         return Ok(lines::events(&events));
     }
-    let graph = Graph::in_log(&mut log, Some(&declared(arguments.money.as_deref())?), &events)?;
+    let graph = Graph::in_log(&mut log, Some(&read_money(arguments.money.as_deref())?), &events)?;
     let standing = log.standing()?;
     let outcomes = log.outcomes(&events, &standing)?;
     let symbols = svg::symbols_of(&events);

@@ -1,4 +1,4 @@
-//! `dacapo view`: the viewer in a browser.
+//! `dacapo view`: serves the viewer, which shows a store or recorded runs in a browser.
 
 pub(crate) mod bank_invariants;
 mod bus;
@@ -56,9 +56,9 @@ its key without `account_key`:
    \"debits\": [{\"type\": \"ConfirmedDebit\", \"amount\": \"pence\",
                \"why\": \"why\", \"outside\": \"withdrawal\"}]}";
 
-/// The stores that are looked for if none is named.
-const STORES: [&str; 2] = ["dacapo.db", "demo.db"];
-/// The file of invariants that is looked for if none is named.
+/// The stores to look for if none is named.
+const DEFAULT_STORES: [&str; 2] = ["dacapo.db", "demo.db"];
+/// The file of invariants to look for if none is named.
 const INVARIANTS: &str = "invariants.lua";
 /// `replay --view` uses any free port.
 const LISTEN: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
@@ -69,7 +69,7 @@ struct Viewing<'a> {
     of: &'a str,
 }
 
-/// What pages show besides the files.
+/// What the viewer's pages show besides the content of the store or the runs.
 #[derive(Default)]
 struct Extras {
     services: Services,
@@ -79,19 +79,19 @@ struct Extras {
     monitor: Option<Arc<Monitor>>,
 }
 
-/// Where the viewer listens, and whom it answers.
+/// Where the viewer listens, and which requests it accepts.
 struct Access {
     listen: SocketAddr,
     hosts: Vec<String>,
-    /// The store whose tokens are demanded.
-    tokens: Option<PathBuf>,
+    /// The store whose access tokens are required, with `--auth`.
+    token_store: Option<PathBuf>,
 }
 
-/// Shows it until Ctrl-C.
+/// Serves the viewer until Ctrl-C.
 pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Result<Exit> {
-    let declared = declared(arguments.money.as_deref())?;
-    let (shown, of) = shown(arguments.what.as_deref(), declared)?;
-    let services = arguments.services.as_deref().map(viewer::read).transpose()?.unwrap_or_default();
+    let declared = read_money(arguments.money.as_deref())?;
+    let (shown, label) = select_source(arguments.what.as_deref(), declared)?;
+    let services = arguments.services.as_deref().map(viewer::load_services).transpose()?.unwrap_or_default();
     let bus = arguments
         .bus
         .as_deref()
@@ -106,10 +106,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     if arguments.auth && shown.store.is_none() {
         return Err(Usage::error("--auth needs the tokens of a store; name its file or address"));
     }
-    let tokens = shown.store.clone().filter(|_| arguments.auth);
-    let access = Access { listen: arguments.listen, hosts: arguments.host.clone(), tokens };
-    let campaigns = campaigns(terminal, &arguments.variants)?;
-    let check = invariants(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
+    let token_store = shown.store.clone().filter(|_| arguments.auth);
+    let access = Access { listen: arguments.listen, hosts: arguments.host.clone(), token_store };
+    let campaigns = read_campaigns(terminal, &arguments.variants)?;
+    let check = open_check(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
     let monitor = match check.map(Check::follow).transpose() {
         Err(error) if arguments.invariants.is_none() => {
             note_guessing(terminal, &error);
@@ -118,21 +118,21 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
         monitor => monitor?.map(Arc::new),
     };
     let monitor = monitor.or_else(|| bank_invariants::after_demo(terminal, shown.store.as_deref()?));
-    serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &of, access)
+    serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &label, access)
 }
 
 /// Shows a recorded run until Ctrl-C.
 pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit> {
-    let (shown, of) = shown(Some(path), bank())?;
-    serve(terminal, shown, Extras::default(), &of, Access { listen: LISTEN, hosts: Vec::new(), tokens: None })
+    let (shown, label) = select_source(Some(path), bank())?;
+    serve(terminal, shown, Extras::default(), &label, Access { listen: LISTEN, hosts: Vec::new(), token_store: None })
 }
 
 fn serve(
     terminal: &Terminal,
     shown: Shown,
     Extras { services, bus, campaigns, monitor }: Extras,
-    of: &str,
-    Access { listen, hosts, tokens }: Access,
+    label: &str,
+    Access { listen, hosts, token_store }: Access,
 ) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen()?;
     production::runtime()?.block_on(async {
@@ -142,21 +142,21 @@ fn serve(
             Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
         });
         let routes = server::router_with_monitor(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts)
-            .map_err(told)?;
-        let routes = guard(terminal, routes, address, tokens.as_deref())?;
-        terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
-        terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
+            .map_err(cli_error)?;
+        let routes = protect(terminal, routes, address, token_store.as_deref())?;
+        terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of: label });
+        terminal.line(format_args!("{} http://{address}/  shows {label}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {
             biased;
-            result = server::serve(listener, routes) => result.map_err(told)?,
+            result = server::serve(listener, routes) => result.map_err(cli_error)?,
             () = interrupt.wait() => {}
         }
         Ok(Exit::Passed)
     })
 }
 
-/// Demands the tokens of a store, if one is given. It warns if everybody is let in, or nobody.
-fn guard(terminal: &Terminal, routes: Router, address: SocketAddr, tokens: Option<&Path>) -> anyhow::Result<Router> {
+/// Requires the tokens of a store, if one is given. Warns if everybody or nobody has access.
+fn protect(terminal: &Terminal, routes: Router, address: SocketAddr, tokens: Option<&Path>) -> anyhow::Result<Router> {
     let Some(store) = tokens else {
         if !address.ip().is_loopback() {
             terminal.aside(format_args!(
@@ -174,8 +174,8 @@ fn guard(terminal: &Terminal, routes: Router, address: SocketAddr, tokens: Optio
     Ok(guard.protect(routes))
 }
 
-/// Serves the viewer for the store of this process, in the background. If the port is in use, a free one is taken: the
-/// link is printed.
+/// Serves the viewer for this process's store in the background. If the port is in use, a free one is taken, which is
+/// fine because the link is printed.
 pub(crate) async fn spawn_beside(
     store: &Path,
     listen: SocketAddr,
@@ -195,73 +195,73 @@ pub(crate) async fn spawn_beside(
     let shown = Shown { store: Some(store.to_owned()), runs, declared: Some(bank()), ..Shown::default() };
     let routes =
         server::router_with_monitor(shown, &viewer::bank(), None, Campaigns::default(), monitor.as_ref(), Vec::new())
-            .map_err(told)?;
+            .map_err(cli_error)?;
     Ok((tokio::spawn(server::serve(listener, routes)), address))
 }
 
-/// What to show: a store, a run or a directory of runs; and its name.
-fn shown(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, String)> {
+/// Decides what to show (a store, a run or a directory of runs), and returns it with its name.
+fn select_source(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, String)> {
     let here = PathBuf::from(record::DIRECTORY);
     let runs = Some(here.clone()).filter(|path| path.is_dir());
     let shown = Shown { runs, declared: Some(declared), ..Shown::default() };
     let Some(what) = what else {
-        let store = STORES.iter().map(PathBuf::from).find(|path| path.exists());
-        let of = store.as_ref().unwrap_or(&here).display().to_string();
+        let store = DEFAULT_STORES.iter().map(PathBuf::from).find(|path| path.exists());
+        let label = store.as_ref().unwrap_or(&here).display().to_string();
         if store.is_none() && shown.runs.is_none() {
             return Err(Usage::error(
                 "nothing to show: there is no dacapo.db, demo.db or recorded run here; name a store or a run",
             ));
         }
-        return Ok((Shown { store, ..shown }, of));
+        return Ok((Shown { store, ..shown }, label));
     };
-    let path = export::found(what)?;
-    let of = location::shown(&path);
+    let path = export::locate(what)?;
+    let label = location::shown(&path);
     if Run::is_at(&path) {
         let first = Some(run::id_of(&path));
-        let whole = path.canonicalize().with_context(|| format!("cannot find {of}"))?;
-        let runs = whole.parent().map(Path::to_owned);
-        return Ok((Shown { runs, first, ..shown }, of));
+        let absolute = path.canonicalize().with_context(|| format!("cannot find {label}"))?;
+        let runs = absolute.parent().map(Path::to_owned);
+        return Ok((Shown { runs, first, ..shown }, label));
     }
     if path.is_dir() {
-        let some = run::list(&path).map_err(|error| Usage::error(error.to_string()))?;
-        if some.is_empty() {
+        let recorded = run::list(&path).map_err(|error| Usage::error(error.to_string()))?;
+        if recorded.is_empty() {
             return Err(Usage::error(format!(
-                "no run is recorded in {of}; use the file of a store, or a directory of runs"
+                "no run is recorded in {label}; use the file of a store, or a directory of runs"
             )));
         }
-        return Ok((Shown { runs: Some(path), ..shown }, of));
+        return Ok((Shown { runs: Some(path), ..shown }, label));
     }
-    Ok((Shown { store: Some(path), ..shown }, of))
+    Ok((Shown { store: Some(path), ..shown }, label))
 }
 
-/// A file that is not a store is an error that the user can correct.
-fn told(error: ViewError) -> anyhow::Error {
+/// Converts an error of the viewer. A file that is not a store is an error that the user can correct.
+fn cli_error(error: ViewError) -> anyhow::Error {
     match error {
         ViewError::Store(error) => store::cli_error(error),
         error @ ViewError::Io(_) => anyhow::Error::new(error),
     }
 }
 
-/// The file of `--invariants` at work on a store; or else the file of this directory, or the verdicts of its monitor in Rust.
-fn invariants(terminal: &Terminal, named: Option<&Path>, store: Option<&Path>) -> anyhow::Result<Option<Check>> {
+/// Opens the check of the store by `--invariants`, or else by this directory's invariants or its Rust monitor's verdicts.
+fn open_check(terminal: &Terminal, named: Option<&Path>, store: Option<&Path>) -> anyhow::Result<Option<Check>> {
     let found = [INVARIANTS, Follow::CACHE].map(Path::new).into_iter().find(|file| file.exists());
     match (named, found, store) {
-        (Some(file), _, Some(store)) => Check::of_store(terminal, file, store).map(Some),
+        (Some(file), _, Some(store)) => Check::on_store(terminal, file, store).map(Some),
         (Some(_), _, None) => Err(Usage::error("--invariants needs a store to judge; name its file or address")),
         (None, Some(file), Some(store)) => {
-            Ok(Check::of_store(terminal, file, store).inspect_err(|error| note_guessing(terminal, error)).ok())
+            Ok(Check::on_store(terminal, file, store).inspect_err(|error| note_guessing(terminal, error)).ok())
         }
         (None, ..) => Ok(None),
     }
 }
 
-/// A file that nobody has asked for must not keep a store from being shown.
+/// Prints why a default file of invariants is not used. That is no error, since the user has not asked for the file.
 fn note_guessing(terminal: &Terminal, why: &anyhow::Error) {
     terminal.note(format_args!("workflows are only guessed: {why}"));
 }
 
-/// The files of `--variants`, or else that of the campaigns in this directory.
-fn campaigns(terminal: &Terminal, named: &[PathBuf]) -> anyhow::Result<Campaigns> {
+/// Reads the files of `--variants`, or else the file that the campaigns in this directory have written.
+fn read_campaigns(terminal: &Terminal, named: &[PathBuf]) -> anyhow::Result<Campaigns> {
     let mut campaigns = Campaigns::default();
     let mut add = |file: &Path| {
         let name = file.display().to_string();
@@ -271,7 +271,7 @@ fn campaigns(terminal: &Terminal, named: &[PathBuf]) -> anyhow::Result<Campaigns
     for file in named {
         add(file)?;
     }
-    // A file that nobody has asked for must not keep a store from being shown.
+    // An error in the default file must not keep a store from being shown, since the user has not asked for the file.
     let default = Path::new(".dacapo").join(ReachedVariants::FILE);
     if named.is_empty()
         && default.exists()
@@ -282,8 +282,8 @@ fn campaigns(terminal: &Terminal, named: &[PathBuf]) -> anyhow::Result<Campaigns
     Ok(campaigns)
 }
 
-/// Which events move money: the file of `--money`, or the declaration of the demonstration bank.
-pub(crate) fn declared(file: Option<&Path>) -> anyhow::Result<Declared> {
+/// Reads which events move money: from the file of `--money`, or else the declaration of the demonstration bank.
+pub(crate) fn read_money(file: Option<&Path>) -> anyhow::Result<Declared> {
     let Some(file) = file else { return Ok(bank()) };
     let text = files::read(file, "the declaration of money")?;
     serde_json::from_str(&text).map_err(|error| {

@@ -2,7 +2,7 @@
 
 use dacapo_reporting::declared::{Change, Declared, Transfer};
 
-/// The bank's.
+/// Returns the bank's declaration.
 pub(crate) fn bank() -> Declared {
     let change = |event_type: &str, outside: &str| Change {
         event_type: event_type.to_owned(),

@@ -36,7 +36,7 @@ pub(crate) struct Recording<'a> {
     pub(crate) replay: String,
     /// Further commands, each with what it does.
     pub(crate) commands: Vec<(String, String)>,
-    /// For which faults it is known whether they are needed.
+    /// The faults for which it is known whether the violation needs them, as `(fault id, is needed)`.
     pub(crate) needed: Vec<(u32, bool)>,
     /// Related runs: a description, and the name of the directory.
     pub(crate) beside: Vec<(String, String)>,
@@ -66,7 +66,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     secrets::create_directory(path).with_context(|| format!("cannot record the run in {}", path.display()))?;
     let recorded = run::write_with(path, &manifest, outcome.records.clone(), detail)
         .with_context(|| format!("cannot record the run in {}", path.display()))?;
-    // The run has printed what the declarations log.
+    // Logging is turned off, because the run has already printed what the declarations log.
     let judging = || underway::repeating(|| run::judge(&recorded, scenario.declarations()));
     if let Err(error) = with_default(NoSubscriber::new(), judging) {
         tracing::warn!("the viewer will only guess the workflows of {}: {error}", path.display());
@@ -74,8 +74,8 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     Ok(recorded)
 }
 
-/// Writes the HTML page of a run, which needs no other files, and beside it the history of its clients and the logs of its programs.
-pub(crate) fn page(run: &Run, path: PathBuf) -> anyhow::Result<PathBuf> {
+/// Writes the self-contained HTML page of a run, and beside it the history of its clients and the logs of its programs.
+pub(crate) fn write_page(run: &Run, path: PathBuf) -> anyhow::Result<PathBuf> {
     let page = export::html::run(run, Some(&bank()))?;
     fs::write(&path, page).with_context(|| format!("cannot write the picture {}", path.display()))?;
     let steps = run.manifest.violation.as_ref().map_or(&[][..], |violation| &violation.steps);

@@ -2,7 +2,7 @@
 //!
 //! * A browser signs in with the token, and gets a cookie with a random session id. Browsers send a cookie to every port of
 //!   its host, so it never holds the token. A script sends `Authorization: Bearer`.
-//! * The store's tokens are read for each request, and for each piece of a stream. So a revocation or an expiry counts at once.
+//! * The store's tokens are read for each request, and for each chunk of a stream, so a revocation or expiry applies at once.
 //! * If the tokens cannot be read, nobody is admitted.
 //! * Sessions are kept in memory, and end with the viewer.
 
@@ -31,25 +31,25 @@ use dacapo_reporting::{ask::Ask, log::Log, server::guarded};
 use futures_util::StreamExt as _;
 use maud::{DOCTYPE, html};
 
-/// Where the form is sent. A cookie counts for the folder of this address, and so for the viewer's path below a proxy.
+/// Where the form is sent. A cookie applies to this address's folder, which behind a proxy is the viewer's path.
 const SIGN_IN: &str = "/sign-in";
-/// The form needs it, and it has nothing of the log.
+/// This file is served without a token, because the form needs it, and it holds nothing from the log.
 const STYLESHEET: &str = "/viewer.css";
-/// The oldest session ends when a further one begins.
+/// With this many sessions, the oldest ends when another begins.
 const SESSIONS_MAX: usize = 4_096;
-/// A form has a token and an address.
+/// The largest body of the sign-in form, which holds only a token and an address.
 const FORM_BYTES_MAX: usize = 64 << 10;
 
 /// Decides who sees the pages of one store.
 pub(super) struct Guard {
     log: Mutex<Log>,
-    /// The hash of each session's id and that of its token, the oldest first.
+    /// The sessions, oldest first, as `(hash of the session id, hash of the token)`.
     sessions: Mutex<VecDeque<(SecretHash, SecretHash)>>,
-    /// It has the port, so that two viewers on one host keep their sessions apart.
+    /// The name includes the port, so that two viewers on one host keep their sessions apart.
     cookie_name: String,
 }
 
-/// Why a request gets the form in place of its page.
+/// Why a request gets the sign-in form instead of its page.
 #[derive(Debug)]
 enum Refusal {
     NoToken,
@@ -66,15 +66,15 @@ impl Guard {
 
     /// Whether any token of the store lets its holder in.
     pub(super) fn admits_anybody(&self) -> Result<bool, StoreError> {
-        let book = self.tokens()?;
-        Ok(book.tokens().any(|token| judge(&book, token).is_ok()))
+        let book = self.read_tokens()?;
+        Ok(book.tokens().any(|token| authorise(&book, token).is_ok()))
     }
 
     pub(super) fn protect(self, routes: Router) -> Router {
-        routes.layer(middleware::from_fn_with_state(Arc::new(self), admit))
+        routes.layer(middleware::from_fn_with_state(Arc::new(self), require_token))
     }
 
-    fn tokens(&self) -> Result<TokenBook, StoreError> {
+    fn read_tokens(&self) -> Result<TokenBook, StoreError> {
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
         let mut query = Query { types: TokenBook::types(), cursor: Some(Position::ZERO), ..Query::default() };
         let mut book = TokenBook::default();
@@ -90,31 +90,31 @@ impl Guard {
 
     #[expect(clippy::disallowed_methods, reason = "a store blocks, and the viewer is never simulated")]
     async fn check(self: Arc<Self>, token: SecretHash) -> Result<(), Refusal> {
-        let book = match tokio::task::spawn_blocking(move || self.tokens()).await {
+        let book = match tokio::task::spawn_blocking(move || self.read_tokens()).await {
             Ok(Ok(book)) => book,
             Ok(Err(error)) => return Err(Refusal::Unavailable(error.to_string())),
             Err(error) => return Err(Refusal::Unavailable(error.to_string())),
         };
-        judge(&book, book.find(&token).ok_or(Refusal::InvalidToken)?)
+        authorise(&book, book.find(&token).ok_or(Refusal::InvalidToken)?)
     }
 
-    /// The token that a request shows, or else that of its session.
+    /// Returns the hash of the request's bearer token, or else of its session's token.
     fn token_of(&self, headers: &HeaderMap) -> Option<SecretHash> {
-        let bearer = text_of(headers, &header::AUTHORIZATION).and_then(|text| text.strip_prefix("Bearer "));
-        if let Some(token) = bearer.and_then(hash_of) {
+        let bearer = header_text(headers, &header::AUTHORIZATION).and_then(|text| text.strip_prefix("Bearer "));
+        if let Some(token) = bearer.and_then(hash_secret) {
             return Some(token);
         }
         let cookies = headers.get_all(header::COOKIE).into_iter().filter_map(|line| line.to_str().ok());
         let pairs = cookies.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
         let ids: Vec<SecretHash> =
-            pairs.filter(|(name, _)| *name == self.cookie_name).filter_map(|(_, id)| hash_of(id)).collect();
+            pairs.filter(|(name, _)| *name == self.cookie_name).filter_map(|(_, id)| hash_secret(id)).collect();
         let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
         sessions.iter().rev().find(|(id, _)| ids.contains(id)).map(|(_, token)| token.clone())
     }
 
-    /// Returns the id of the new session.
+    /// Checks the token that was typed into the form, and returns the id of a new session.
     async fn begin_session(self: &Arc<Self>, typed: &str) -> Result<Secret, Refusal> {
-        let token = hash_of(typed).ok_or(Refusal::InvalidToken)?;
+        let token = hash_secret(typed).ok_or(Refusal::InvalidToken)?;
         Arc::clone(self).check(token.clone()).await?;
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| Refusal::Unavailable(error.to_string()))?;
@@ -128,7 +128,7 @@ impl Guard {
     }
 }
 
-fn judge(book: &TokenBook, token: &AccessToken) -> Result<(), Refusal> {
+fn authorise(book: &TokenBook, token: &AccessToken) -> Result<(), Refusal> {
     let now = SystemClock::new().now().wall;
     if token.revoked || token.expires.is_some_and(|end| end <= now) {
         return Err(Refusal::InvalidToken);
@@ -137,7 +137,7 @@ fn judge(book: &TokenBook, token: &AccessToken) -> Result<(), Refusal> {
     if reads_all { Ok(()) } else { Err(Refusal::TooFewRights) }
 }
 
-async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+async fn require_token(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if path == STYLESHEET {
         return next.run(request).await;
@@ -156,7 +156,7 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
     }
     let mut response = next.run(request).await;
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    if text_of(response.headers(), &header::CONTENT_TYPE) != Some("text/event-stream") {
+    if header_text(response.headers(), &header::CONTENT_TYPE) != Some("text/event-stream") {
         return response;
     }
     let is_still_admitted = move |_: &_| {
@@ -175,15 +175,15 @@ async fn sign_in(guard: &Arc<Guard>, request: Request) -> Response {
         Ok(id) => id,
         Err(refusal) => return form(&refusal, SIGN_IN, target),
     };
-    let is_behind_tls = text_of(&head.headers, &HeaderName::from_static("x-forwarded-proto")) == Some("https");
+    let is_behind_tls = header_text(&head.headers, &HeaderName::from_static("x-forwarded-proto")) == Some("https");
     let secure = if is_behind_tls { "; Secure" } else { "" };
     let cookie = format!("{}={}; HttpOnly; SameSite=Lax{secure}", guard.cookie_name, id.reveal());
-    // Behind the dot, no target can name another host.
+    // The leading dot makes the address relative, so that no target can name another host.
     let headers = [(header::SET_COOKIE, cookie), (header::LOCATION, format!(".{target}"))];
     guarded((StatusCode::SEE_OTHER, headers).into_response())
 }
 
-/// The response to a request for `path`. Once the form is sent, it leads to `target`.
+/// Renders the sign-in form as the response to a request for `path`. After signing in, the browser goes to `target`.
 fn form(refusal: &Refusal, path: &str, target: &str) -> Response {
     let (status, error) = match refusal {
         Refusal::NoToken => (StatusCode::UNAUTHORIZED, None),
@@ -221,10 +221,10 @@ fn form(refusal: &Refusal, path: &str, target: &str) -> Response {
     guarded((status, [(header::WWW_AUTHENTICATE, "Bearer")], Html(page.into_string())).into_response())
 }
 
-fn text_of<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
+fn header_text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
     headers.get(name)?.to_str().ok()
 }
 
-fn hash_of(secret: &str) -> Option<SecretHash> {
+fn hash_secret(secret: &str) -> Option<SecretHash> {
     secret.trim().parse::<Secret>().ok().map(|secret| secret.hash())
 }

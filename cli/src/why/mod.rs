@@ -1,4 +1,4 @@
-//! `dacapo why`: what waits, or why one lane makes no progress, according to a running bus or, with less detail, to a store.
+//! `dacapo why`: shows what is waiting, or why one lane makes no progress. It asks a running bus or, with less detail, a store.
 
 mod old_events;
 mod overview;

@@ -4,7 +4,7 @@ use dacapo_backends::overview::{Overview, ServiceOverview};
 use dacapo_core::duration;
 
 use crate::{
-    sim_command::word,
+    sim_command::quote,
     terminal::{Terminal, count},
 };
 
@@ -22,7 +22,7 @@ pub(super) fn print(terminal: &Terminal, overview: &Overview, service: &ServiceO
         ),
     );
     if old.waiting {
-        let name = word(&service.name);
+        let name = quote(&service.name);
         terminal.status("to do", "to pass over all waiting events of a type, stop the service, and run:");
         terminal.command("", format_args!("dacapo types {name} --give-up TYPE && dacapo types {name} --add TYPE"));
     }

@@ -1,4 +1,4 @@
-//! The overview for people. Keys that wait for the same reason share a paragraph, so that hundreds fit a screen.
+//! Prints the overview as text. Keys that wait for the same reason share a paragraph, so that hundreds fit on a screen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use dacapo_reporting::calendar;
 
 use crate::terminal::{Terminal, count, grouped, strong};
 
-/// Keys by the reason for which they wait.
+/// Keys, grouped by the reason for which they wait.
 #[derive(Default)]
 struct Groups<'a>(BTreeMap<String, Group<'a>>);
 

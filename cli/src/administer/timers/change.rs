@@ -1,8 +1,8 @@
-//! Moving and cancelling timers while services work.
+//! Moves and cancels timers while services keep running.
 //!
-//! A timer that has fired, or that its service has replaced or cancelled, must not be set again. So a batch notes the versions
-//! of its keys, then looks which of its timers still wait, and is guarded by those versions. Only events that could change a timer count, so a
-//! busy key is no obstacle.
+//! A timer that has fired, or that its service has replaced or cancelled, must not be set again. So a batch first reads the
+//! versions of its keys, then checks which of its timers still wait, and is published with those versions as guards. The
+//! guards cover only event types that could change a timer, so a busy key is no obstacle.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ use crate::{
     terminal::{Terminal, count},
 };
 
-/// Timers in one commit. The more there are, the likelier one of their keys changes meanwhile.
+/// The number of timers in one commit. With more, it is likelier that one of their keys changes meanwhile.
 const BATCH_TIMERS: usize = 64;
 
 /// How often a timer is tried alone while its key keeps changing.
@@ -39,7 +39,7 @@ pub(super) struct Changer<'a, 'w> {
     bus: &'a Client,
     waiting: &'a mut Waiting<'w>,
     actions: &'a BTreeMap<EventType, Action>,
-    /// How many are changed, by their former type.
+    /// How many timers have been changed, by their previous type.
     changed: BTreeMap<EventType, u64>,
 }
 
@@ -48,20 +48,20 @@ impl<'a, 'w> Changer<'a, 'w> {
         Self { bus, waiting, actions, changed: BTreeMap::new() }
     }
 
-    /// A timer that cannot be changed holds up no other: its batch is tried one by one, after all other batches.
+    /// Changes the timers in batches. A failed batch is retried timer by timer at the end, so one timer blocks no other.
     pub(super) async fn change_all(&mut self, terminal: &Terminal, ids: &[TimerId]) -> anyhow::Result<()> {
-        let mut put_off = Vec::new();
+        let mut deferred = Vec::new();
         for batch in ids.chunks(BATCH_TIMERS) {
             match self.change(batch).await {
                 Err(
                     ClientError::Inconsistent { .. }
                     | ClientError::Refused { .. }
                     | ClientError::Answered { status: 413, .. },
-                ) => put_off.extend(batch),
+                ) => deferred.extend(batch),
                 outcome => outcome.map_err(cli_error)?,
             }
         }
-        for id in put_off {
+        for id in deferred {
             match self.change_alone(id).await {
                 Err(error @ (ClientError::Inconsistent { .. } | ClientError::Refused { .. })) => {
                     terminal.note(format_args!("the timer {} for {} is not changed: {error}", id.name, id.key));
@@ -96,7 +96,7 @@ impl<'a, 'w> Changer<'a, 'w> {
         }
     }
 
-    /// Changes all of these that still wait, or none.
+    /// Changes all of these timers that still wait, or none of them.
     async fn change(&mut self, ids: &[TimerId]) -> Result<(), ClientError> {
         let mut batch = Batch::default();
         for TimerId { key, .. } in ids {
@@ -105,11 +105,11 @@ impl<'a, 'w> Changer<'a, 'w> {
             batch.guards.push(Guard { key: key.clone(), version });
         }
         self.waiting.catch_up(self.bus).await?;
-        let mut former_types = Vec::new();
+        let mut old_types = Vec::new();
         for timer in ids.iter().filter_map(|id| self.waiting.get(id)) {
             if let Some(action) = self.actions.get(&timer.set.event_type) {
                 batch.events.push(action.request(timer));
-                former_types.push(timer.set.event_type.clone());
+                old_types.push(timer.set.event_type.clone());
             }
         }
         if !batch.events.is_empty() {
@@ -117,7 +117,7 @@ impl<'a, 'w> Changer<'a, 'w> {
             batch.guards = Only::new(keys, self.waiting.followed.iter().cloned()).with_guards(batch.guards);
             self.bus.publish_all(batch).await?;
         }
-        for event_type in former_types {
+        for event_type in old_types {
             *self.changed.entry(event_type).or_default() += 1;
         }
         Ok(())
@@ -125,7 +125,7 @@ impl<'a, 'w> Changer<'a, 'w> {
 }
 
 impl Action {
-    /// It has no cause, since no handler would produce it again after a restore.
+    /// The event that moves or cancels a timer. It has no cause, since no handler would produce it again after a restore.
     fn request(&self, Timer { id, due, set, request }: &Timer) -> NewEvent {
         let (event_type, data) = match self {
             Self::MoveTo(new) => (timer::SET, Data::of(&SetTimer::at(*due, &id.name, new.clone(), set.data.clone()))),
@@ -135,8 +135,8 @@ impl Action {
             .with_source(id.source.clone())
             .with_correlation(request.correlation.clone())
             .with_attributes(Attributes::default().caused_by(&request.attributes));
-        if let (Self::MoveTo(_), Some(kept)) = (self, lineage::of(request)) {
-            lineage::set(&mut change, kept);
+        if let (Self::MoveTo(_), Some(name)) = (self, lineage::of(request)) {
+            lineage::set(&mut change, name);
         }
         change
     }

@@ -1,4 +1,4 @@
-//! The timers of types that `dacapo types` gives up or `dacapo retire` retires: naming, moving and cancelling them.
+//! Lists, moves or cancels the waiting timers of the types that `dacapo types` gives up or `dacapo retire` retires.
 //!
 //! * All that can be checked is checked before the bus changes anything.
 //! * A service that gives a type up leaves the timers of others alone while another service takes that type.
@@ -27,7 +27,7 @@ use crate::{
     terminal::{Terminal, count, grouped, strong},
 };
 
-/// Keys that are named to people for each kind of timer.
+/// At most this many keys are printed for each combination of type and source.
 const KEYS_SHOWN_MAX: usize = 20;
 
 /// What becomes of the timers.
@@ -48,7 +48,7 @@ pub(crate) struct AffectedTimers<'a> {
     /// The service that gives the types up; none if they are retired.
     leaving: Option<&'a ServiceName>,
     services: Vec<Service>,
-    /// By type; none if the timers are only named.
+    /// The action for each type. `None` if the timers are only listed.
     actions: Option<BTreeMap<EventType, Action>>,
 }
 
@@ -65,7 +65,7 @@ impl TimerArguments {
 }
 
 impl<'a> AffectedTimers<'a> {
-    /// Finds them, and checks that they can be treated as asked.
+    /// Finds the affected timers, and checks that the requested move or cancellation is possible.
     pub(crate) async fn find(
         terminal: &Terminal,
         bus: &'a Client,
@@ -91,15 +91,15 @@ impl<'a> AffectedTimers<'a> {
         }
         let found: BTreeSet<EventType> = affected.changeable().map(|timer| timer.set.event_type.clone()).collect();
         if let Some(target) = &arguments.move_timers {
-            affected.actions = Some(affected.moves(types, found, target).await?);
+            affected.actions = Some(affected.plan_moves(types, found, target).await?);
         } else if arguments.cancel_timers {
             affected.actions = Some(found.into_iter().map(|event_type| (event_type, Action::Cancel)).collect());
         }
         Ok(affected)
     }
 
-    /// Moves or cancels them if that was asked for, and names those that still wait.
-    pub(crate) async fn settle(mut self, terminal: &Terminal) -> anyhow::Result<Exit> {
+    /// Moves or cancels the timers if that was requested, and lists those that still wait.
+    pub(crate) async fn apply(mut self, terminal: &Terminal) -> anyhow::Result<Exit> {
         let Some(actions) = &self.actions else {
             self.print(terminal);
             if self.changeable().next().is_some() {
@@ -151,16 +151,16 @@ impl<'a> AffectedTimers<'a> {
         timer.id.source.as_str() == leaving.as_str() || self.takers(&timer.set.event_type).all(|it| it == leaving)
     }
 
-    async fn moves(
+    async fn plan_moves(
         &self,
         types: Types<'_>,
         found: BTreeSet<EventType>,
         target: &EventType,
     ) -> anyhow::Result<BTreeMap<EventType, Action>> {
-        let (book, mut moves) = (read_book(self.bus).await?, BTreeMap::new());
+        let (book, mut moves) = (read_personal_fields(self.bus).await?, BTreeMap::new());
         for old in found {
             let new = match types {
-                Types::Matching(pattern) if target.as_str().contains('*') => renamed(&old, pattern, target)?,
+                Types::Matching(pattern) if target.as_str().contains('*') => expand_star(&old, pattern, target)?,
                 _ if moves.is_empty() => target.clone(),
                 _ => {
                     return Err(Usage::error(format!(
@@ -168,10 +168,10 @@ impl<'a> AffectedTimers<'a> {
                     )));
                 }
             };
-            if new.is_reserved() || types.has(&new) {
+            if new.is_reserved() || types.contains(&new) {
                 return Err(Usage::error(format!("timers cannot move to {new}; name a type that stays in use")));
             }
-            // A type that no service took may be for readers over HTTP, and so may its successor.
+            // A type that no service takes may be meant for readers over HTTP, and so may its successor.
             let needs_taker = self.leaving.is_some() || self.takers(&old).next().is_some();
             if needs_taker && self.takers(&new).next().is_none() {
                 return Err(Usage::error(format!(
@@ -212,8 +212,8 @@ impl<'a> AffectedTimers<'a> {
     }
 }
 
-/// The target, with its star replaced by what the pattern's star stands for in the old type.
-fn renamed(old: &EventType, pattern: &Glob, target: &EventType) -> anyhow::Result<EventType> {
+/// Returns `target` with its `*` replaced by the part of `old` that the pattern's `*` matches.
+fn expand_star(old: &EventType, pattern: &Glob, target: &EventType) -> anyhow::Result<EventType> {
     let pattern = pattern.to_string();
     let starred =
         pattern.split_once('*').and_then(|(before, after)| old.as_str().strip_prefix(before)?.strip_suffix(after));
@@ -225,7 +225,7 @@ fn renamed(old: &EventType, pattern: &Glob, target: &EventType) -> anyhow::Resul
     EventType::new(target.as_str().replace('*', starred)).map_err(|error| Usage::error(error.to_string()))
 }
 
-async fn read_book(bus: &Client) -> anyhow::Result<Book> {
+async fn read_personal_fields(bus: &Client) -> anyhow::Result<Book> {
     let (mut book, mut query) = (Book::default(), Book::query());
     loop {
         let page = bus.query(&query).await.map_err(cli_error)?;

@@ -1,4 +1,4 @@
-//! The waiting timers of some types, folded from the log of a running bus. Its index tells only the earliest ones.
+//! Finds the waiting timers of some types by folding the log of a running bus, whose own index has only the earliest ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,18 +25,19 @@ pub(super) struct Timer {
     pub(super) request: Event,
 }
 
+/// The waiting timers of the wanted types, as of the position `read_through`.
 pub(super) struct Waiting<'a> {
     wanted: Types<'a>,
     /// The types of the events that can change one of these timers.
     pub(super) followed: BTreeSet<EventType>,
     read_through: Position,
     timers: BTreeMap<TimerId, Timer>,
-    /// Those that have fired since it was asked to keep them.
+    /// While this is `Some`, timers that fire are collected here.
     pub(super) fired: Option<Vec<Timer>>,
 }
 
 impl Types<'_> {
-    pub(super) fn has(self, event_type: &EventType) -> bool {
+    pub(super) fn contains(self, event_type: &EventType) -> bool {
         match self {
             Self::Named(types) => types.contains(event_type),
             Self::Matching(pattern) => pattern.matches(event_type.as_str()),
@@ -58,7 +59,7 @@ impl<'a> Waiting<'a> {
         self.timers.get(id)
     }
 
-    /// Reads on to the end of the log.
+    /// Reads the log from the last position to its end.
     pub(super) async fn catch_up(&mut self, bus: &Client) -> Result<(), ClientError> {
         #[derive(Deserialize)]
         struct History {
@@ -68,11 +69,11 @@ impl<'a> Waiting<'a> {
         }
         'pages: loop {
             let types_asked = self.followed.len();
-            let asked = json!({ "cursor": self.read_through, "types": self.followed });
-            let page: History = bus.call(Method::Post, &["v1", "timers", "history"], &asked).await?;
+            let request = json!({ "cursor": self.read_through, "types": self.followed });
+            let page: History = bus.call(Method::Post, &["v1", "timers", "history"], &request).await?;
             for event in page.events {
                 self.apply(event);
-                // The rest of this page lacks the events of a type that has only now turned up.
+                // The rest of this page lacks the events of the type that was just added, so ask again from here.
                 if self.followed.len() > types_asked {
                     continue 'pages;
                 }
@@ -88,7 +89,7 @@ impl<'a> Waiting<'a> {
         self.read_through = event.position;
         let Some(Change { timer: id, due, .. }) = Change::of(&event) else { return };
         match (due, SetTimer::read(&event.event_type, &event.data)) {
-            (Some(due), Some(set)) if self.wanted.has(&set.event_type) => {
+            (Some(due), Some(set)) if self.wanted.contains(&set.event_type) => {
                 self.followed.insert(set.event_type.clone());
                 self.timers.insert(id.clone(), Timer { id, due, set, request: event });
             }

@@ -20,9 +20,9 @@ use crate::terminal::{Terminal, strong};
 use schedule::{Fault, Schedule};
 
 /// The time between two audits without a fault.
-const AUDIT_EVERY: Duration = Duration::from_secs(10);
+const AUDIT_INTERVAL: Duration = Duration::from_secs(10);
 /// The service that decides on payments.
-const DECIDES: &str = dacapo_bank::accounts::NAME;
+const DECIDER: &str = dacapo_bank::accounts::NAME;
 /// Payments that a visitor has paused continue after this time.
 const HOLD_MAX: Duration = Duration::from_secs(30);
 
@@ -69,49 +69,49 @@ impl<'a> Chaos<'a> {
         }
     }
 
-    /// Injects faults until it is dropped. An error is one of the demo itself, not of a fault.
+    /// Injects faults until the future is dropped. An error is a failure of the demo itself, not an injected fault.
     pub(super) async fn run(&mut self) -> anyhow::Result<()> {
-        let mut audits = interval(AUDIT_EVERY);
+        let mut audits = interval(AUDIT_INTERVAL);
         let (pause, mut fault) = self.schedule.next();
         let mut due = std::pin::pin!(sleep(pause));
         loop {
             tokio::select! {
                 biased;
-                Some(command) = self.control.wishes.recv() => self.obey(command).await?,
+                Some(command) = self.control.wishes.recv() => self.handle_command(command).await?,
                 () = sleep_until(self.held_until.unwrap_or_else(Instant::now)), if self.held_until.is_some() => {
-                    self.let_go();
+                    self.release();
                 }
                 () = &mut due, if self.held_until.is_none() => {
-                    self.happen(&fault).await?;
-                    self.look().await?;
+                    self.inject(&fault).await?;
+                    self.run_audit().await?;
                     let (pause, next) = self.schedule.next();
                     fault = next;
                     due.set(sleep(pause));
                 }
-                _ = audits.tick() => self.look().await?,
+                _ = audits.tick() => self.run_audit().await?,
             }
         }
     }
 
-    async fn obey(&mut self, command: ChaosCommand) -> anyhow::Result<()> {
+    async fn handle_command(&mut self, command: ChaosCommand) -> anyhow::Result<()> {
         match command {
-            ChaosCommand::Destroy(answer) => {
+            ChaosCommand::Destroy(reply) => {
                 let all = self.instances.processes.len();
                 let sentence =
                     format!("the state of all services was deleted: {all} instances rebuild it from the log");
                 self.announce(&sentence);
                 self.destroy(|_| true).await?;
-                self.look().await?;
+                self.run_audit().await?;
                 // The visitor who asked may have left.
-                let _ = answer.send(sentence);
+                let _ = reply.send(sentence);
             }
-            ChaosCommand::Audit(answer) => {
-                self.look().await?;
-                let _ = answer.send(self.report.clone());
+            ChaosCommand::Audit(reply) => {
+                self.run_audit().await?;
+                let _ = reply.send(self.report.clone());
             }
-            ChaosCommand::Hold(answer) => {
-                let sentence = if self.held_until.is_some() { self.let_go() } else { self.hold() };
-                let _ = answer.send(sentence);
+            ChaosCommand::Hold(reply) => {
+                let sentence = if self.held_until.is_some() { self.release() } else { self.hold() };
+                let _ = reply.send(sentence);
             }
         }
         Ok(())
@@ -121,12 +121,12 @@ impl<'a> Chaos<'a> {
     fn hold(&mut self) -> String {
         self.held_until = Some(Instant::now() + HOLD_MAX);
         self.hold_deciders(true);
-        let sentence = format!("payments are paused: no deliveries reach the instances of {DECIDES}");
+        let sentence = format!("payments are paused: no deliveries reach the instances of {DECIDER}");
         self.announce(&sentence);
         sentence
     }
 
-    fn let_go(&mut self) -> String {
+    fn release(&mut self) -> String {
         self.held_until = None;
         self.hold_deciders(false);
         let sentence = "payments continue".to_owned();
@@ -135,29 +135,29 @@ impl<'a> Chaos<'a> {
     }
 
     fn hold_deciders(&self, is_held: bool) {
-        let deciders = self.instances.processes.iter().filter(|process| process.service == DECIDES);
+        let deciders = self.instances.processes.iter().filter(|process| process.service == DECIDER);
         deciders.for_each(|process| process.relay().hold(is_held));
     }
 
-    async fn happen(&mut self, fault: &Fault) -> anyhow::Result<()> {
+    async fn inject(&mut self, fault: &Fault) -> anyhow::Result<()> {
         match fault {
             Fault::Kill(name, down) => {
                 self.announce(&format!("{name} is killed; it restarts in {:.1} s", down.as_secs_f64()));
-                let process = self.instances.of(name);
+                let process = self.instances.by_name(name);
                 process.kill().await;
                 sleep(*down).await;
                 process.start()?;
             }
-            Fault::Delay(name, long) => {
-                self.announce(&format!("deliveries to {name} are delayed by {:.1} s", long.as_secs_f64()));
-                let relay = self.instances.of(name).relay();
+            Fault::Delay(name, delay) => {
+                self.announce(&format!("deliveries to {name} are delayed by {:.1} s", delay.as_secs_f64()));
+                let relay = self.instances.by_name(name).relay();
                 relay.hold(true);
-                sleep(*long).await;
+                sleep(*delay).await;
                 relay.hold(false);
             }
             Fault::Cut(name) => {
                 self.announce(&format!("the connection of {name} is cut"));
-                self.instances.of(name).relay().cut();
+                self.instances.by_name(name).relay().cut();
             }
             Fault::CutPages => {
                 self.announce("the connections of all open web pages are cut");
@@ -165,19 +165,19 @@ impl<'a> Chaos<'a> {
             }
             Fault::Destroy(service) => {
                 self.announce(&format!("the state of {service} is deleted, and rebuilt from the log"));
-                self.destroy(|of| of == service).await?;
+                self.destroy(|it| it == service).await?;
             }
         }
         Ok(())
     }
 
     /// Kills all instances of some services, deletes their state, and starts them again.
-    async fn destroy(&mut self, of: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-        for process in self.instances.processes.iter_mut().filter(|process| of(&process.service)) {
+    async fn destroy(&mut self, matches: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+        for process in self.instances.processes.iter_mut().filter(|process| matches(&process.service)) {
             process.kill().await;
-            process.destroy();
+            process.delete_state();
         }
-        for process in self.instances.processes.iter_mut().filter(|process| of(&process.service)) {
+        for process in self.instances.processes.iter_mut().filter(|process| matches(&process.service)) {
             process.start()?;
         }
         Ok(())
@@ -191,10 +191,9 @@ impl<'a> Chaos<'a> {
         self.control.reports.send_replace(self.report.clone());
     }
 
-    /// Audits the log.
-    async fn look(&mut self) -> anyhow::Result<()> {
-        self.audit.go_on().await?;
-        let (sound, sentence) = (self.audit.is_sound(), self.audit.sentence());
+    async fn run_audit(&mut self) -> anyhow::Result<()> {
+        self.audit.catch_up().await?;
+        let (sound, sentence) = (self.audit.is_sound(), self.audit.summary());
         if !sound && self.report.sound {
             self.terminal.note(format_args!("{} {sentence}", strong("audit:")));
         }
@@ -216,7 +215,7 @@ impl<'a> Chaos<'a> {
         Ok(())
     }
 
-    /// The audit, for the end.
+    /// Returns the audit, for the final check.
     pub(super) fn into_audit(self) -> Audit {
         self.audit
     }

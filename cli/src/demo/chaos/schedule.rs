@@ -6,7 +6,7 @@ use std::time::Duration;
 use dacapo_properties::scenario::Draw as _;
 use dacapo_sim::draw::Stream;
 
-/// The time between two faults: enough to see each.
+/// The shortest and the longest time between two faults. It is long enough to watch each.
 const PAUSE_MS: (u64, u64) = (1_200, 4_000);
 
 /// A fault.
@@ -33,13 +33,13 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// That of this seed, for these instances and services.
+    /// The schedule of this seed, for these instances and services.
     pub(super) fn new(seed: u64, instances: Vec<String>, services: Vec<String>) -> Self {
         assert!(!instances.is_empty() && !services.is_empty(), "there is something to inject faults into");
         Self { stream: Stream::new(seed, "chaos"), instances, services }
     }
 
-    /// The next fault, and how long it is until then.
+    /// The pause before the next fault, and that fault.
     pub(super) fn next(&mut self) -> (Duration, Fault) {
         let ms = |stream: &mut Stream, from, to| Duration::from_millis(stream.between(from, to));
         let pause = ms(&mut self.stream, PAUSE_MS.0, PAUSE_MS.1);

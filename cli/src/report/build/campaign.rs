@@ -1,4 +1,4 @@
-//! The figures, properties and routes of a campaign.
+//! Builds the `Campaign` part of a report: figures, properties and routes.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +23,8 @@ use crate::{
     terminal::{grouped, span},
 };
 
-/// The labels of the learned lines that name something as left aside, each with what that means.
-const LEFT_ASIDE: [(&str, &str); 5] = [
+/// The labels of the learned lines that report something as ignored, each with the heading under which it is shown.
+const IGNORED_LABELS: [(&str, &str); 5] = [
     ("noise", "Not compared, since baseline runs differ"),
     ("times", "Compared only as null or not"),
     ("ignored", "Ignored as you asked"),
@@ -32,7 +32,7 @@ const LEFT_ASIDE: [(&str, &str); 5] = [
     ("note", "Note"),
 ];
 
-pub(super) fn of(sources: &Sources<'_>) -> Campaign {
+pub(super) fn build(sources: &Sources<'_>) -> Campaign {
     let Sources { tally, info, .. } = *sources;
     let (subject, routes) = (info.subject, &tally.tested.routes);
     let kind = if subject.has_test() {
@@ -59,20 +59,20 @@ pub(super) fn of(sources: &Sources<'_>) -> Campaign {
         provenance: Some(info.provenance.clone()),
         fingerprint: tally.fingerprint.to_string(),
         wall_s: info.wall_s,
-        has_pages_of_seeds: sources.has_directory,
+        has_seed_pages: sources.has_directory,
         detail,
-        counts: counts::of(sources, detail),
+        counts: counts::build(sources, detail),
         figures: figures(sources),
         properties: properties(sources),
         faults: tally.faults.clone(),
         expected_marks: info.expected.len(),
         missing_marks: missing_marks.map(|mark| (mark.name, mark.risk)).collect(),
         routes: routes.rows().map(route).collect(),
-        ledger: routes.ledger().cloned().map(with_shown_reasons),
+        ledger: routes.ledger().cloned().map(reword_reasons),
         totals: Some(totals(sources)),
         ..Campaign::default()
     };
-    routes.print_table(&campaign.table_of_routes);
+    routes.print_table(&campaign.route_table);
     tally.tested.print_answers(&campaign.responses);
     if kind == Kind::Trials {
         add_learned(&mut campaign, sources);
@@ -104,7 +104,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
     sentences.extend(own.iter().map(|property| (property.name(), property.sentence())));
 
     let mut by_name: BTreeMap<&str, Property> = BTreeMap::new();
-    for (name, checks) in sources.checks() {
+    for (name, checks) in sources.check_counts() {
         by_name.entry(name).or_default().checks = Some(checks);
     }
     for violated in tally.failed.iter().filter_map(|result| result.violated()) {
@@ -118,7 +118,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
     }
     for result in &tally.failed {
         for (name, property) in by_name.iter_mut().filter(|(name, _)| result.failed() != Some(**name)) {
-            property.is_also_broken |= result.also_violated.iter().any(|(other, _)| other == name);
+            property.is_also_violated |= result.also_violated.iter().any(|(other, _)| other == name);
         }
     }
     let stopped = tally.cut_short.sentences_about(info.subject.run_noun());
@@ -148,7 +148,7 @@ fn route(row: RouteRow<'_>) -> Route {
     }
 }
 
-fn with_shown_reasons(mut ledger: Ledger) -> Ledger {
+fn reword_reasons(mut ledger: Ledger) -> Ledger {
     for entry in ledger.requests.entries.iter_mut().chain(&mut ledger.rivals.entries) {
         if let State::LeftOut(reason) = &mut entry.state {
             reason.why = Wording::of_trials(&reason.why).to_string();
@@ -157,24 +157,24 @@ fn with_shown_reasons(mut ledger: Ledger) -> Ledger {
     ledger
 }
 
-/// Adds the kinds of trials that no route has had, and the learned lines that are no entries.
+/// Adds the kinds of trials that no route has had, and the learned lines that do not become entries.
 fn add_learned(campaign: &mut Campaign, sources: &Sources<'_>) {
     for (kind, name, _) in KINDS {
         if campaign.routes.iter().all(|route| !route.trials.contains_key(&kind)) {
-            campaign.left_aside.push((name.to_owned(), Wording::verbatim(why_none(kind, sources.info.cut.is_some()))));
+            campaign.ignored.push((name.to_owned(), Wording::verbatim(why_none(kind, sources.info.cut.is_some()))));
         }
     }
     for (label, line) in sources.learned {
-        if let Some((_, meaning)) = LEFT_ASIDE.iter().find(|(own, _)| own == label) {
-            campaign.left_aside.push(((*meaning).to_owned(), Wording::of_trials(line)));
-        } else if learned::lead_of_untested(label).is_none() {
-            let (label, line) = learned::explained(label, line);
+        if let Some((_, meaning)) = IGNORED_LABELS.iter().find(|(known, _)| known == label) {
+            campaign.ignored.push(((*meaning).to_owned(), Wording::of_trials(line)));
+        } else if learned::untested_prefix(label).is_none() {
+            let (label, line) = learned::for_display(label, line);
             campaign.learned.push((label.to_owned(), Wording::of_trials(&line)));
         }
     }
 }
 
-/// Why a campaign may have no trial of a kind.
+/// Explains why a campaign may have run no trial of this kind. `is_cut` means that the campaign ended early.
 const fn why_none(kind: TrialKind, is_cut: bool) -> &'static str {
     match kind {
         _ if is_cut => "none was run before the campaign ended",

@@ -1,4 +1,4 @@
-//! The lines that say what was run and checked. A campaign has a few of them, a replay more, and `--stats` all.
+//! Builds the lines that say what was run and checked. A campaign prints a few of them, a replay more, and `--stats` all.
 
 use dacapo_harness::{
     campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion},
@@ -9,44 +9,44 @@ use dacapo_properties::of_programs;
 
 use super::{LINE_CHARS, Sources};
 use crate::{
-    report::{campaign::Detail, passage::Passage, some_of},
+    report::{campaign::Detail, list_some, passage::Passage},
     sim_command::CampaignInfo,
     terminal::{count, grouped, span},
 };
 
-pub(super) fn of(sources: &Sources<'_>, detail: Detail) -> Passage {
+pub(super) fn build(sources: &Sources<'_>, detail: Detail) -> Passage {
     let (Sources { tally, info, .. }, out) = (sources, Passage::default());
-    declared_invariants(&out, tally, detail);
+    add_declared_invariants(&out, tally, detail);
     if tally.failed.is_empty() {
-        checked_invariants(&out, sources, detail);
-        unjudged(&out, tally, detail);
+        add_checked_invariants(&out, sources, detail);
+        add_unjudged(&out, tally, detail);
     }
     if detail == Detail::Stats {
-        every_counter(&out, tally);
+        add_all_counters(&out, tally);
     }
-    let mut runs = format!("{} in {}, {}", grouped(tally.seeds), span(info.wall_s), results_of_runs(tally, info));
+    let mut runs = format!("{} in {}, {}", grouped(tally.seeds), span(info.wall_s), summarise_results(tally, info));
     if detail == Detail::Brief && tally.failed.is_empty() && !info.subject.has_test() {
         runs.extend(["; fingerprint ", &tally.fingerprint.to_string()]);
     }
     out.status(&format!("{}s", info.subject.run_noun()), runs);
     if detail == Detail::Stats {
-        simulated(&out, tally, info);
+        add_simulated_time(&out, tally, info);
     }
     // After a failure, coverage does not matter.
     if tally.failed.is_empty() {
-        tested(&out, sources, detail);
+        add_coverage(&out, sources, detail);
     }
     tally.tested.print_incidents_within(&out, (detail != Detail::Stats).then_some(LINE_CHARS));
     out
 }
 
-/// How many routes were tested, and how many there are.
+/// Returns how many routes were tested, and how many there are.
 pub(super) fn routes_tested(tally: &Tally) -> (u64, u64) {
     let rows = || tally.tested.routes.rows();
     (rows().filter(|row| row.untested().is_none()).count() as u64, rows().count() as u64)
 }
 
-fn results_of_runs(tally: &Tally, info: &CampaignInfo<'_>) -> String {
+fn summarise_results(tally: &Tally, info: &CampaignInfo<'_>) -> String {
     let failed = tally.failed.len() as u64;
     match (tally.seeds - tally.passed(), tally.seeds) {
         (0, _) if info.ended == CampaignEnd::StepReached => "not to its end".to_owned(),
@@ -68,14 +68,14 @@ fn results_of_runs(tally: &Tally, info: &CampaignInfo<'_>) -> String {
     }
 }
 
-fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
+fn add_coverage(out: &Passage, sources: &Sources<'_>, detail: Detail) {
     let Sources { tally, info, .. } = *sources;
     if info.subject.has_test() && detail == Detail::Brief {
-        totals_of_trials(out, tally);
+        add_trial_totals(out, tally);
     } else {
-        totals(out, sources);
+        add_totals(out, sources);
         if info.subject.is_programs() {
-            checked_of_programs(out, sources, detail);
+            add_checked_built_ins(out, sources, detail);
         }
         if let Some(sentence) = tally.tested.workflows.sentence() {
             out.status("workflows", sentence);
@@ -104,7 +104,7 @@ fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
     }
 }
 
-fn totals_of_trials(out: &Passage, tally: &Tally) {
+fn add_trial_totals(out: &Passage, tally: &Tally) {
     let (routes, (tested, all)) = (&tally.tested.routes, routes_tested(tally));
     let raced = routes.rows().filter(|row| row.untested().is_none() && row.was_raced()).count();
     let [_, faults] = routes.totals();
@@ -120,8 +120,8 @@ fn totals_of_trials(out: &Passage, tally: &Tally) {
     );
 }
 
-fn totals(out: &Passage, sources: &Sources<'_>) {
-    let (tally, checks) = (sources.tally, sources.checks());
+fn add_totals(out: &Passage, sources: &Sources<'_>) {
+    let (tally, checks) = (sources.tally, sources.check_counts());
     let kinds = tally.faults.values().filter(|begun| **begun > 0).count() as u64;
     let checked = checks.values().filter(|checks| **checks > 0).count();
     out.status(
@@ -136,58 +136,58 @@ fn totals(out: &Passage, sources: &Sources<'_>) {
     );
 }
 
-/// A row for each workflow and each invariant with a table.
-fn declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
+/// Adds a row for each workflow, and for each invariant that is declared with a table.
+fn add_declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
     let coverage = &tally.tested.invariants;
     let mut lines = coverage.table();
     if detail == Detail::Brief && !tally.failed.is_empty() {
         let rows = coverage.rows().iter().zip(lines);
         lines = rows.filter(|(row, _)| row.violated > 0).map(|(_, line)| line).collect();
     }
-    labelled(out, "invariants", &lines);
+    add_lines(out, "invariants", &lines);
     if detail == Detail::Stats {
-        labelled(out, "rules", &coverage.table_of_rules());
+        add_lines(out, "rules", &coverage.table_of_rules());
     }
 }
 
-fn unjudged(out: &Passage, tally: &Tally, detail: Detail) {
+fn add_unjudged(out: &Passage, tally: &Tally, detail: Detail) {
     let (coverage, idle) = (&tally.tested.invariants, tally.tested.invariants.idle_rules());
     let untried = tally.tested.untried_routes();
     if detail == Detail::Stats {
-        return labelled(out, "unjudged", &coverage.all_unjudged(&untried));
+        return add_lines(out, "unjudged", &coverage.all_unjudged(&untried));
     }
     if !idle.is_empty() {
         out.status("never ran", within(LINE_CHARS, &idle));
     }
-    labelled(out, "unjudged", &coverage.unjudged(&untried, &coverage.unwatched(), LINE_CHARS, ", and --stats"));
+    add_lines(out, "unjudged", &coverage.unjudged(&untried, &coverage.unwatched(), LINE_CHARS, ", and --stats"));
 }
 
-/// Only the first line has the label.
-fn labelled(out: &Passage, label: &str, lines: &[String]) {
-    for (place, line) in lines.iter().enumerate() {
-        out.status(if place == 0 { label } else { "" }, line);
+/// Adds `lines`, with the label only on the first.
+fn add_lines(out: &Passage, label: &str, lines: &[String]) {
+    for (index, line) in lines.iter().enumerate() {
+        out.status(if index == 0 { label } else { "" }, line);
     }
 }
 
-/// Names the user's other properties whose situations arose.
-fn checked_invariants(out: &Passage, sources: &Sources<'_>, detail: Detail) {
+/// Lists the user's other properties that were checked at least once.
+fn add_checked_invariants(out: &Passage, sources: &Sources<'_>, detail: Detail) {
     /// Two lines, with room for a break between names.
     const CHARS_MAX: usize = 140;
-    let mut names = sources.invariants();
+    let mut names = sources.user_properties();
     names.retain(|name| sources.tally.checks.get(*name).is_some_and(|checks| *checks > 0));
     let rows = sources.tally.tested.invariants.rows();
     names.retain(|name| rows.iter().all(|row| row.name != *name));
     let label = if rows.is_empty() { "invariants" } else { "also held" };
     if detail != Detail::Brief {
-        listed(out, label, names.into_iter().map(str::to_owned));
+        add_list(out, label, names.into_iter().map(str::to_owned));
     } else if !names.is_empty() {
         out.status(label, within(CHARS_MAX, &names));
     }
 }
 
-/// Names the built-in properties whose situations arose. With programs, that depends on what can be seen of them.
-fn checked_of_programs(out: &Passage, sources: &Sources<'_>, detail: Detail) {
-    let (invariants, promises) = (sources.invariants(), [of_programs::UNSEEN, of_programs::PROMISES].concat());
+/// Lists the built-in properties that were checked at least once, which depends on what can be observed of the programs.
+fn add_checked_built_ins(out: &Passage, sources: &Sources<'_>, detail: Detail) {
+    let (invariants, promises) = (sources.user_properties(), [of_programs::UNSEEN, of_programs::PROMISES].concat());
     let (mut of_bus, mut others) = (Vec::new(), Vec::new());
     for (name, _) in sources.tally.checks.iter().filter(|(_, checks)| **checks > 0) {
         if promises.iter().any(|promise| promise.name == name) {
@@ -197,18 +197,18 @@ fn checked_of_programs(out: &Passage, sources: &Sources<'_>, detail: Detail) {
         }
     }
     if detail != Detail::Brief {
-        listed(out, "among them", others.into_iter().map(str::to_owned));
-        return listed(out, "of the bus", of_bus.into_iter().map(str::to_owned));
+        add_list(out, "among them", others.into_iter().map(str::to_owned));
+        return add_list(out, "of the bus", of_bus.into_iter().map(str::to_owned));
     }
     if !others.is_empty() {
-        out.status("among them", some_of(others.into_iter().map(str::to_owned)));
+        out.status("among them", list_some(others.into_iter().map(str::to_owned)));
     }
     if !of_bus.is_empty() {
         out.status("of the bus", promises_in_one_line(&of_bus));
     }
 }
 
-/// Names the promises that handlers rely on, and counts the others.
+/// Names the guarantees of the bus that handlers rely on, and counts the others.
 fn promises_in_one_line(names: &[&str]) -> String {
     const OF_HANDLERS: [&str; 4] = ["no_duplicate_processing", "rebuild_equals_live", "lane_order", "completes_once"];
     let named: Vec<&str> = OF_HANDLERS.into_iter().filter(|name| names.contains(name)).collect();
@@ -219,7 +219,7 @@ fn promises_in_one_line(names: &[&str]) -> String {
     }
 }
 
-fn simulated(out: &Passage, tally: &Tally, info: &CampaignInfo<'_>) {
+fn add_simulated_time(out: &Passage, tally: &Tally, info: &CampaignInfo<'_>) {
     let simulated_s = tally.simulated_us as f64 / 1e6;
     let has_log = !info.subject.is_programs() || info.subject.is_programs_on_bus();
     let events = has_log.then(|| count(tally.events, "event", "events"));
@@ -234,19 +234,19 @@ fn simulated(out: &Passage, tally: &Tally, info: &CampaignInfo<'_>) {
     );
 }
 
-/// Cargo names the folder of a binary after its profile. Only a build script could learn more.
+/// Guesses the build profile from the binary's folder, which Cargo names after it. Only a build script could know more.
 fn is_unoptimised() -> bool {
     let binary = std::env::current_exe().unwrap_or_default();
     binary.parent().is_some_and(|folder| folder.ends_with("debug") || folder.ends_with("quick"))
 }
 
-fn every_counter(out: &Passage, tally: &Tally) {
+fn add_all_counters(out: &Passage, tally: &Tally) {
     for (label, counts) in [("faults", &tally.faults), ("checks", &tally.checks)] {
-        pairs(out, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
+        add_counts(out, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
     }
-    pairs(out, "marks", tally.marks.counts());
-    pairs(out, "runs", tally.tested.runs());
-    pairs(out, "engines", tally.engines.iter().map(|(name, seeds)| (*name, *seeds)));
+    add_counts(out, "marks", tally.marks.counts());
+    add_counts(out, "runs", tally.tested.runs());
+    add_counts(out, "engines", tally.engines.iter().map(|(name, seeds)| (*name, *seeds)));
     out.status(
         "trace",
         format_args!(
@@ -257,13 +257,13 @@ fn every_counter(out: &Passage, tally: &Tally) {
     );
 }
 
-/// `name count` pairs, several on a line; what never happened is left out.
-fn pairs<'a>(out: &Passage, label: &str, items: impl Iterator<Item = (&'a str, u64)>) {
-    listed(out, label, items.filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {}", grouped(n))));
+/// Adds `name count` pairs, several per line. Those with a count of zero are left out.
+fn add_counts<'a>(out: &Passage, label: &str, items: impl Iterator<Item = (&'a str, u64)>) {
+    add_list(out, label, items.filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {}", grouped(n))));
 }
 
-/// Items, several on a line.
-fn listed(out: &Passage, label: &str, items: impl Iterator<Item = String>) {
+/// Adds the items, wrapped so that several share a line.
+fn add_list(out: &Passage, label: &str, items: impl Iterator<Item = String>) {
     const WIDTH: usize = 65;
     let mut label = label;
     let mut line = String::new();

@@ -1,4 +1,4 @@
-//! The entries of runs that have failed, with what was saved of them and the commands to look into them.
+//! Builds the entries of failed runs, with what was saved of them and the commands to investigate them.
 
 use dacapo_core::finding::{Diagnosis, Finding};
 use dacapo_harness::{
@@ -11,12 +11,12 @@ use dacapo_harness::{
 
 use super::Sources;
 use crate::{
-    report::{Entry, LabelledLines, Level, Violation, Wording, some_of},
-    sim_command::{CampaignInfo, SavedFailure, accepted, host_logs, program, repeat, replay_of_seed, word},
+    report::{Entry, LabelledLines, Level, Violation, Wording, list_some},
+    sim_command::{CampaignInfo, SavedFailure, accepted, host_logs, program, quote, repeat, replay_of_seed},
 };
 
 /// How a recorded story introduces the output of a program, such as the exception behind a 500.
-const OUTPUT: &str = "prints: ";
+const OUTPUT_PREFIX: &str = "prints: ";
 
 const NOT_YOURS: &str = "This is a bug in Dacapo or a problem of this machine. It says nothing about your services.";
 
@@ -24,15 +24,15 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
     sources.found.iter().filter_map(|(result, saved)| entry(result, saved.as_ref(), sources)).collect()
 }
 
-/// The entry of a saved bug that `bugs rerun` has seen again. `explained` is a run that shows it.
+/// Builds the entry of a saved bug that `bugs rerun` has seen again. `explained` is a run that shows the bug.
 pub(crate) fn still_failing(id: &str, identity: &Identity, explained: Option<&SeedResult>) -> Entry {
-    let own = explained.and_then(|result| Some(of_run(result, result.violated()?)));
+    let full = explained.and_then(|result| Some(of_run(result, result.violated()?)));
     let entry =
-        own.unwrap_or_else(|| Entry::new(Level::Violation, &identity.property, &Wording::verbatim("it still fails")));
+        full.unwrap_or_else(|| Entry::new(Level::Violation, &identity.property, &Wording::verbatim("it still fails")));
     Entry { about: identity.route.clone(), id: Some(id.to_owned()), state: Some(State::Known), ..entry }
 }
 
-/// The entry of a finding that `bugs rerun` has met, and that is not saved.
+/// Builds the entry of a finding that `bugs rerun` has seen, and that is not saved.
 pub(crate) fn new_finding(occurrence: &Occurrence) -> Entry {
     let property = &occurrence.identity.property;
     Entry {
@@ -54,11 +54,11 @@ fn entry(result: &SeedResult, saved: Option<&SavedFailure>, sources: &Sources<'_
         SeedFailure::Unusable(why) => (Level::Error, format!("CANNOT RUN {run}: {why}"), ""),
         SeedFailure::Undecided(why) => (Level::Undecided, format!("UNDECIDED at {run}: {why}"), " --trace"),
     };
-    let repeat = repeat_by_seed(result, info).map(|command| command + flag);
-    Some(Entry { repeat, ..Entry::new(level, result.failed()?, &Wording::verbatim(&text)) })
+    let repeat_command = repeat_by_seed(result, info).map(|command| command + flag);
+    Some(Entry { repeat_command, ..Entry::new(level, result.failed()?, &Wording::verbatim(&text)) })
 }
 
-/// What one run shows of its violation.
+/// Builds the entry of a violation from what this one run shows, without anything that was saved.
 fn of_run(result: &SeedResult, violated: &Violated) -> Entry {
     let finding = result.finding();
     let message = match &finding {
@@ -79,19 +79,19 @@ fn of_run(result: &SeedResult, violated: &Violated) -> Entry {
             seeds: Vec::new(),
             regression: None,
             picture: None,
-            otherwise: None,
+            other_failure: None,
             facts: Vec::new(),
             further_facts: Vec::new(),
             commands: Vec::new(),
             repeat_elsewhere: None,
-            shrink: None,
+            shrink_command: None,
             acceptance: Vec::new(),
         }));
     }
     entry
 }
 
-/// Tells the run of the smallest plan that is known.
+/// Builds the complete entry of a violation. Its story is that of the smallest known plan.
 fn of_violation(
     result: &SeedResult,
     violated: &Violated,
@@ -102,19 +102,20 @@ fn of_violation(
     let smallest = saved.and_then(|saved| saved.small.as_ref()).unwrap_or(result);
     let mut entry = of_run(smallest, smallest.violated().unwrap_or(violated));
     let by_seed = repeat_by_seed(result, info);
-    entry.repeat = saved.map(|saved| command("replay", saved)).or_else(|| by_seed.clone());
+    entry.repeat_command = saved.map(|saved| bug_command("replay", saved)).or_else(|| by_seed.clone());
     let Some(violation) = &mut entry.violation else { return entry };
 
-    // The seed of a trial has the test recorded anew, and that of a saved plan may stand for another plan today.
+    // The id is better than the seed for a trial, whose seed records the test anew, and for a saved plan, whose seed may
+    // draw another plan by now.
     let needs_id = violation.plan.has_trial() || result.is_saved;
-    let first_command = if needs_id { entry.repeat.clone() } else { by_seed };
+    let first_command = if needs_id { entry.repeat_command.clone() } else { by_seed };
     violation.commands.extend(first_command.map(|command| ("repeat", command)));
     if let Some(saved) = saved {
         entry.about.clone_from(&saved.identity.route);
         entry.identity = Some(saved.identity.clone());
         entry.state = Some(saved.state);
         entry.id = Some(saved.added.bug.id.clone());
-        add_saved(violation, result, saved, sources);
+        add_saved_details(violation, result, saved, sources);
     }
     let is_shrunk = violation.unshrunk.is_some();
     violation
@@ -128,7 +129,7 @@ fn of_violation(
         let note = "the seed itself runs the unshrunk plan, and may tell another story";
         violation.further_facts.push(("note", note.to_owned()));
     }
-    violation.further_facts.push(("code", code(result, info)));
+    violation.further_facts.push(("code", describe_code(result, info)));
     violation.acceptance = match entry.identity.as_ref().and_then(Acceptance::of_finding) {
         Some(of_all_seeds) => accepted::lines(info.subject, &of_all_seeds),
         None => accepted::advice(info.subject, smallest, &violation.plan, is_shrunk),
@@ -136,7 +137,7 @@ fn of_violation(
     entry
 }
 
-fn add_saved(violation: &mut Violation, result: &SeedResult, saved: &SavedFailure, sources: &Sources<'_>) {
+fn add_saved_details(violation: &mut Violation, result: &SeedResult, saved: &SavedFailure, sources: &Sources<'_>) {
     let (bug, subject, is_trial) = (&saved.added.bug, sources.info.subject, violation.plan.has_trial());
     if saved.small.is_some() {
         violation.unshrunk = result.violated().cloned().zip(bug.small.as_ref().map(|small| small.minimality));
@@ -148,28 +149,31 @@ fn add_saved(violation: &mut Violation, result: &SeedResult, saved: &SavedFailur
     violation.bug = Some(bug.clone());
     violation.regression.clone_from(&saved.regression);
     violation.picture.clone_from(&saved.picture);
-    violation.otherwise = saved.otherwise.as_ref().map(|other| (other.bug.message.clone(), other.bug.id.clone()));
+    violation.other_failure = saved.other_bug.as_ref().map(|other| (other.bug.message.clone(), other.bug.id.clone()));
     violation.repeat_elsewhere = sources.has_directory.then(|| repeat::command("replay", bug, subject));
-    violation.shrink = Some(command("shrink", saved));
-    violation.facts = facts(saved, is_trial);
+    violation.shrink_command = Some(bug_command("shrink", saved));
+    violation.facts = saved_facts(saved, is_trial);
 
     violation.commands.push(match bug.small {
-        Some(_) => ("trace", command("replay", saved) + " --trace"),
-        None => ("shrink", command("shrink", saved)),
+        Some(_) => ("trace", bug_command("replay", saved) + " --trace"),
+        None => ("shrink", bug_command("shrink", saved)),
     });
     if subject.is_programs() {
-        violation.commands.push(("debug", command("replay", saved) + " --hold"));
+        violation.commands.push(("debug", bug_command("replay", saved) + " --hold"));
     }
-    // A trial names its own moment.
+    // A trial already names the moment of its fault, so it needs no `blame`.
     if !is_trial {
-        violation.commands.push(("explain", command("blame", saved)));
+        violation.commands.push(("explain", bug_command("blame", saved)));
     }
     if let Some((_, run)) = &saved.picture {
-        violation.commands.push(("view", format!("{} view {}", program(), word(run.display()))));
+        violation.commands.push(("view", format!("{} view {}", program(), quote(run.display()))));
     }
 }
 
-fn facts(SavedFailure { added, state, again, picture, .. }: &SavedFailure, is_trial: bool) -> LabelledLines {
+fn saved_facts(
+    SavedFailure { added, state, again: other_seeds, picture, .. }: &SavedFailure,
+    is_trial: bool,
+) -> LabelledLines {
     let mut facts = Vec::new();
     let is_repeated = *state == State::Known && added.bug.count > 1;
     let times = if is_repeated { format!("found {} times", added.bug.count) } else { state.word().to_owned() };
@@ -177,8 +181,11 @@ fn facts(SavedFailure { added, state, again, picture, .. }: &SavedFailure, is_tr
     if is_repeated {
         facts.push(("state", format!("{}: an earlier run has found it too", state.word())));
     }
-    if !again.is_empty() {
-        facts.push((if is_trial { "also trials" } else { "other seeds" }, some_of(again.iter().map(u64::to_string))));
+    if !other_seeds.is_empty() {
+        facts.push((
+            if is_trial { "also trials" } else { "other seeds" },
+            list_some(other_seeds.iter().map(u64::to_string)),
+        ));
     }
     if let Some((page, _)) = picture {
         let history = page.with_extension("history.json");
@@ -195,21 +202,21 @@ fn gist(finding: &Finding) -> Vec<Wording> {
     if let Some(difference) = finding.story.iter().find(|line| line.comparison.is_some()) {
         lines.push(Wording::of_trials(&difference.to_string()));
     }
-    if let Some((_, output)) = finding.story.iter().rev().find_map(|line| line.text.split_once(OUTPUT)) {
-        lines.push(Wording::verbatim(&format!("  {OUTPUT}{output}")));
+    if let Some((_, output)) = finding.story.iter().rev().find_map(|line| line.text.split_once(OUTPUT_PREFIX)) {
+        lines.push(Wording::verbatim(&format!("  {OUTPUT_PREFIX}{output}")));
     }
     lines
 }
 
-fn command(verb: &str, saved: &SavedFailure) -> String {
-    format!("{} {verb} {}{}", program(), saved.added.bug.id, saved.bugs)
+fn bug_command(verb: &str, saved: &SavedFailure) -> String {
+    format!("{} {verb} {}{}", program(), saved.added.bug.id, saved.bugs_flag)
 }
 
 fn repeat_by_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> Option<String> {
     info.as_drawn.then(|| format!("{} {}", program(), replay_of_seed(result, info)))
 }
 
-fn code(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
+fn describe_code(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
     if info.subject.has_test() {
         return format!("{}, fingerprint {:016x}", info.provenance.short(), result.fingerprint);
     }

@@ -1,4 +1,4 @@
-//! Makes a report of what a campaign has counted and saved. It runs nothing, and writes nothing.
+//! Builds a report from what a campaign has counted and saved. This module runs nothing, and writes nothing.
 //!
 //! | module | content |
 //! |---|---|
@@ -37,16 +37,16 @@ use crate::{
     terminal::count,
 };
 
-/// What the report of a campaign or a replay is made of.
+/// The inputs from which the report of a campaign or a replay is built.
 pub(crate) struct Sources<'a> {
     pub(crate) tally: &'a Tally,
     pub(crate) found: &'a [FailedRun<'a>],
     /// The warnings about workflows, each with the command that replays it.
-    pub(crate) endings: &'a [(Warning, Option<String>)],
+    pub(crate) workflow_warnings: &'a [(Warning, Option<String>)],
     pub(crate) info: &'a CampaignInfo<'a>,
-    /// What was learned of the test, each line behind its label.
+    /// What was learned from the test, as `(label, text)`.
     pub(crate) learned: &'a [(String, String)],
-    /// Whether it is written into the directory of `--report`.
+    /// Whether the report is written into the directory of `--report`.
     pub(crate) has_directory: bool,
 }
 
@@ -54,27 +54,27 @@ pub(crate) fn of_campaign(sources: &Sources<'_>) -> Report {
     let mut entries = failures::entries(sources);
     entries.extend(warnings::entries(sources));
     entries.extend(untested::entries(sources));
-    Report::new(outcome::of(sources, &entries), entries, campaign::of(sources))
+    Report::new(outcome::build(sources, &entries), entries, campaign::build(sources))
 }
 
-/// The report of a verb that runs no campaign.
+/// Builds the report of a command that runs no campaign.
 pub(crate) fn of_entries(outcome: Outcome, entries: Vec<Entry>) -> Report {
     Report::new(outcome, entries, Campaign::default())
 }
 
-/// The report of a campaign that has no verdict.
+/// Builds the report of a campaign that ended with an error instead of a verdict.
 pub(super) fn of_error(error: &anyhow::Error) -> Report {
-    let outcome = Outcome { exit: Exit::of(error), word: "ended with an error", why: String::new() };
+    let outcome = Outcome { exit: Exit::from_error(error), word: "ended with an error", reason: String::new() };
     of_entries(outcome, vec![Entry::new(Level::Error, "unusable", &Wording::verbatim(&masked_error(error)))])
 }
 
-/// The report of the partitions of a test in Rust. `differing` is a seed whose fingerprint differs between them.
+/// Builds the report of the merged partitions of a Rust test. `differing` is a seed whose fingerprints differ between them.
 pub(crate) fn of_check(check: &MergedCheck, differing: Option<u64>) -> Report {
     let exit = Exit::from(check.conclusion);
     let difference = differing.map(|seed| format!("seed {seed} has different fingerprints in two reports"));
     if let Some(failure) = check.failure.clone().or(difference) {
         let entry = Entry::new(Level::Error, &check.test, &Wording::verbatim(&failure));
-        return of_entries(Outcome { exit, word: "failed", why: entry.summary.to_string() }, vec![entry]);
+        return of_entries(Outcome { exit, word: "failed", reason: entry.summary.to_string() }, vec![entry]);
     }
     let seeds = count(check.seeds as u64, "seed", "seeds");
     let mut entries = Vec::from_iter(warnings::of_parked(&check.parked, &seeds));
@@ -82,42 +82,42 @@ pub(crate) fn of_check(check: &MergedCheck, differing: Option<u64>) -> Report {
         .extend(check.suspicious.iter().map(|text| Entry::new(Level::Warning, &check.test, &Wording::verbatim(text))));
     entries.extend(check.accepted.iter().map(|sentence| warnings::accepted(&check.test, sentence)));
     entries.extend(untested::gaps(&check.warnings, Some(untested::EXTEND_CHECK)));
-    let held = format!("{} in {seeds}", outcome::held(&entries));
-    let (word, why) = match check.conclusion {
-        Conclusion::Passed => ("passed", held + &outcome::count_of_warnings(&entries)),
+    let held = format!("{} in {seeds}", outcome::pass_phrase(&entries));
+    let (word, reason) = match check.conclusion {
+        Conclusion::Passed => ("passed", held + &outcome::warnings_suffix(&entries)),
         _ => ("inconclusive", format!("{held}, but {}", check.untested.join("; "))),
     };
-    let report = of_entries(Outcome { exit, word, why }, entries);
+    let report = of_entries(Outcome { exit, word, reason }, entries);
     report.campaign.counts.status("fingerprint", check.fingerprint);
     report
 }
 
-/// The room behind a label, in a line of 100 columns.
+/// The width that is left after a label, in a line of 100 columns.
 const LINE_CHARS: usize = 88;
 
 impl Sources<'_> {
-    /// The properties that the user has written or chosen. One of them may have the name of a built-in one.
-    fn invariants(&self) -> Vec<&str> {
+    /// Returns the properties that the user has written or chosen. One of them may have the name of a built-in property.
+    fn user_properties(&self) -> Vec<&str> {
         let Ok(scenario) = self.info.subject.scenario() else { return Vec::new() };
-        let mut own = Vec::new();
+        let mut names = Vec::new();
         for property in scenario.properties() {
             if properties::named(property.name()).is_none_or(|row| row.sentence != property.sentence()) {
-                own.push(property.name());
+                names.push(property.name());
             }
         }
         // Programs name their assertions only while they run.
         for name in self.tally.checks.keys().map(String::as_str) {
-            if !own.contains(&name) && properties::named(name).is_none() {
-                own.push(name);
+            if !names.contains(&name) && properties::named(name).is_none() {
+                names.push(name);
             }
         }
         let situations = scenario.situations();
-        own.retain(|name| !situations.contains(name));
-        own
+        names.retain(|name| !situations.contains(name));
+        names
     }
 
-    /// How often the situation of each property arose. What is demanded of every program is judged once a run.
-    fn checks(&self) -> BTreeMap<&str, u64> {
+    /// Counts how often each property was checked. The built-in properties of programs are checked once per run.
+    fn check_counts(&self) -> BTreeMap<&str, u64> {
         let mut checks = BTreeMap::new();
         for (name, _) in self.info.subject.built_in_properties() {
             let runs = match self.tally.tested.exposure {
@@ -134,7 +134,7 @@ impl Sources<'_> {
 }
 
 impl Entry {
-    /// The first line of the text is its summary.
+    /// Creates an entry. The first line of `text` becomes its summary, and the rest its details.
     pub(super) fn new(level: Level, property: &str, text: &Wording) -> Self {
         let (summary, details) = text.split_first();
         Self {
@@ -149,7 +149,7 @@ impl Entry {
             details,
             one_line: None,
             advice: None,
-            repeat: None,
+            repeat_command: None,
             violation: None,
             same_lines: Vec::new(),
         }

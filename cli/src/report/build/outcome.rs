@@ -1,54 +1,54 @@
-//! The last line, which is also the heading of the page and of GitHub's summary.
+//! Builds the last line of a report, which is also the heading of the HTML page and of GitHub's summary.
 //!
-//! It says that every property held only if there is no warning. A pass names what was not tested, and counts its warnings.
+//! It says that every property held only if there is no warning. A pass names what was not tested, and counts the warnings.
 
 use dacapo_harness::campaign::{end::CampaignEnd, result::SeedResult, verdict::Conclusion};
 
 use super::Sources;
 use crate::{
-    report::{Entry, Level, Outcome, noun_for, some_of},
+    report::{Entry, Level, Outcome, list_some, pluralise},
     sim_command::trials,
     terminal::{count, grouped},
 };
 
-pub(super) fn of(sources: &Sources<'_>, entries: &[Entry]) -> Outcome {
+pub(super) fn build(sources: &Sources<'_>, entries: &[Entry]) -> Outcome {
     let Sources { tally, info, .. } = *sources;
     let has_passed = info.verdict.conclusion == Conclusion::Passed;
-    let (word, mut why) =
+    let (word, mut reason) =
         if tally.failed.is_empty() { without_failure(sources, entries) } else { with_failure(sources, entries) };
     let mut untested = info.missed_faults.clone();
     if has_passed && !tally.is_part {
         untested.extend(tally.tested.routes.not_tested());
     }
     if !untested.is_empty() {
-        why.extend(["; not tested: ", &untested.join(", ")]);
+        reason.extend(["; not tested: ", &untested.join(", ")]);
     }
     if let Some(cut) = &info.cut {
-        why.extend(["; ", cut]);
+        reason.extend(["; ", cut]);
     }
     if tally.failed.is_empty() && lacks_invariants(sources) {
-        why.push_str("; you have declared no invariant");
+        reason.push_str("; you have declared no invariant");
     }
     if has_passed {
-        why.push_str(&count_of_warnings(entries));
+        reason.push_str(&warnings_suffix(entries));
     }
-    Outcome { exit: info.verdict.conclusion.into(), word, why }
+    Outcome { exit: info.verdict.conclusion.into(), word, reason }
 }
 
 /// Without an invariant, nothing judges what services decide. A test is compared with its baselines instead.
 fn lacks_invariants(sources: &Sources<'_>) -> bool {
     let subject = sources.info.subject;
     let is_of_services = !subject.is_programs() || (subject.is_programs_on_bus() && !subject.has_test());
-    is_of_services && !sources.info.is_replay && sources.invariants().is_empty()
+    is_of_services && !sources.info.is_replay && sources.user_properties().is_empty()
 }
 
-/// What can be said of the properties if none is violated.
-pub(super) fn held(entries: &[Entry]) -> &'static str {
+/// Returns the phrase for a campaign without violations, which is weaker if there are warnings.
+pub(super) fn pass_phrase(entries: &[Entry]) -> &'static str {
     if entries.iter().any(|entry| entry.level.is_warning()) { "no violation" } else { "every property held" }
 }
 
-/// Such as `; 2 warnings`, or nothing.
-pub(super) fn count_of_warnings(entries: &[Entry]) -> String {
+/// Returns a suffix such as `; 2 warnings`, which is empty if there are none.
+pub(super) fn warnings_suffix(entries: &[Entry]) -> String {
     match entries.iter().filter(|entry| entry.level.is_warning()).count() {
         0 => String::new(),
         warnings => format!("; {}", count(warnings as u64, "warning", "warnings")),
@@ -58,15 +58,15 @@ pub(super) fn count_of_warnings(entries: &[Entry]) -> String {
 fn with_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
     let run = info.subject.run_noun();
     if info.verdict.conclusion == Conclusion::Inconclusive {
-        let noun = noun_for(tally.failed.len(), run);
-        let seeds = some_of(tally.failed.iter().map(|result| result.seed.to_string()));
+        let noun = pluralise(tally.failed.len(), run);
+        let seeds = list_some(tally.failed.iter().map(|result| result.seed.to_string()));
         return ("inconclusive", format!("{noun} {seeds} met a limit of the simulator or of a check"));
     }
     let failed: Vec<&SeedResult> = tally.failed.iter().filter(|result| result.ends_campaign()).collect();
-    if let Some(mut findings) = failed.iter().map(|result| trials::finding(result)).collect::<Option<Vec<_>>>() {
+    if let Some(mut findings) = failed.iter().map(|result| trials::finding_label(result)).collect::<Option<Vec<_>>>() {
         findings.sort();
         findings.dedup();
-        return ("failed", some_of(findings.into_iter()));
+        return ("failed", list_some(findings.into_iter()));
     }
     let failures: Vec<&Entry> = entries.iter().filter(|entry| entry.level <= Level::Error).collect();
     match failures[..] {
@@ -89,18 +89,18 @@ fn failed_plans(failed: &[&SeedResult], run: &str) -> String {
         }
     }
     if !seeds.is_empty() {
-        let noun = noun_for(seeds.len(), run);
-        parts.push(format!("{noun} {}", some_of(seeds.into_iter())));
+        let noun = pluralise(seeds.len(), run);
+        parts.push(format!("{noun} {}", list_some(seeds.into_iter())));
     }
     if !saved.is_empty() {
         let plans = count(saved.len() as u64, "saved plan", "saved plans");
-        parts.push(format!("{plans} ({})", some_of(saved.into_iter())));
+        parts.push(format!("{plans} ({})", list_some(saved.into_iter())));
     }
     parts.join(" and ")
 }
 
 fn without_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
-    let (seeds, clean) = (info.subject.runs(tally.passed()), held(entries));
+    let (seeds, clean) = (info.subject.runs(tally.passed()), pass_phrase(entries));
     let (held, cut_short) = match tally.cut_short.seeds() {
         0 => (clean, String::new()),
         more => ("nothing new was found", format!("; {} more stopped at an accepted finding", grouped(more))),
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn a_warning_is_counted_and_no_claim_is_made_beside_it() {
         let entries = [Level::NotTested, Level::Warning, Level::Gap].map(|level| Entry::saying(level, ""));
-        let line = |entries: &[Entry]| held(entries).to_owned() + &count_of_warnings(entries);
+        let line = |entries: &[Entry]| pass_phrase(entries).to_owned() + &warnings_suffix(entries);
         assert_eq!([line(&entries[..1]), line(&entries)], ["every property held", "no violation; 2 warnings"]);
     }
 

@@ -1,6 +1,6 @@
-//! The entries of what a campaign has not tested.
+//! Builds the entries for what a campaign has not tested.
 //!
-//! A campaign of seeds stops at its failure, so its coverage says nothing then. That of a test goes on, and has them all the same.
+//! A failed campaign of seeds has no such entries, because it stops early. The campaign of a test continues, and has them.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use dacapo_properties::of_programs;
 
 use super::{LINE_CHARS, Sources};
 use crate::{
-    report::{Entry, Level, Wording, campaign::KINDS, some_of},
+    report::{Entry, Level, Wording, campaign::KINDS, list_some},
     sim_command::learned,
 };
 
-/// The kind of most entries here. A kind is also the label on the terminal.
+/// The kind of most entries here. The terminal shows an entry's kind as its label.
 const NOT_TESTED: &str = "not_tested";
 
 const EXTEND_WORKLOAD: &str = "run more seeds, or extend the workload. If that is meant, name it in `bus:untested(…)`";
@@ -30,22 +30,23 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
     }
     let mut entries = of_routes(&tally.tested.routes);
     for (label, line) in sources.learned {
-        if let Some(lead) = learned::lead_of_untested(label) {
+        if let Some(lead) = learned::untested_prefix(label) {
             entries.push(Entry::new(Level::NotTested, NOT_TESTED, &Wording::of_trials(&format!("{lead}{line}"))));
         }
     }
-    entries.extend(info.incomplete.iter().map(|sentence| entry("incomplete", sentence)));
-    entries.extend(info.verdict.untested.iter().map(|sentence| entry(NOT_TESTED, sentence)));
+    entries.extend(info.incomplete.iter().map(|sentence| untested_entry("incomplete", sentence)));
+    entries.extend(info.verdict.untested.iter().map(|sentence| untested_entry(NOT_TESTED, sentence)));
     // A trial checks only the properties of its kind.
     if !has_test {
         entries.extend(of_properties(sources));
     }
     entries.extend(gaps(info.verdict.warnings(), if has_test { None } else { Some(EXTEND_WORKLOAD) }));
-    each_cause_once(entries)
+    merge_same_cause(entries)
 }
 
-/// The verdict counts the routes that a cause has kept from racing. The entry that names them takes its level and its remedy.
-fn each_cause_once(entries: Vec<Entry>) -> Vec<Entry> {
+/// Merges two entries with one cause: the verdict's, which counts the routes that could not race, and the one that names
+/// those routes. The latter is kept, with the level and the remedy of the former.
+fn merge_same_cause(entries: Vec<Entry>) -> Vec<Entry> {
     let mut merged: Vec<Entry> = Vec::new();
     for entry in entries {
         if entry.about.is_none()
@@ -60,7 +61,7 @@ fn each_cause_once(entries: Vec<Entry>) -> Vec<Entry> {
     merged
 }
 
-/// The warnings of a verdict. The advice follows the last one that has none of its own, behind a semicolon.
+/// Builds an entry for each warning of a verdict. `advice` goes to the last one that has no advice after a semicolon.
 pub(super) fn gaps(sentences: &[String], advice: Option<&'static str>) -> Vec<Entry> {
     let mut entries: Vec<Entry> =
         sentences.iter().map(|text| Entry::new(Level::Gap, NOT_TESTED, &Wording::verbatim(text))).collect();
@@ -70,11 +71,11 @@ pub(super) fn gaps(sentences: &[String], advice: Option<&'static str>) -> Vec<En
     entries
 }
 
-fn entry(kind: &str, sentence: &str) -> Entry {
+fn untested_entry(kind: &str, sentence: &str) -> Entry {
     Entry::new(Level::NotTested, kind, &Wording::verbatim(sentence))
 }
 
-/// An entry for each reason, with the routes that it has kept from being tested.
+/// Builds an entry for each reason, which lists the routes that were not tested for that reason.
 fn of_routes(routes: &Routes) -> Vec<Entry> {
     let mut by_reason: BTreeMap<(String, Option<&'static str>), Vec<String>> = BTreeMap::new();
     for row in routes.rows() {
@@ -87,7 +88,7 @@ fn of_routes(routes: &Routes) -> Vec<Entry> {
         }
     }
     for (names, why) in routes.omissions() {
-        // The pairs of a route are mostly left out for the route's own reason.
+        // Pairs of requests are mostly left out for the same reason as their route, so an existing reason is reused.
         let known = by_reason.keys().find(|(known, _)| known.contains(why)).cloned();
         let all = by_reason.entry(known.unwrap_or_else(|| (why.to_owned(), None))).or_default();
         for name in names.split(", ").map(str::to_owned) {
@@ -98,42 +99,42 @@ fn of_routes(routes: &Routes) -> Vec<Entry> {
     }
     let mut entries = Vec::new();
     for ((why, advice), names) in by_reason {
-        let names = some_of(names.into_iter());
+        let names = list_some(names.into_iter());
         let text = Wording::of_trials(&format!("{names}: {why}"));
         entries.push(Entry { about: Some(names), advice, ..Entry::new(Level::NotTested, NOT_TESTED, &text) });
     }
     entries
 }
 
-/// The properties whose situations never arose.
+/// Builds the entries for properties that were never checked, because their situation never arose.
 fn of_properties(sources: &Sources<'_>) -> Vec<Entry> {
     const NOTHING: &str = "nothing to check for ";
-    let (checks, mut entries) = (sources.checks(), Vec::new());
-    let of_states = if sources.info.subject.is_programs_on_bus() { of_programs::UNSEEN } else { &[] };
-    let of_states: Vec<&str> = of_states.iter().map(|promise| promise.name).collect();
+    let (checks, mut entries) = (sources.check_counts(), Vec::new());
+    let fold_checks = if sources.info.subject.is_programs_on_bus() { of_programs::UNSEEN } else { &[] };
+    let fold_checks: Vec<&str> = fold_checks.iter().map(|promise| promise.name).collect();
     let is_unchecked = |name: &&str| checks.get(name).is_none_or(|checks| *checks == 0);
 
-    let invariants = sources.invariants();
-    let never = checks.keys().copied().filter(is_unchecked);
-    let (own, mut built_in): (Vec<&str>, Vec<&str>) = never.partition(|name| invariants.contains(name));
-    built_in.retain(|name| !of_states.contains(name));
+    let invariants = sources.user_properties();
+    let never_checked = checks.keys().copied().filter(is_unchecked);
+    let (own, mut built_in): (Vec<&str>, Vec<&str>) = never_checked.partition(|name| invariants.contains(name));
+    built_in.retain(|name| !fold_checks.contains(name));
     if !own.is_empty() {
-        entries.push(entry("unchecked", &format!("{NOTHING}{}", own.join(", "))));
+        entries.push(untested_entry("unchecked", &format!("{NOTHING}{}", own.join(", "))));
     }
 
-    let (both, silent) = (of_states.join(" and "), sources.tally.tested.without_folds().join(", "));
-    let unchecked: Vec<&str> = of_states.into_iter().filter(is_unchecked).collect();
+    let (both, no_folds) = (fold_checks.join(" and "), sources.tally.tested.without_folds().join(", "));
+    let unchecked: Vec<&str> = fold_checks.into_iter().filter(is_unchecked).collect();
     if unchecked.len() > 1 {
-        entries.push(entry("not_judged", &format!("{both}, since no program has reported a fold")));
-    } else if !silent.is_empty() {
-        entries.push(entry("not_judged", &format!("{both} for {silent}, which reported no fold")));
+        entries.push(untested_entry("not_judged", &format!("{both}, since no program has reported a fold")));
+    } else if !no_folds.is_empty() {
+        entries.push(untested_entry("not_judged", &format!("{both} for {no_folds}, which reported no fold")));
     }
     if let [name] = unchecked[..] {
         built_in.insert(0, name);
     }
     if !built_in.is_empty() {
         let one_line = Some(format!("{NOTHING}{}", within(LINE_CHARS - NOTHING.len(), &built_in)));
-        entries.push(Entry { one_line, ..entry("unchecked", &format!("{NOTHING}{}", built_in.join(", "))) });
+        entries.push(Entry { one_line, ..untested_entry("unchecked", &format!("{NOTHING}{}", built_in.join(", "))) });
     }
     entries
 }

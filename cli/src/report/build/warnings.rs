@@ -1,6 +1,6 @@
-//! The entries of findings that fail nothing: warnings, and findings that are accepted, fixed or undecided.
+//! Builds the entries of findings that fail nothing: warnings, and findings that are accepted, fixed or undecided.
 //!
-//! A warning with a story has an entry for each route. Any other is told once, and then only names its further routes.
+//! A warning with a story has an entry for each route. Any other warning is shown once, with a list of its further routes.
 
 use dacapo_core::finding::{Severity, Verdict};
 use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning, workflows};
@@ -12,17 +12,17 @@ use crate::{
     sim_command::{CampaignInfo, failed_seeds::SeedRun, program},
 };
 
-pub(super) fn entries(&Sources { tally, info, endings, .. }: &Sources<'_>) -> Vec<Entry> {
+pub(super) fn entries(&Sources { tally, info, workflow_warnings, .. }: &Sources<'_>) -> Vec<Entry> {
     let mut entries = Vec::new();
-    for (warning, repeat) in endings {
-        entries.push(Entry { repeat: repeat.clone(), ..of_warning(warning, &[], info) });
+    for (warning, repeat) in workflow_warnings {
+        entries.push(Entry { repeat_command: repeat.clone(), ..of_warning(warning, &[], info) });
     }
     entries.extend(tally.tested.workflows.accepted().map(|(_, sentence)| accepted(workflows::PROPERTY, &sentence)));
     for alike in tally.tested.warnings().chunk_by(share_an_entry) {
         entries.push(of_warning(&alike[0], &alike[1..], info));
     }
     entries.extend(of_parked(&tally.tested.parked(), &info.subject.runs(tally.seeds)));
-    // A replay or a failure ends too soon to say what never happens.
+    // A replay or a failed campaign ends too early to say that something never happens.
     if !info.is_replay && tally.failed.is_empty() {
         for sentence in info.verdict.doubts() {
             entries.push(Entry::new(Level::Warning, "in_vain", &Wording::verbatim(sentence)));
@@ -32,7 +32,7 @@ pub(super) fn entries(&Sources { tally, info, endings, .. }: &Sources<'_>) -> Ve
         entries.push(Entry::new(Level::Warning, "earlier_findings", &Wording::verbatim(sentence)));
     }
     entries.extend(info.review.quiet.iter().map(settled));
-    // The accepted findings of a test are among those of the review.
+    // For a test, the accepted findings are already in `info.review`.
     if !info.subject.has_test() {
         for (finding, sentence) in tally.cut_short.by_finding().into_keys().zip(tally.cut_short.sentences()) {
             entries.push(accepted(&finding.property, &sentence));
@@ -78,28 +78,28 @@ fn of_warning(warning: &Warning, others: &[Warning], info: &CampaignInfo<'_>) ->
     entry.diagnosis = warning.diagnosis.clone().unwrap_or_default();
     entry.advice = advice(warning);
     if !others.is_empty() {
-        let places: Vec<String> = others.iter().map(place).collect();
-        entry.details.push(Wording::verbatim(&format!("  also {}", places.join(", "))));
+        let locations: Vec<String> = others.iter().map(location).collect();
+        entry.details.push(Wording::verbatim(&format!("  also {}", locations.join(", "))));
     }
     if let Some(seed) = warning.trial
         && !info.is_replay
     {
         let CampaignInfo { subject, profile, bug, .. } = *info;
         let flags = SeedRun { seed, subject, profile, engine: Engine::Event, is_strict, bug }.flags().concat();
-        entry.repeat = Some(format!("{} replay {seed}{}", program(), masked_flags(&flags)));
+        entry.repeat_command = Some(format!("{} replay {seed}{}", program(), masked_flags(&flags)));
     }
     entry
 }
 
-/// Such as `POST /orders in trial 3`.
-fn place(warning: &Warning) -> String {
+/// Describes where a warning occurred, such as `POST /orders in trial 3`.
+fn location(warning: &Warning) -> String {
     let trial = warning.trial.map(|trial| format!(" in trial {trial}")).unwrap_or_default();
     format!("{}{trial}", warning.about.as_deref().unwrap_or_default())
 }
 
-/// What to do about a warning whose own text does not say that.
+/// Returns what to do about a warning, unless its own text says that.
 fn advice(warning: &Warning) -> Option<&'static str> {
-    // The heading of a trial's warning says what it needs.
+    // The heading of a trial's warning already says which flag makes it fail.
     if warning.about.is_none() {
         return warning.needs.advice();
     }

@@ -1,7 +1,7 @@
-//! Workflow commands: the lines of a step's output that GitHub's runner carries out.
+//! Workflow commands: the lines of a step's output that GitHub's runner executes.
 //!
-//! The runner reads both stdout and stderr. It takes a line that begins with `::` after any spaces, and the older form `##[`
-//! anywhere in a line. Reports quote programs, so all other output is changed where it has either form.
+//! The runner reads both stdout and stderr. It executes a line that begins with `::` after any spaces, and the older form
+//! `##[` anywhere in a line. Reports quote the output of programs, so both forms are escaped in all other output.
 
 use dacapo_core::finding::{Comparison, Source};
 use dacapo_reporting::words::clipped;
@@ -9,20 +9,20 @@ use dacapo_reporting::words::clipped;
 use super::{Entry, Level, notes, statement, title};
 use crate::repository;
 
-/// GitHub shows so many errors of a step, and as many warnings.
+/// GitHub shows at most this many errors of a step, and as many warnings.
 const ANNOTATIONS_MAX: usize = 10;
 const TITLE_CHARS_MAX: usize = 255;
 const MESSAGE_CHARS_MAX: usize = 4_096;
 
 const OLDER_FORM: &str = "##[";
 
-/// Each finding gets one annotation before any gets a second.
+/// Returns the commands that annotate the entries. Each finding gets one annotation before any gets a second.
 pub(super) fn annotations(entries: &[Entry]) -> Vec<String> {
     let mut commands = Vec::new();
     for word in ["error", "warning"] {
         let (mut firsts, mut further) = (Vec::new(), Vec::new());
         for entry in entries.iter().filter(|entry| command_of(entry.level) == Some(word)) {
-            let diagnosis = entry.diagnosis_of_group();
+            let diagnosis = entry.group_diagnosis();
             let mut places = Vec::from_iter(diagnosis.place());
             firsts.push(annotation(word, entry, diagnosis.place()));
             for suspect in &diagnosis.suspects {
@@ -42,8 +42,8 @@ pub(super) fn annotations(entries: &[Entry]) -> Vec<String> {
     commands
 }
 
-/// Text in which the runner finds no command. Other text stays as it is, with its colours.
-pub(crate) fn defused(text: String) -> String {
+/// Escapes `text` so that the runner finds no command in it. Text that needs no escaping keeps its colours.
+pub(crate) fn escape_commands(text: String) -> String {
     let (plain, mut safe) = (anstream::adapter::strip_str(&text).to_string(), String::new());
     for line in plain.split_inclusive(['\n', '\r']) {
         let is_command = line.trim_start().starts_with("::");
@@ -52,12 +52,12 @@ pub(crate) fn defused(text: String) -> String {
     if safe == plain { text } else { safe }
 }
 
-/// A line of JSON with the same value, in which the runner finds no command.
-pub(crate) fn defused_json(line: &str) -> String {
+/// Escapes a line of JSON so that the runner finds no command in it. Its value stays the same.
+pub(crate) fn escape_json_commands(line: &str) -> String {
     line.replace(OLDER_FORM, r"##\u005b")
 }
 
-/// The command that annotates an entry. The summary alone has those without one.
+/// Returns the command that annotates an entry of this level. Entries without one appear only in the job's summary.
 const fn command_of(level: Level) -> Option<&'static str> {
     match level {
         Level::Violation | Level::Error => Some("error"),
@@ -66,16 +66,16 @@ const fn command_of(level: Level) -> Option<&'static str> {
     }
 }
 
-fn annotation(word: &str, entry: &Entry, place: Option<&Source>) -> String {
+fn annotation(command: &str, entry: &Entry, place: Option<&Source>) -> String {
     let position = place
-        .and_then(|place| Some(format!("file={},line={},", property(&repository::path_of(&place.path)?), place.line)));
-    let title = property(&clipped(&title(entry), TITLE_CHARS_MAX));
-    let message = data(&clipped(&message(entry), MESSAGE_CHARS_MAX));
-    format!("::{word} {}title={title}::{message}", position.unwrap_or_default())
+        .and_then(|place| Some(format!("file={},line={},", as_param(&repository::path_of(&place.path)?), place.line)));
+    let title = as_param(&clipped(&title(entry), TITLE_CHARS_MAX));
+    let message = as_message(&clipped(&message(entry), MESSAGE_CHARS_MAX));
+    format!("::{command} {}title={title}::{message}", position.unwrap_or_default())
 }
 
 fn message(entry: &Entry) -> String {
-    let (diagnosis, mut lines) = (entry.diagnosis_of_group(), vec![statement(entry)]);
+    let (diagnosis, mut lines) = (entry.group_diagnosis(), vec![statement(entry)]);
     for Comparison { subject, expected, actual, condition, .. } in &diagnosis.comparisons {
         lines.push(format!("{subject}: actual {actual}, expected {expected} {condition}"));
     }
@@ -84,17 +84,17 @@ fn message(entry: &Entry) -> String {
     lines.join("\n")
 }
 
-fn data(text: &str) -> String {
-    encoded(text, &['%', '\r', '\n'])
+fn as_message(text: &str) -> String {
+    percent_encode(text, &['%', '\r', '\n'])
 }
 
-fn property(text: &str) -> String {
-    encoded(text, &['%', '\r', '\n', ':', ','])
+fn as_param(text: &str) -> String {
+    percent_encode(text, &['%', '\r', '\n', ':', ','])
 }
 
-fn encoded(text: &str, special: &[char]) -> String {
+fn percent_encode(text: &str, special: &[char]) -> String {
     let encode = |it: char| if special.contains(&it) { format!("%{:02X}", u32::from(it)) } else { it.to_string() };
-    defused(text.to_owned()).chars().map(encode).collect()
+    escape_commands(text.to_owned()).chars().map(encode).collect()
 }
 
 #[cfg(test)]
@@ -124,9 +124,9 @@ mod tests {
             ("prints: ###[group]b", "prints: ### [group]b"),
             ("\x1b[1mstd::io\x1b[0m", "\x1b[1mstd::io\x1b[0m"),
         ] {
-            assert_eq!(defused(text.to_owned()), safe);
+            assert_eq!(escape_commands(text.to_owned()), safe);
         }
-        let json = defused_json("\"##[group]\"");
+        let json = escape_json_commands("\"##[group]\"");
         assert!(!json.contains(OLDER_FORM) && serde_json::from_str::<String>(&json).unwrap() == "##[group]");
     }
 }

@@ -1,4 +1,4 @@
-//! Results in a job of GitHub Actions: annotations at the lines of findings (`commands`), and the job's summary (`summary`).
+//! Reports results to a GitHub Actions job: as annotations on source lines (`commands`), and as its summary (`summary`).
 //!
 //! Neither changes a verdict or an exit code.
 
@@ -10,12 +10,12 @@ use std::{env, path::Path};
 use super::{Entry, Level, Report, build};
 use crate::terminal::Terminal;
 
-/// Whether this process is part of such a job.
+/// Whether this process runs in a GitHub Actions job.
 pub(crate) fn is_job() -> bool {
     env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true")
 }
 
-/// Tells the job, if there is one, why a campaign has no verdict.
+/// Reports to the job, if there is one, why a campaign has no verdict.
 pub(crate) fn publish_error(terminal: &Terminal, error: &anyhow::Error) {
     publish(terminal, &build::of_error(error));
 }
@@ -36,10 +36,10 @@ pub(crate) fn publish(terminal: &Terminal, report: &Report) {
 }
 
 fn title(entry: &Entry) -> String {
-    entry.diagnosis_of_group().title.unwrap_or_else(|| statement(entry))
+    entry.group_diagnosis().title.unwrap_or_else(|| statement(entry))
 }
 
-/// The property, and what has violated it.
+/// Returns one sentence about the entry. For a violation, it names the property and what has violated it.
 fn statement(entry: &Entry) -> String {
     if entry.level == Level::Violation {
         format!("{} is violated: {}", entry.property, entry.summary)
@@ -48,13 +48,13 @@ fn statement(entry: &Entry) -> String {
     }
 }
 
-/// Its id, the findings that are shown with it, and what to do.
+/// Returns the further lines about an entry: its id, the findings that are grouped with it, and what to do.
 fn notes(entry: &Entry) -> Vec<String> {
-    let mut notes = Vec::from_iter(entry.saved_as().map(|saved| format!("Saved as {saved}")));
+    let mut notes = Vec::from_iter(entry.id_and_state().map(|saved| format!("Saved as {saved}")));
     if entry.level.is_warning() && entry.diagnosis.title.is_none() {
         notes.extend(entry.details.first().map(|line| line.trim().to_owned()));
     }
-    notes.extend(entry.others_of_group().into_iter().map(|(_, line)| line));
+    notes.extend(entry.describe_others().into_iter().map(|(_, line)| line));
     notes.extend(entry.advice.map(|advice| format!("To do: {advice}")));
     if let Some(command) = entry.violation.as_ref().and_then(|violation| violation.repeat_elsewhere.as_ref()) {
         notes.push(format!("To repeat it on your machine, download this job's report, and run in it: {command}"));

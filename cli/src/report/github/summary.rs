@@ -14,19 +14,19 @@ use crate::report::{Entry, Level, Outcome, Report, text::Form};
 /// GitHub drops the whole summary of a step that has written more.
 const BYTES_MAX: usize = 1 << 20;
 
-const CUT: &str = "The rest does not fit here. The log of the step has it.\n\n";
+const CUT_NOTICE: &str = "The rest does not fit here. The log of the step has it.\n\n";
 
-/// Other commands of the step may have written to the file before.
+/// Appends as much of the summary as fits. Other commands of the step may have written to the file before.
 pub(super) fn append(file: &Path, report: &Report) -> io::Result<()> {
     let mut file = File::options().create(true).append(true).open(file)?;
     let room = BYTES_MAX.saturating_sub(usize::try_from(file.metadata()?.len()).unwrap_or(BYTES_MAX));
     file.write_all(markdown(report, room).as_bytes())
 }
 
-/// As many whole sections as fit into so many bytes.
+/// Renders as many whole sections as fit into `room` bytes.
 pub(in crate::report) fn markdown(report: &Report, room: usize) -> String {
-    let Outcome { word, why, .. } = &report.outcome;
-    let verdict = if why.is_empty() { (*word).to_owned() } else { format!("{word}: {why}") };
+    let Outcome { word, reason, .. } = &report.outcome;
+    let verdict = if reason.is_empty() { (*word).to_owned() } else { format!("{word}: {reason}") };
     let mut sections = vec![format!("\n## Dacapo {}\n\n", escaped(&verdict))];
     let (mut settled, mut untested) = (Vec::new(), Vec::new());
     for entry in &report.entries {
@@ -45,12 +45,12 @@ pub(in crate::report) fn markdown(report: &Report, room: usize) -> String {
         }
     }
     if !report.campaign.routes.is_empty() {
-        sections.push(folded("Routes", &report.campaign.table_of_routes.text()));
+        sections.push(collapsed("Routes", &report.campaign.route_table.text()));
     }
     let mut text = String::new();
     for section in sections {
-        if text.len() + section.len() + CUT.len() > room {
-            return if text.is_empty() { text } else { text + CUT };
+        if text.len() + section.len() + CUT_NOTICE.len() > room {
+            return if text.is_empty() { text } else { text + CUT_NOTICE };
         }
         text.push_str(&section);
     }
@@ -58,7 +58,7 @@ pub(in crate::report) fn markdown(report: &Report, room: usize) -> String {
 }
 
 fn section(prefix: &str, entry: &Entry) -> String {
-    let diagnosis = entry.diagnosis_of_group();
+    let diagnosis = entry.group_diagnosis();
     let mut parts = vec![format!("### {prefix}{}\n\n", escaped(&title(entry)))];
     parts.extend(diagnosis.title.is_some().then(|| paragraph(&statement(entry))));
     parts.push(table(&diagnosis.comparisons));
@@ -66,7 +66,7 @@ fn section(prefix: &str, entry: &Entry) -> String {
         parts.extend([paragraph(&format!("Look at {suspect}:")), fenced(suspect.source.text.trim())]);
     }
     parts.extend(diagnosis.pattern.as_deref().map(paragraph));
-    parts.extend([list(&notes(entry)), folded("What happened", &entry.text(Form::Story))]);
+    parts.extend([list(&notes(entry)), collapsed("What happened", &entry.text(Form::Story))]);
     parts.concat()
 }
 
@@ -87,18 +87,18 @@ fn list(items: &[String]) -> String {
     items.iter().map(|item| ["* ", &paragraph(item)].concat()).collect()
 }
 
-fn folded(heading: &str, text: &str) -> String {
+fn collapsed(heading: &str, text: &str) -> String {
     format!("<details><summary>{heading}</summary>\n\n{}</details>\n\n", fenced(text))
 }
 
-/// A block of code, whose fence is longer than any in the text.
+/// Renders a code block, whose fence is longer than any run of backticks in the text.
 fn fenced(text: &str) -> String {
     let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or_default();
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}text\n{}\n{fence}\n\n", text.trim_matches('\n'))
 }
 
-/// One line, in which nothing is markup.
+/// Escapes `text` as one line without any markup.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for letter in readable(&text.trim().replace('\n', " ")).chars() {
@@ -128,7 +128,7 @@ mod tests {
         let report = Report::failing_with((0..20).map(|_| Entry::saying(Level::Error, "lost")).collect());
         for room in (0..1_000).step_by(37) {
             let text = markdown(&report, room);
-            assert!(text.len() <= room && (text.is_empty() || text.ends_with(CUT)), "{text}");
+            assert!(text.len() <= room && (text.is_empty() || text.ends_with(CUT_NOTICE)), "{text}");
             assert_eq!(text.matches("###").count(), text.matches("</details>").count());
         }
         assert_eq!(markdown(&report, BYTES_MAX).matches("###").count(), 20);

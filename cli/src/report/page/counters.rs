@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use crate::{
     report::{
         campaign::{Campaign, Property},
-        noun_for,
+        pluralise,
     },
     terminal::{count, grouped},
 };
@@ -15,13 +15,13 @@ pub(super) fn properties(campaign: &Campaign) -> Markup {
     html! {
         div.scroll { table {
             thead { tr { th scope="col" { "Verdict" } th scope="col" { "Property" } th scope="col" .number { "Checks" } } }
-            tbody { @for Property { name, sentence, checks, violations, is_also_broken, accepted } in &campaign.properties { tr {
+            tbody { @for Property { name, sentence, checks, violations, is_also_violated, accepted } in &campaign.properties { tr {
                 td {
                     @if *violations > 0 {
                         a.chip.bad href={ "#of-" (name) } { "violated" }
-                        div.faint.small { "in " (grouped(*violations)) " " (noun_for(*violations as usize, campaign.run_noun())) }
+                        div.faint.small { "in " (grouped(*violations)) " " (pluralise(*violations as usize, campaign.run_noun())) }
                     }
-                    @else if *is_also_broken { a.chip.bad href="#failures" { "violated" } }
+                    @else if *is_also_violated { a.chip.bad href="#failures" { "violated" } }
                     @else if !accepted.is_empty() { a.chip.quiet href="#failures" { "accepted" } }
                     @else if checks.is_some_and(|checks| checks > 0) { span.chip.good { "held" } }
                     @else { span.chip.quiet { "never reached" } }

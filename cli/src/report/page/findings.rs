@@ -1,4 +1,4 @@
-//! The findings of a campaign by state, each with its story, and the search over them.
+//! Renders the findings of a campaign, sorted by state and each with its story, and the search over them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-/// The field of the search, and a choice of the states. The script shows them.
+/// Renders the search field and a filter by state. Both are hidden until the page's script shows them.
 pub(super) fn search(entries: &[&Entry]) -> Markup {
     let mut states: BTreeMap<State, usize> = BTreeMap::new();
     for entry in entries {
@@ -35,14 +35,14 @@ pub(super) fn search(entries: &[&Entry]) -> Markup {
     } }
 }
 
-/// The findings. Within a state, the worst come first.
+/// Renders the findings, sorted by state. Within a state, the most severe come first.
 pub(super) fn section(entries: &[&Entry], campaign: &Campaign) -> Markup {
     let is_alone = entries.iter().filter(|entry| entry.level != Level::Settled).count() == 1;
     let place = if is_alone { Place::Alone } else { Place::AmongOthers };
     let (mut cards, mut properties) = (Vec::new(), BTreeSet::new());
     for entry in entries {
         let card = if entry.level == Level::Settled {
-            settled(entry)
+            settled_card(entry)
         } else {
             failing(entry, &mut properties, campaign, place)
         };
@@ -62,7 +62,7 @@ pub(super) fn chip(state: State) -> Markup {
     html! { span.chip.(colour) { (state.word()) } }
 }
 
-/// Where the card of a failure lies.
+/// Where the card of a failure is on the page.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     Alone,
@@ -71,13 +71,13 @@ enum Place {
     Within,
 }
 
-/// The state that most needs attention.
+/// Returns the state that most needs attention in the entry's group.
 fn state_of_group(entry: &Entry) -> State {
     let unsaved = if entry.level == Level::Violation { State::New } else { State::Undecided };
     entry.group().filter_map(|entry| entry.state).min().unwrap_or(unsaved)
 }
 
-fn settled(entry: &Entry) -> Markup {
+fn settled_card(entry: &Entry) -> Markup {
     let (state, differs) = (state_of_group(entry), entry.identity.as_ref().map(Identity::differs).unwrap_or_default());
     html! { div.card.settled data-searched data-state=(state.word()) {
         (chip(state)) " "
@@ -87,13 +87,14 @@ fn settled(entry: &Entry) -> Markup {
     } }
 }
 
-/// One bug with all its seeds, or a failure that is no violation. The table of properties leads to the first of each.
+/// Renders one bug with all its seeds, or a failure that is not a violation. The first card of each property gets the
+/// anchor to which the table of properties links. `properties` holds those that have one already.
 fn failing<'a>(entry: &'a Entry, properties: &mut BTreeSet<&'a str>, campaign: &Campaign, place: Place) -> Markup {
-    let (state, diagnosis, violation) = (state_of_group(entry), entry.diagnosis_of_group(), entry.violation.as_deref());
+    let (state, diagnosis, violation) = (state_of_group(entry), entry.group_diagnosis(), entry.violation.as_deref());
     let anchor = properties.insert(&entry.property).then(|| format!("of-{}", entry.property));
-    let command = violation.and_then(|it| it.repeat_elsewhere.as_ref()).or(entry.repeat.as_ref());
+    let command = violation.and_then(|it| it.repeat_elsewhere.as_ref()).or(entry.repeat_command.as_ref());
     let address = format!("{}.html", entry.id.as_deref().unwrap_or_default());
-    let run = if campaign.kind == Kind::Services { None } else { violation.and_then(recorded) };
+    let run = if campaign.kind == Kind::Services { None } else { violation.and_then(load_recording) };
     html! {
         details.card.bad.failure id=[entry.id.as_ref()] open[place == Place::Alone] data-searched[place != Place::Within] data-state=(state.word()) {
             summary id=[anchor] {
@@ -129,18 +130,18 @@ fn failing<'a>(entry: &'a Entry, properties: &mut BTreeSet<&'a str>, campaign: &
     }
 }
 
-/// The recorded run of a bug.
-fn recorded(violation: &Violation) -> Option<(Run, Detail)> {
+/// Loads the recorded run of a bug.
+fn load_recording(violation: &Violation) -> Option<(Run, Detail)> {
     let run = Run::open(&violation.picture.as_ref()?.1).ok().filter(|run| run.manifest.violation.is_some())?;
     let detail = Detail::of(&run);
     Some((run, detail))
 }
 
-/// The seeds that found a bug, and its plan unless that is a trial, which its story tells.
+/// Renders the seeds that found a bug, and its plan. The plan of a trial is left out, because its story describes it.
 fn plan(Violation { bug, seeds, finding, .. }: &Violation, campaign: &Campaign) -> Markup {
     let Some(bug) = bug else { return Markup::default() };
     html! {
-        @if campaign.has_pages_of_seeds && !seeds.is_empty() { p.faint {
+        @if campaign.has_seed_pages && !seeds.is_empty() { p.faint {
             "Found by "
             @for (index, seed) in seeds.iter().enumerate() {
                 @if index > 0 { ", " } a href={ "seed-" (seed) ".html" } { (campaign.run_noun()) " " (seed) }

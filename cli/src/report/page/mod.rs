@@ -1,6 +1,6 @@
-//! A campaign on one page, which opens without a server: its findings, its routes, and what it has not tested.
+//! Renders a campaign as one static HTML page: its findings, its routes, and what it has not tested.
 //!
-//! Each part with `data-searched` is shown only while it contains what is searched for.
+//! An element with `data-searched` is shown only if it contains the search text.
 
 mod counters;
 mod findings;
@@ -21,16 +21,16 @@ use maud::{Markup, html};
 use super::{Entry, Level, Outcome, Report, campaign::Campaign, text::Form};
 use crate::provenance::Provenance;
 
-/// Its name in the report's directory.
+/// The page's file name in the report's directory.
 pub(crate) const FILE: &str = "index.html";
 
-/// Writes it into a directory that has the pages of its bugs.
+/// Writes the page into `directory`, which holds the pages of the campaign's bugs.
 pub(crate) fn write(directory: &Path, report: &Report) -> anyhow::Result<PathBuf> {
     write_page(directory, &document(report))
 }
 
 pub(super) fn document(report: &Report) -> String {
-    let Report { outcome: Outcome { word, why, .. }, campaign, entries } = report;
+    let Report { outcome: Outcome { word, reason, .. }, campaign, entries } = report;
     let (mut found, mut warned, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
     for entry in entries {
         match entry.level {
@@ -50,14 +50,14 @@ pub(super) fn document(report: &Report) -> String {
         ("faults", "Faults", !has_test),
         ("unreached", "Never reached", !has_test),
     ];
-    let parts: Vec<_> = parts.into_iter().filter_map(|(id, name, is_there)| is_there.then_some((id, name))).collect();
+    let parts: Vec<_> = parts.into_iter().filter_map(|(id, name, is_shown)| is_shown.then_some((id, name))).collect();
     let body = html! { div.campaign {
         p.crumbs {
             "Campaign of " (campaign.subject)
             @if !has_test { ", profile " (campaign.profile) }
             @if let Some(bug) = &campaign.planted_bug { ", planted bug " (bug) }
         }
-        h1 { (word) ": " span.faint { (with_code(why)) } }
+        h1 { (word) ": " span.faint { (with_code(reason)) } }
         @if let Some(code) = &campaign.provenance { (origin(campaign.began.as_deref(), code)) }
         dl.figures { @for (name, value) in &campaign.figures { (figure(name, value)) } }
         @if has_test || !found.is_empty() { (findings::search(&found)) }
@@ -91,13 +91,13 @@ fn warnings(entries: &[&Entry]) -> Markup {
 fn untested(entries: &[&Entry], campaign: &Campaign) -> Markup {
     html! {
         h2 #untested { "Not tested, and why" }
-        @if entries.is_empty() && campaign.left_aside.is_empty() { p.empty { "Every route had its trials." } }
+        @if entries.is_empty() && campaign.ignored.is_empty() { p.empty { "Every route had its trials." } }
         dl.reasons {
             @for entry in entries {
                 dt { @if entry.level == Level::Gap { "Warning" } @else { "Not tested" } }
                 dd { (with_evidence(&entry.message())) @if let Some(advice) = entry.advice { p.faint { "To do: " (with_code(advice)) } } }
             }
-            @for (heading, text) in &campaign.left_aside { dt { (heading) } dd { (with_evidence(text)) } }
+            @for (heading, text) in &campaign.ignored { dt { (heading) } dd { (with_evidence(text)) } }
         }
         @if !campaign.learned.is_empty() { details.twin {
             summary { "What else was learned from the test" }
@@ -106,13 +106,13 @@ fn untested(entries: &[&Entry], campaign: &Campaign) -> Markup {
     }
 }
 
-/// A sentence, and the lines after it as they were printed.
+/// Renders the first line of `text` as a sentence, and any further lines as preformatted text.
 fn with_evidence(text: &str) -> Markup {
     let Some((sentence, evidence)) = text.split_once('\n') else { return with_code(text) };
     html! { (with_code(sentence)) pre.payload { (evidence) } }
 }
 
-/// When a campaign began, and on which code. The date is in RFC 3339.
+/// Renders when a campaign began, and on which code. `began` is in RFC 3339.
 fn origin(began: Option<&str>, provenance: &Provenance) -> Markup {
     let in_words = |date: &str| date.split('.').next().unwrap_or(date).replace('T', " ");
     html! { p.faint {

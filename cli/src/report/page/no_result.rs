@@ -1,4 +1,4 @@
-//! The page of a campaign that has no result. It is written first, so that no earlier page stands for a campaign that dies.
+//! The page of a campaign without a result. It is written first, so that a campaign that dies leaves no outdated page.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use maud::html;
 use super::{origin, write_page};
 use crate::{provenance::Provenance, secrets::masked_error};
 
-/// Without an error, it says that the campaign has not ended.
+/// Writes a page that shows `error`, or else says that the campaign has not ended. `began` is its date and its code.
 pub(crate) fn write(
     directory: &Path,
     began: Option<(&str, &Provenance)>,

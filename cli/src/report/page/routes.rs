@@ -1,4 +1,4 @@
-//! The routes of a test by kinds of trials.
+//! Renders the table of a test's routes, with a column for each kind of trial.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ pub(super) fn table(report: &Report) -> Markup {
     } }
 }
 
-/// The sums of the requests or the rivals, which open to show what has become of each.
+/// Renders the totals of the requests or the rivals, which expand to show what happened to each.
 fn account(title: &str, account: &Account) -> Markup {
     html! { details.twin {
         summary { (title) ", " (account.sums()) }
@@ -65,7 +65,7 @@ fn has_tested(row: &Route, kind: TrialKind) -> bool {
     row.is_tested && (row.shortfall.is_none() || !matches!(kind, TrialKind::Hold | TrialKind::Timing))
 }
 
-/// Links to what was found in a route.
+/// Renders links to the findings and warnings of a route.
 fn found_in(row: &Route, report: &Report) -> Markup {
     let mut found = Vec::new();
     for first in &report.entries {
