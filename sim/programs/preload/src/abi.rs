@@ -1,5 +1,5 @@
-//! Numbers and layouts of Linux, for the two processors that are supported. The loaded library depends on nothing, so
-//! they stand here; a test compares each with the crate `libc`.
+//! Linux's constants and structure layouts for the two supported processors. They are defined here because the loaded
+//! library has no dependencies. A test compares each with the crate `libc`.
 
 pub mod nr;
 
@@ -67,37 +67,37 @@ pub mod errno {
     }
 }
 
-/// Seconds and nanoseconds.
+/// C's `timespec`.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Timespec {
     /// Whole seconds.
     pub seconds: i64,
-    /// The rest.
+    /// The fraction of a second.
     pub nanoseconds: i64,
 }
 
 impl Timespec {
-    /// From a count of nanoseconds.
+    /// Converts from nanoseconds.
     pub const fn of_ns(ns: i64) -> Self {
         Self { seconds: ns.div_euclid(1_000_000_000), nanoseconds: ns.rem_euclid(1_000_000_000) }
     }
 
-    /// As a count of nanoseconds; far futures are the last one that can be counted.
+    /// Converts to nanoseconds, saturating on overflow.
     pub const fn ns(self) -> i64 {
         self.seconds.saturating_mul(1_000_000_000).saturating_add(self.nanoseconds)
     }
 }
 
-/// What `poll` is asked about a file descriptor.
+/// C's `pollfd`.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PollFd {
-    /// Which.
+    /// The file descriptor.
     pub fd: i32,
-    /// What is waited for.
+    /// The events to wait for.
     pub events: i16,
-    /// What there is.
+    /// The events that have occurred.
     pub revents: i16,
 }
 
@@ -106,7 +106,7 @@ pub const POLLIN: i16 = 1;
 /// Something can be written.
 pub const POLLOUT: i16 = 4;
 
-/// A part of what is read or written.
+/// C's `iovec`: one buffer of a vectored read or write.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
 pub struct IoVec {
@@ -116,7 +116,7 @@ pub struct IoVec {
     pub len: usize,
 }
 
-/// A message with its address and what travels beside it.
+/// C's `msghdr`: a message with its address and ancillary data.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
 pub struct MsgHdr {
@@ -124,11 +124,11 @@ pub struct MsgHdr {
     pub name: *mut u8,
     /// Its length.
     pub name_len: u32,
-    /// The parts.
+    /// The buffers.
     pub iov: *mut IoVec,
-    /// How many.
+    /// The number of buffers.
     pub iov_len: usize,
-    /// What travels beside it.
+    /// The ancillary data.
     pub control: *mut u8,
     /// Its length.
     pub control_len: usize,
@@ -136,7 +136,7 @@ pub struct MsgHdr {
     pub flags: i32,
 }
 
-/// One of several messages, and how much of it was sent or received.
+/// C's `mmsghdr`: one of several messages, and how much of it was sent or received.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
 pub struct MMsgHdr {
@@ -146,11 +146,11 @@ pub struct MMsgHdr {
     pub count: u32,
 }
 
-/// A file descriptor that travels beside a message.
+/// Ancillary data that passes one file descriptor: a `cmsghdr` and its payload.
 #[repr(C)]
 #[derive(Debug, Clone, Copy)]
 pub struct ControlFd {
-    /// The length of all this without what fills it up.
+    /// The length of this structure without the padding.
     pub len: usize,
     /// `SOL_SOCKET`.
     pub level: i32,
@@ -158,11 +158,11 @@ pub struct ControlFd {
     pub kind: i32,
     /// The file descriptor.
     pub fd: i32,
-    /// Fills it up.
+    /// Padding.
     pub rest: i32,
 }
 
-/// An address of IPv4; ports and addresses are in network order.
+/// C's `sockaddr_in`. The port and the address are in network byte order.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SockAddrIn {
@@ -172,11 +172,11 @@ pub struct SockAddrIn {
     pub port: u16,
     /// The address.
     pub address: u32,
-    /// Fills it up.
+    /// Padding.
     pub rest: [u8; 8],
 }
 
-/// An address of IPv6.
+/// C's `sockaddr_in6`.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SockAddrIn6 {

@@ -1,4 +1,4 @@
-//! Addresses of sockets, as programs write and read them.
+//! Converts between the `sockaddr` structures of programs and the simulation's addresses, which are all IPv4.
 
 use crate::{
     abi::{self, SockAddrIn, SockAddrIn6, errno},
@@ -6,38 +6,38 @@ use crate::{
     shared_page::{LONG, SHORT},
 };
 
-/// An address that a program names.
+/// A socket address that a program has passed.
 #[derive(Debug, Clone, Copy)]
 pub struct Named {
-    /// As a number of IPv4, and the port.
+    /// The IPv4 address and the port.
     pub place: [u32; 2],
-    /// [`SHORT`] or [`LONG`].
+    /// The address family: [`SHORT`] for IPv4, or [`LONG`] for IPv6.
     pub families: u32,
 }
 
-/// What a program has written to an address.
+/// Parses a program's `sockaddr`. An IPv6 address must be `::`, `::1` or IPv4-mapped. The error is a negated `errno`.
 ///
 /// # Safety
 /// `address` is null or points to `length` readable bytes.
 pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
-    const SHORT_BYTES: usize = size_of::<SockAddrIn>();
-    if address == 0 || length < SHORT_BYTES {
+    const IPV4_BYTES: usize = size_of::<SockAddrIn>();
+    if address == 0 || length < IPV4_BYTES {
         return Err(failed(errno::EINVAL));
     }
     // SAFETY: `address` is not null and the caller guarantees `length` readable bytes, which cover a `SockAddrIn`. Of a
     // `SockAddrIn6` only the fields before `scope` are read, which the arm's guard has found to be within `length`.
     unsafe {
-        let short = (address as *const SockAddrIn).read_unaligned();
-        match i32::from(short.family) {
+        let v4 = (address as *const SockAddrIn).read_unaligned();
+        match i32::from(v4.family) {
             abi::AF_INET => {
-                let place = [u32::from_be(short.address), u32::from(u16::from_be(short.port))];
+                let place = [u32::from_be(v4.address), u32::from(u16::from_be(v4.port))];
                 Ok(Named { place, families: SHORT })
             }
             abi::AF_INET6 if length >= size_of::<SockAddrIn6>() - 4 => {
-                let long = ((address + core::mem::offset_of!(SockAddrIn6, address)) as *const [u8; 16]).read();
+                let v6_octets = ((address + core::mem::offset_of!(SockAddrIn6, address)) as *const [u8; 16]).read();
                 // Both families have the port in the same place.
-                let port = u32::from(u16::from_be(short.port));
-                let (address, families) = match long {
+                let port = u32::from(u16::from_be(v4.port));
+                let (address, families) = match v6_octets {
                     [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, last @ (0 | 1)] => {
                         (if last == 0 { 0 } else { LOOPBACK }, LONG)
                     }
@@ -51,15 +51,15 @@ pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
     }
 }
 
-/// The host itself.
+/// `127.0.0.1`
 pub const LOOPBACK: u32 = 0x7f00_0001;
 
-/// Whether an address is the host itself, whatever it is called there.
+/// Whether an address means the local host: `0.0.0.0`, or any in `127.0.0.0/8`.
 pub const fn is_loopback(address: u32) -> bool {
     address == 0 || address >> 24 == 127
 }
 
-/// An address as one of IPv6, whether it is one by itself or not.
+/// Converts an address to IPv6: `::`, `::1` (a loopback address, unless `families` is IPv4 only), or an IPv4-mapped one.
 pub const fn as_long(address: u32, families: u32) -> [u8; 16] {
     let [a, b, c, d] = address.to_be_bytes();
     match (address, a) {
@@ -69,7 +69,7 @@ pub const fn as_long(address: u32, families: u32) -> [u8; 16] {
     }
 }
 
-/// Writes an address as the domain of a socket has it.
+/// Writes a `sockaddr` of the family `domain` to `to`, truncated if need be, and its full size to `length`.
 ///
 /// # Safety
 /// Unless one of them is null, `length` points to an aligned, writable `u32`, and `to` to as many writable bytes as
@@ -79,25 +79,24 @@ pub unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, t
         return;
     }
     let port = (port as u16).to_be();
-    let short = SockAddrIn { family: abi::AF_INET as u16, port, address: address.to_be(), rest: [0; 8] };
-    let long =
-        SockAddrIn6 { family: abi::AF_INET6 as u16, port, flow: 0, address: as_long(address, families), scope: 0 };
-    let is_long = domain == abi::AF_INET6 as u32;
-    let (bytes, size) = if is_long {
-        ((&raw const long).cast::<u8>(), size_of::<SockAddrIn6>())
+    let v4 = SockAddrIn { family: abi::AF_INET as u16, port, address: address.to_be(), rest: [0; 8] };
+    let v6 = SockAddrIn6 { family: abi::AF_INET6 as u16, port, flow: 0, address: as_long(address, families), scope: 0 };
+    let is_v6 = domain == abi::AF_INET6 as u32;
+    let (bytes, size) = if is_v6 {
+        ((&raw const v6).cast::<u8>(), size_of::<SockAddrIn6>())
     } else {
-        ((&raw const short).cast::<u8>(), size_of::<SockAddrIn>())
+        ((&raw const v4).cast::<u8>(), size_of::<SockAddrIn>())
     };
     // SAFETY: neither pointer is null, so the caller guarantees a `u32` at `length` and that many writable bytes at
     // `to`. The copy takes no more than that, and no more than the local address has.
     unsafe {
-        let room = length as *mut u32;
-        core::ptr::copy_nonoverlapping(bytes, to as *mut u8, size.min(*room as usize));
-        *room = size as u32;
+        let capacity = length as *mut u32;
+        core::ptr::copy_nonoverlapping(bytes, to as *mut u8, size.min(*capacity as usize));
+        *capacity = size as u32;
     }
 }
 
-/// Whether an address means several hosts at once.
+/// Whether an address is a multicast or broadcast address: `224.0.0.0` or above.
 pub const fn is_group(address: u32) -> bool {
     address >> 28 >= 14
 }

@@ -1,4 +1,5 @@
-//! `getaddrinfo`, with the flags and errors of glibc's. It runs among the exports, and asks the core for [`names`](crate::names).
+//! `getaddrinfo`, with glibc's flags and errors. It runs in the copy of this library that exports C functions, and asks
+//! the other copy, the *core* (see `gate`), to look up [`names`](crate::names).
 
 use core::{
     ffi::{CStr, c_char, c_int},
@@ -28,7 +29,7 @@ const AI_V4MAPPED: c_int = 8;
 const AI_ALL: c_int = 0x10;
 const AI_ADDRCONFIG: c_int = 0x20;
 const AI_NUMERICSERV: c_int = 0x400;
-/// These, and four for international names, which no host has.
+/// The flags above, and four for internationalised names, which no simulated host has.
 const KNOWN_FLAGS: c_int = 0x7ff;
 
 const SOCK_RAW: c_int = 3;
@@ -36,7 +37,7 @@ const SOCK_RAW: c_int = 3;
 /// The most addresses that are returned for a name.
 const ADDRESSES_MAX: usize = 32;
 
-/// One result of `getaddrinfo`, with its address behind it.
+/// One result of `getaddrinfo`: an `addrinfo`, followed by the storage for its address.
 #[repr(C)]
 pub struct Found {
     hints: Hints,
@@ -64,7 +65,7 @@ impl Hints {
         self.flags & flags == flags
     }
 
-    /// Returns an address in the family that is asked for, if it can be had there.
+    /// Converts an address to the requested family. Returns `None` if it has no form in that family.
     fn convert(self, address: IpAddr) -> Option<IpAddr> {
         match (address, self.family) {
             (IpAddr::V4(address), AF_INET6) => self.has(AI_V4MAPPED).then(|| address.to_ipv6_mapped().into()),
@@ -90,7 +91,7 @@ pub unsafe fn resolve(
     unsafe {
         let text = |text: *const c_char| (!text.is_null()).then(|| CStr::from_ptr(text)).filter(|text| *text != c"*");
         let hints = hints.cast::<Hints>().as_ref().map_or(Hints::DEFAULT, |hints| *hints);
-        results(text(name), text(service), hints).map(|first| *out = first).err().unwrap_or(0)
+        build_results(text(name), text(service), hints).map(|first| *out = first).err().unwrap_or(0)
     }
 }
 
@@ -112,7 +113,7 @@ pub unsafe fn release(mut found: *mut Found) {
     }
 }
 
-fn results(name: Option<&CStr>, service: Option<&CStr>, hints: Hints) -> Result<*mut Found, c_int> {
+fn build_results(name: Option<&CStr>, service: Option<&CStr>, hints: Hints) -> Result<*mut Found, c_int> {
     if name.is_none() && service.is_none() {
         return Err(EAI_NONAME);
     }
@@ -122,9 +123,9 @@ fn results(name: Option<&CStr>, service: Option<&CStr>, hints: Hints) -> Result<
     if !matches!(hints.family, 0 | AF_INET | AF_INET6) {
         return Err(EAI_FAMILY);
     }
-    let sockets = sockets(service.filter(|service| !service.is_empty()), hints)?;
+    let sockets = socket_types(service.filter(|service| !service.is_empty()), hints)?;
     let mut first: *mut Found = null_mut();
-    for address in addresses(name, hints)?.into_iter().flatten().rev() {
+    for address in resolve_addresses(name, hints)?.into_iter().flatten().rev() {
         for (hints, port) in sockets.into_iter().flatten().rev() {
             // SAFETY: the block is null or new and zeroed, which is a valid `Found`.
             let Some(found) = (unsafe { libc::allocate::<Found>().as_mut() }) else {
@@ -133,7 +134,7 @@ fn results(name: Option<&CStr>, service: Option<&CStr>, hints: Hints) -> Result<
                 return Err(EAI_MEMORY);
             };
             (found.hints, found.next) = (hints, first);
-            fill(found, address, port);
+            set_address(found, address, port);
             first = found;
         }
     }
@@ -145,8 +146,8 @@ fn results(name: Option<&CStr>, service: Option<&CStr>, hints: Hints) -> Result<
     Ok(first)
 }
 
-/// Returns the kinds of sockets that are asked for and have this service, each with its port.
-fn sockets(service: Option<&CStr>, hints: Hints) -> Result<[Option<(Hints, u16)>; 2], c_int> {
+/// Returns the requested socket types (TCP, UDP or raw) for which the service exists, each with its port.
+fn socket_types(service: Option<&CStr>, hints: Hints) -> Result<[Option<(Hints, u16)>; 2], c_int> {
     let number = service.map_or(Some(0), |service| service.to_str().ok()?.parse::<u32>().ok());
     if number.is_none() && hints.has(AI_NUMERICSERV) {
         return Err(EAI_NONAME);
@@ -172,13 +173,13 @@ fn sockets(service: Option<&CStr>, hints: Hints) -> Result<[Option<(Hints, u16)>
     if sockets.iter().any(Option::is_some) { Ok(sockets) } else { Err(error) }
 }
 
-fn addresses(name: Option<&CStr>, mut hints: Hints) -> Result<[Option<IpAddr>; ADDRESSES_MAX], c_int> {
+fn resolve_addresses(name: Option<&CStr>, mut hints: Hints) -> Result<[Option<IpAddr>; ADDRESSES_MAX], c_int> {
     let mut all = [None; ADDRESSES_MAX];
-    if let Some(address) = name.and_then(numeric) {
+    if let Some(address) = name.and_then(parse_numeric) {
         all[0] = Some(hints.convert(address).ok_or(EAI_ADDRFAMILY)?);
         return Ok(all);
     }
-    // A host's only address of IPv6 is that of its loopback, which does not count as configured.
+    // A host's only IPv6 address is `::1`, which does not count as configured.
     if hints.has(AI_ADDRCONFIG) {
         hints.family = if hints.family == AF_INET6 { return Err(EAI_NONAME) } else { AF_INET };
     }
@@ -208,17 +209,17 @@ fn addresses(name: Option<&CStr>, mut hints: Hints) -> Result<[Option<IpAddr>; A
     Ok(all)
 }
 
-/// Reads an address. The zone of one of IPv6 is dropped.
-fn numeric(name: &CStr) -> Option<IpAddr> {
+/// Parses a numeric address. The zone of an IPv6 address is dropped.
+fn parse_numeric(name: &CStr) -> Option<IpAddr> {
     match name.to_str().ok()? {
         "[::1]" => Some(Ipv6Addr::LOCALHOST.into()),
         text if text.contains(':') => text.split('%').next()?.parse().ok().map(IpAddr::V6),
         text if text.bytes().any(|byte| byte.is_ascii_whitespace()) => None,
-        _ => libc::address_of(name).map(IpAddr::from),
+        _ => libc::parse_ipv4(name).map(IpAddr::from),
     }
 }
 
-fn fill(found: &mut Found, address: IpAddr, port: u16) {
+fn set_address(found: &mut Found, address: IpAddr, port: u16) {
     let port = port.to_be();
     match address {
         IpAddr::V6(address) => {

@@ -1,28 +1,29 @@
-//! A host that only sleeps and wakes moves its clock by itself, up to its *horizon*: the earliest time at which anything can
-//! reach it. Before it does what others could see, it waits until the run's time is its own.
+//! Lets an idle host run ahead of the run's clock. A host that only sleeps and wakes advances its own clock up to its
+//! *horizon*: the earliest time at which anything can reach it. Before it does something that other hosts could see, it
+//! waits until the run's clock has caught up.
 
 use core::sync::atomic::Ordering::Relaxed;
 
 use crate::{life::Life, turn_cell::TurnCell};
 
-/// See the module.
+/// The state of running ahead.
 #[repr(C)]
 pub(crate) struct Ahead {
     horizon_ns: TurnCell<u64>,
-    /// The page has a later time than the run.
-    is_on: TurnCell<bool>,
-    /// The running thread waits for the run, in the middle of its turn.
-    awaits_run: TurnCell<bool>,
+    /// The host's clock, in the shared page, is ahead of the run's.
+    is_active: TurnCell<bool>,
+    /// The running thread has suspended its turn, and waits for the supervisor.
+    is_suspended: TurnCell<bool>,
 }
 
 impl Life {
-    /// A turn begins at this time, and nothing reaches the host before `horizon_ns`. Returns whether a process runs.
+    /// Begins a turn at `now_ns`. Nothing reaches the host before `horizon_ns`. Returns whether a process runs.
     pub fn begin_turn(&self, now_ns: u64, horizon_ns: u64) -> bool {
         debug_assert!(now_ns >= self.page.now_ns.load(Relaxed), "something has reached a host before its horizon");
         self.page.now_ns.fetch_max(now_ns, Relaxed);
         self.ahead.horizon_ns.set(horizon_ns);
-        self.ahead.is_on.set(false);
-        if self.ahead.awaits_run.replace(false) {
+        self.ahead.is_active.set(false);
+        if self.ahead.is_suspended.replace(false) {
             self.runner().wake();
             return true;
         }
@@ -30,35 +31,35 @@ impl Life {
         self.pass_turn()
     }
 
-    /// All processes wait. Returns whether the clock has moved to when the first of them wakes.
-    pub(crate) fn runs_ahead(&self) -> bool {
+    /// Called when all processes wait. Advances the clock to the earliest wake-up if allowed, and returns whether it did.
+    pub(crate) fn try_run_ahead(&self) -> bool {
         let wake_ns = self.page.wake_ns.load(Relaxed);
         if wake_ns <= self.page.now_ns.load(Relaxed) {
-            // Whoever else runs at this instant is to come first.
+            // Other hosts that run at this instant must come first.
             self.await_run();
             return false;
         }
         let is_quiet = self.page.active.load(Relaxed) == 0 && !self.has_mapped.get() && !self.has_synced.get();
-        let may = is_quiet && wake_ns < self.ahead.horizon_ns.get();
-        if may {
-            self.ahead.is_on.set(true);
+        let may_run_ahead = is_quiet && wake_ns < self.ahead.horizon_ns.get();
+        if may_run_ahead {
+            self.ahead.is_active.set(true);
             self.page.now_ns.store(wake_ns, Relaxed);
             self.hear_supervisor();
         }
-        may
+        may_run_ahead
     }
 
-    /// Waits until the run has the host's time.
+    /// If the host has run ahead, waits until the run's clock has caught up.
     pub(crate) fn await_run(&self) {
-        if self.ahead.is_on.get() {
+        if self.ahead.is_active.get() {
             self.suspend_turn();
         }
     }
 
-    /// Lets the supervisor work. The next turn goes on from here.
+    /// Passes control to the supervisor in the middle of a turn. The next turn continues from here.
     pub(crate) fn suspend_turn(&self) {
         let runner = self.runner();
-        self.ahead.awaits_run.set(true);
+        self.ahead.is_suspended.set(true);
         self.page.wake_ns.store(self.page.now_ns.load(Relaxed), Relaxed);
         self.wake_supervisor();
         runner.sleep();

@@ -1,5 +1,6 @@
-//! A life that a person attends: it reports crashes while the process is still there, lets pdb read their commands, and lends
-//! their terminal to a command. The program can tell none of this, unless it enters pdb.
+//! Interactive debugging of a host, which is then *attended*. A crash is reported while the process still exists, pdb can read
+//! the user's input, and a *command* that the user starts on the host gets the real terminal.
+//! The program notices none of this, unless it enters pdb.
 
 use crate::{
     abi::{self, errno, nr},
@@ -29,30 +30,31 @@ pub enum Pause {
     Prompt,
 }
 
-/// The part of a life that this module keeps.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(crate) struct AttendanceState {
-    /// The real process whose children may attach a debugger; 0 if nobody attends.
+    /// The id of the real process whose children may attach a debugger; 0 if the host is not attended.
     console: TurnCell<u32>,
     pause: TurnCell<Pause>,
+    /// The line that the user has typed for pdb.
     line: TurnText<LINE_BYTES_MAX>,
-    /// The number of the latest command's first process; 0 before any.
-    command: TurnCell<i32>,
-    /// Its status as `wait` tells it, plus one; 0 while it runs.
+    /// The simulated id of the latest command's first process; 0 before the first command.
+    command_pid: TurnCell<i32>,
+    /// The command's `wait` status plus one; 0 while it runs.
     status: TurnCell<i32>,
     /// The process group that has the terminal.
     foreground: TurnCell<i32>,
-    /// The process that waits for nothing but its standard input.
+    /// The id of the command's process that waits only for its standard input; 0 if there is none.
     reader: TurnCell<i32>,
 }
 
 impl Life {
-    /// A person attends this life through that real process.
+    /// Marks the host as attended. `console` is the id of the real process whose children may attach a debugger.
     pub fn attend(&self, console: u32) {
         self.attended.console.set(console);
     }
 
-    /// Returns why the last turn is not over.
+    /// Returns why the last turn was suspended, and clears the reason.
     pub fn take_pause(&self) -> Pause {
         self.attended.pause.replace(Pause::None)
     }
@@ -62,36 +64,36 @@ impl Life {
         self.attended.line.set(line);
     }
 
-    /// The process that the supervisor has just started is a person's command.
+    /// Marks the process that the supervisor has just started as the user's command.
     pub fn begin_command(&self) {
         let (attended, member) = (&self.attended, self.runner());
         member.is_added.set(true);
-        attended.command.set(member.number.get());
+        attended.command_pid.set(member.number.get());
         attended.foreground.set(member.group.get());
         attended.status.set(0);
     }
 
-    /// Returns the command's status as `wait` tells it, once it has ended.
+    /// Returns the command's `wait` status, once it has ended.
     pub fn command_status(&self) -> Option<i32> {
         Some(self.attended.status.get() - 1).filter(|status| *status >= 0)
     }
 
-    /// Makes the command look whether its real input and output are ready.
+    /// Makes the command check whether its real input and output are ready.
     pub fn poll_command(&self) {
-        self.of_command().for_each(|member| member.notify(news::FILES));
+        self.command_members().for_each(|member| member.notify(news::FILES));
     }
 
     /// Sends what Ctrl-C sends.
     pub fn interrupt_command(&self) {
         const SIGINT: i32 = 2;
-        let foreground = self.of_command().filter(|member| member.group.get() == self.attended.foreground.get());
+        let foreground = self.command_members().filter(|member| member.group.get() == self.attended.foreground.get());
         foreground.for_each(|member| signals::post(member, SIGINT, Origin::default()));
     }
 
     /// Whether one process of the command waits for input, and all others for their children.
     pub fn command_awaits_input(&self) -> bool {
-        let has_child = |number| self.of_command().any(|child| child.parent.get() == number);
-        self.of_command().map(|it| it.number.get()).all(|it| it == self.attended.reader.get() || has_child(it))
+        let has_child = |number| self.command_members().any(|child| child.parent.get() == number);
+        self.command_members().map(|it| it.number.get()).all(|it| it == self.attended.reader.get() || has_child(it))
     }
 
     /// Stops the host's own program for good.
@@ -99,12 +101,12 @@ impl Life {
         self.living().filter(|member| !member.is_added.get()).for_each(|member| member.is_stopped.set(true));
     }
 
-    fn of_command(&self) -> impl Iterator<Item = &Member> {
-        self.living().filter(|member| self.is_of_command(member))
+    fn command_members(&self) -> impl Iterator<Item = &Member> {
+        self.living().filter(|member| self.belongs_to_command(member))
     }
 
-    fn is_of_command(&self, member: &Member) -> bool {
-        member.is_added.get() && (1..=member.number.get()).contains(&self.attended.command.get())
+    fn belongs_to_command(&self, member: &Member) -> bool {
+        member.is_added.get() && (1..=member.number.get()).contains(&self.attended.command_pid.get())
     }
 }
 
@@ -112,9 +114,9 @@ pub(crate) fn is_on() -> bool {
     life().attended.console.get() != 0
 }
 
-/// Whether this process belongs to a person's command.
+/// Whether this process belongs to the user's command.
 pub(crate) fn is_command() -> bool {
-    life().is_of_command(own())
+    life().belongs_to_command(own())
 }
 
 /// `PR_SET_PTRACER`
@@ -128,9 +130,9 @@ pub(crate) fn allow_debugger() {
     }
 }
 
-/// This process is about to end with that status.
-pub(crate) fn ends(status: i32) {
-    if own().number.get() == life().attended.command.get() {
+/// Called before this process exits: records a command's status, or pauses on a crash of an attended program.
+pub(crate) fn on_exit(status: i32) {
+    if own().number.get() == life().attended.command_pid.get() {
         life().attended.status.set(status + 1);
     } else if is_on() && is_crash(status) && !own().is_added.get() {
         crashes();
@@ -147,14 +149,14 @@ pub(crate) extern "C" fn crashes() {
     pause(Pause::Crash);
 }
 
-fn pause(why: Pause) {
+fn pause(reason: Pause) {
     life().await_run();
-    life().attended.pause.set(why);
+    life().attended.pause.set(reason);
     life().suspend_turn();
 }
 
-/// Runs `wait`. If that is a command's wait for input alone, the supervisor stops the clock meanwhile.
-pub(crate) fn reading<T>(is_for_input: bool, wait: impl FnOnce() -> T) -> T {
+/// Runs `wait`. If it is a command that waits only for input, the supervisor stops the clock meanwhile.
+pub(crate) fn mark_reader<T>(is_for_input: bool, wait: impl FnOnce() -> T) -> T {
     let reader = (is_for_input && is_command()).then(|| &life().attended.reader);
     reader.inspect(|reader| reader.set(own().number.get()));
     let result = wait();
@@ -162,23 +164,23 @@ pub(crate) fn reading<T>(is_for_input: bool, wait: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Answers the write of pdb's prompt, and the read that follows it. Every other read of the standard input finds its end, as
-/// in a campaign. The prompt is kept out of the output, where it would stand before the program's next line.
+/// Handles the write of pdb's prompt, and the read that follows it. Every other read of the standard input gets end-of-file,
+/// as in a campaign. The prompt is kept out of the output, where it would precede the program's next line.
 ///
 /// # Safety
 /// As for [`calls::answer`](crate::calls::answer).
-pub(crate) unsafe fn of_pdb(number: usize, [fd, base, length, ..]: Arguments) -> Option<isize> {
-    static PROMPTS: TurnCell<u32> = TurnCell::new(0);
+pub(crate) unsafe fn serve_pdb(number: usize, [fd, base, length, ..]: Arguments) -> Option<isize> {
+    static PENDING_PROMPTS: TurnCell<u32> = TurnCell::new(0);
     match (number, fd as i32) {
         (nr::WRITE, fd @ (1 | 2)) if length > 0 => {
             // SAFETY: the caller guarantees the bytes.
             let bytes = unsafe { core::slice::from_raw_parts(base as *const u8, length) };
             raw::write(fd, bytes.strip_suffix(PDB_PROMPT.as_bytes()).filter(|_| output::is_open_as(fd))?);
-            PROMPTS.change(|prompts| prompts + 1);
+            PENDING_PROMPTS.change(|prompts| prompts + 1);
             Some(length as isize)
         }
-        (nr::READ, 0) if PROMPTS.get() > 0 => {
-            PROMPTS.change(|prompts| prompts - 1);
+        (nr::READ, 0) if PENDING_PROMPTS.get() > 0 => {
+            PENDING_PROMPTS.change(|prompts| prompts - 1);
             pause(Pause::Prompt);
             let line = life().attended.line.get();
             let count = line.len().min(length);
@@ -190,22 +192,22 @@ pub(crate) unsafe fn of_pdb(number: usize, [fd, base, length, ..]: Arguments) ->
     }
 }
 
-/// An `ioctl` of terminals, made by a command. The terminal is real, and process groups are simulated.
+/// Handles a command's terminal `ioctl`. The terminal is real, but process groups are simulated.
 ///
 /// # Safety
 /// `place` is valid for the structure of the command.
-pub(crate) unsafe fn of_terminal(fd: i32, command: u32, place: usize) -> isize {
+pub(crate) unsafe fn terminal_ioctl(fd: i32, command: u32, place: usize) -> isize {
     const GET_SETTINGS: u32 = 0x5401;
     const GET_GROUP: u32 = 0x540f;
     const SET_GROUP: u32 = 0x5410;
     let mut settings = [0_u32; 9];
     // SAFETY: the caller guarantees the structure, which is an `int` for groups. `settings` is as large as a `termios`.
     unsafe {
-        let ask = |command: u32, place| raw::call(nr::IOCTL, [fd as usize, command as usize, place, 0, 0, 0]);
+        let ioctl = |command: u32, place| raw::call(nr::IOCTL, [fd as usize, command as usize, place, 0, 0, 0]);
         match command {
             // Settings in all their forms, draining, flow, flushing, and the size.
-            GET_SETTINGS..=0x540b | 0x5413 | 0x802c_542a | 0x402c_542b..=0x402c_542d => return ask(command, place),
-            _ if ask(GET_SETTINGS, &raw mut settings as usize) < 0 => return failed(errno::ENOTTY),
+            GET_SETTINGS..=0x540b | 0x5413 | 0x802c_542a | 0x402c_542b..=0x402c_542d => return ioctl(command, place),
+            _ if ioctl(GET_SETTINGS, &raw mut settings as usize) < 0 => return failed(errno::ENOTTY),
             GET_GROUP => (place as *mut i32).write_unaligned(life().attended.foreground.get()),
             SET_GROUP => life().attended.foreground.set((place as *const i32).read_unaligned()),
             _ => return failed(errno::ENOTTY),

@@ -1,7 +1,8 @@
-//! A hash of all simulated calls of a life, by which two runs are compared; and the calls as lines, to find where they differ.
+//! Hashes all simulated system calls of a host's incarnation, so that two runs can be compared. It can also list the calls,
+//! to find where the runs differ.
 //!
-//! It takes thread, time, number, result, the first argument where that is a file descriptor, paths that are opened, and
-//! bytes that are read or written. Addresses stay out.
+//! The hash covers the thread, time, call number and result, the first argument if it is a file descriptor, opened paths,
+//! and bytes that are read or written. It covers no addresses.
 
 use core::{ffi::CStr, fmt::Write as _};
 
@@ -14,40 +15,40 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// See the module.
+/// The audit's settings, and the count and hash of the calls so far.
 #[repr(C)]
 pub(crate) struct Audit {
     is_on: TurnCell<bool>,
-    lists: TurnCell<bool>,
-    /// Paths of the real machine that it looks at are said.
-    pub(crate) notes_inputs: TurnCell<bool>,
+    lists_calls: TurnCell<bool>,
+    /// Whether the paths of the real machine that the host accesses are reported to the supervisor.
+    pub(crate) reports_inputs: TurnCell<bool>,
     count: TurnCell<u64>,
     hash: TurnCell<u64>,
 }
 
 impl Life {
-    /// Its calls are hashed from now on; with `lists`, each is also sent in a message.
+    /// Starts hashing the host's calls. With `lists`, each call is also sent to the supervisor.
     pub fn audit(&self, lists: bool) {
         self.audit.is_on.set(true);
-        self.audit.lists.set(lists);
+        self.audit.lists_calls.set(lists);
     }
 
-    /// Their count and their hash.
+    /// Returns the count and the hash of the calls so far.
     pub fn audited(&self) -> (u64, u64) {
         (self.audit.count.get(), self.audit.hash.get())
     }
 
-    /// From now on each real or missing path that it looks at is sent in a message.
+    /// Starts reporting to the supervisor each real or missing path that the host accesses.
     pub fn note_inputs(&self) {
-        self.audit.notes_inputs.set(true);
+        self.audit.reports_inputs.set(true);
     }
 }
 
-/// A call was answered.
+/// Adds a completed call of the thread `me` to the hash, and lists it if that is switched on.
 ///
 /// # Safety
 /// The pointers among `arguments` are still valid for that call.
-pub(crate) unsafe fn note(me: usize, number: usize, [first, second, ..]: Arguments, result: isize) {
+pub(crate) unsafe fn record_call(me: usize, number: usize, [first, second, ..]: Arguments, result: isize) {
     let audit = &life().audit;
     if !audit.is_on.get() {
         return;
@@ -67,6 +68,7 @@ pub(crate) unsafe fn note(me: usize, number: usize, [first, second, ..]: Argumen
             _ => (&[][..], &[][..]),
         }
     };
+    // `shmat` returns an address, so only its errors count.
     let result = if number == nr::SHMAT { result.min(0) } else { result };
     let parts = [
         threads::number(me),
@@ -79,7 +81,7 @@ pub(crate) unsafe fn note(me: usize, number: usize, [first, second, ..]: Argumen
     ];
     audit.hash.change(|hash| parts.into_iter().fold(hash, |hash, part| mix(hash ^ part)));
     audit.count.change(|count| count + 1);
-    if audit.lists.get() {
+    if audit.lists_calls.get() {
         let mut line = Text::of(&[]);
         // A line that is too long is cut.
         let _ = write!(line, "thread {}: ", threads::number(me));

@@ -1,5 +1,5 @@
-//! How a process comes to be simulated: when the kernel executes this library in the place of a program, or in the middle of
-//! a test that has just split in two.
+//! The entry points at which a process becomes simulated. Either the kernel executes this library in place of a program, and
+//! the library then loads the program, or a test forks and its child calls `dacapo_begin`.
 
 use core::{
     ffi::{CStr, c_char, c_int},
@@ -23,25 +23,25 @@ use crate::{
     trap,
 };
 
-/// From here on this process is simulated: its life and its control socket are where they belong.
+/// Makes this process simulated. The descriptors of the host's shared memory and of the control socket must be in place.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn dacapo_begin() {
-    processor::has_abilities(libc::fact(loader::MORE_ABILITIES));
+    processor::has_abilities(libc::auxv_entry(loader::AT_HWCAP2));
     gate::open();
-    layout::fix_for_function();
+    layout::pin_for_function();
     begin();
     join_core();
 }
 
-/// The kernel has executed the library.
+/// The entry point when the kernel executes the library. Joins the host, loads the program and jumps to it.
 ///
 /// # Safety
-/// `stack` is as the kernel has made it: a count, arguments, variables and facts. The library is relocated.
+/// `stack` is as the kernel has built it: `argc`, arguments, environment and auxiliary vector. The library is relocated.
 #[cfg_attr(not(preload), expect(dead_code, reason = "only the library itself is executed"))]
 pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
     gate::open();
     // SAFETY: the caller guarantees the stack, and the library has no heap.
-    let stack = unsafe { layout::fix_for_program(stack) };
+    let stack = unsafe { layout::pin_for_program(stack) };
     let is_first = begin();
     if own().searches_path.replace(false) {
         // SAFETY: the caller guarantees the stack, and the supervisor has put the command first among the arguments.
@@ -49,24 +49,24 @@ pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
     }
     files::paths::set_loading(is_first);
     users::begin_program(&fork::name());
-    // SAFETY: the caller guarantees that a null ends the arguments, another the variables, and the kind 0 the facts.
+    // SAFETY: the caller guarantees that nulls end the arguments and the variables, and type 0 ends the auxiliary vector.
     let entry = unsafe {
         let variables = stack.add(*stack + 2);
-        let facts =
+        let auxv =
             variables.add((0..usize::MAX).take_while(|n| *variables.add(*n) != 0).count() + 1).cast::<[usize; 2]>();
-        let count = (0..usize::MAX).take_while(|n| (*facts.add(*n))[0] != 0).count();
-        loader::load(core::slice::from_raw_parts_mut(facts, count + 1), variables)
+        let count = (0..usize::MAX).take_while(|n| (*auxv.add(*n))[0] != 0).count();
+        loader::load(core::slice::from_raw_parts_mut(auxv, count + 1), variables)
     };
     match entry {
         // SAFETY: the program is mapped, and finds on the stack what the kernel would have given it.
         Ok(entry) => unsafe { processor::enter(entry, stack) },
         Err(error) => {
-            let why: &[u8] = match error {
+            let reason: &[u8] = match error {
                 abi::errno::ENOENT => b"it or its loader does not exist",
                 abi::errno::EPERM => b"it needs a filter of system calls, which this machine does not allow",
                 _ => b"it is no program for this machine",
             };
-            for part in [b"cannot load ", &*own().program.get(), b": ", why, b"\n"] {
+            for part in [b"cannot load ", &*own().program.get(), b": ", reason, b"\n"] {
                 raw::write(2, part);
             }
             process::exit(126)
@@ -74,14 +74,14 @@ pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
     }
 }
 
-/// Joins the life, once the gate is open. Returns whether the life begins with this process.
+/// Maps the host's shared memory and joins it. The gate must be open. Returns whether this is the host's first process.
 fn begin() -> bool {
     let arguments = [0, size_of::<Life>(), abi::READ_AND_WRITE, abi::MAP_SHARED as usize, SHARED_PAGE_FD as usize, 0];
     // SAFETY: the kernel chooses the address, so no mapping is replaced, and this one is never unmapped. The supervisor has
     // made the file as large as a `Life`, for which zeros are valid.
     let life = unsafe {
-        let place = raw::call(nr::MMAP, arguments);
-        if place < 0 { raw::exit(72) } else { &*(place as *const Life) }
+        let address = raw::call(nr::MMAP, arguments);
+        if address < 0 { raw::exit(72) } else { &*(address as *const Life) }
     };
     if life.page.layout.load(Relaxed) != LAYOUT {
         raw::exit(73);
@@ -94,13 +94,13 @@ fn begin() -> bool {
     } else if own().is_joining.replace(false) {
         join_host(life);
     } else {
-        go_on();
+        resume_after_exec();
     }
     is_first
 }
 
 fn begin_host(life: &Life) {
-    // Everything before this was not the program's.
+    // Start-up until here was not the program's doing, so the first turn begins only now.
     life.wake_supervisor();
     let news = own().await_turn();
     life.real_users.set(Users::real());
@@ -119,7 +119,7 @@ fn begin_host(life: &Life) {
 
 /// Begins a process that the supervisor has added.
 fn join_host(life: &Life) {
-    // Once the supervisor goes on, the turn may be another process's.
+    // Once the supervisor continues, another process may get the turn.
     let member = own();
     life.wake_supervisor();
     let news = member.await_turn();
@@ -132,11 +132,11 @@ fn join_host(life: &Life) {
 fn enter_disk() {
     own().users.set(Users::of([0; 2]));
     files::machine::begin();
-    own().users.set(Users::first());
+    own().users.set(Users::initial());
 }
 
-/// After an `exec`, during which the process has kept the turn.
-fn go_on() {
+/// Sets up the new program after an `exec`, during which the process has kept the turn.
+fn resume_after_exec() {
     trap::catch_signals();
     signals::actions::inherit();
     files::machine::open();
@@ -150,7 +150,7 @@ fn go_on() {
 #[unsafe(link_section = ".init_array")]
 static FIRST: extern "C" fn() = join_core;
 
-/// Tells the core, if there is one, where glibc is.
+/// Tells the *core*, the copy of this library that the kernel has executed, where glibc is loaded. There may be no core.
 extern "C" fn join_core() {
     let Some(core) = gate::find() else { return };
     symbols::each_loaded(|loaded| {
@@ -158,7 +158,7 @@ extern "C" fn join_core() {
         unsafe {
             let name = files::system::last_name(files::text(loaded.name as usize).to_bytes());
             if [&b"libc.so"[..], b"libpthread.so", b"ld-linux"].iter().any(|part| name.starts_with(part)) {
-                (core.is_loaded)(loaded.address);
+                (core.on_loaded)(loaded.address);
             }
         }
         false
@@ -166,11 +166,11 @@ extern "C" fn join_core() {
 }
 
 type Main = extern "C" fn(c_int, *mut *mut c_char, *mut *mut c_char) -> c_int;
-type Begin = unsafe extern "C" fn(Main, c_int, *mut *mut c_char, usize, usize, usize, usize) -> c_int;
+type StartMain = unsafe extern "C" fn(Main, c_int, *mut *mut c_char, usize, usize, usize, usize) -> c_int;
 
-static MAIN: AtomicUsize = AtomicUsize::new(0);
+static PROGRAM_MAIN: AtomicUsize = AtomicUsize::new(0);
 
-/// The function with which each program begins; the fork server gets another `main`.
+/// Replaces glibc's start-up function. If there is no core, the program is a fork server, and starts in `our_main`.
 ///
 /// # Safety
 /// Only a program's start-up code calls it, once, with the arguments that glibc's function of this name expects.
@@ -185,21 +185,21 @@ pub unsafe extern "C" fn __libc_start_main(
     stack_end: usize,
 ) -> c_int {
     static REAL: Original = Original::of(c"__libc_start_main");
-    MAIN.store(main as usize, Relaxed);
-    // SAFETY: the next `__libc_start_main` is glibc's, which has the signature `Begin`. It gets the start-up code's own
+    PROGRAM_MAIN.store(main as usize, Relaxed);
+    // SAFETY: the next `__libc_start_main` is glibc's, which has the signature `StartMain`. It gets the start-up code's own
     // arguments, and a `main` of the same type.
     unsafe {
         // musl runs constructors only after this.
         if gate::core().or_else(gate::find).is_none() {
-            layout::fix_for_fork_server(count as usize, arguments);
+            layout::pin_for_fork_server(count as usize, arguments);
         }
-        let begin: Begin = transmute(REAL.address());
-        begin(if gate::core().is_some() { main } else { our_main }, count, arguments, init, fini, rtld_fini, stack_end)
+        let start: StartMain = transmute(REAL.address());
+        start(if gate::core().is_some() { main } else { our_main }, count, arguments, init, fini, rtld_fini, stack_end)
     }
 }
 
-/// If the variable says `call:` and a number, the program calls a function of its own instead, so many bytes after its
-/// beginning.
+/// Calls the program's `main`. If the environment variable `VARIABLE` is `call:OFFSET`, calls the function at that offset
+/// in the executable instead.
 extern "C" fn our_main(count: c_int, arguments: *mut *mut c_char, variables: *mut *mut c_char) -> c_int {
     // SAFETY: glibc passes `main` the process's environment: a writable array of C strings that ends with null. The
     // strings are never freed, and the program's `main` has not run yet.
@@ -212,11 +212,11 @@ extern "C" fn our_main(count: c_int, arguments: *mut *mut c_char, variables: *mu
         return function();
     }
     // SAFETY: `__libc_start_main` stored a `Main` there before it let glibc call this function.
-    let main: Main = unsafe { transmute(MAIN.load(Relaxed)) };
+    let main: Main = unsafe { transmute(PROGRAM_MAIN.load(Relaxed)) };
     main(count, arguments, variables)
 }
 
-/// The value of our variable. The program does not see it, nor that it was preloaded into.
+/// Removes `VARIABLE` and `LD_PRELOAD` from the environment, to hide them from the program. Returns the value of the first.
 ///
 /// # Safety
 /// `variables` is a writable array of C strings that ends with null, and no other thread uses it. The strings stay
@@ -242,7 +242,7 @@ unsafe fn take_variable<'a>(variables: *mut *mut c_char) -> Option<&'a [u8]> {
     value
 }
 
-/// Where the program is in memory.
+/// Returns the address at which the executable is loaded.
 pub fn beginning() -> usize {
     let mut address = 0;
     symbols::each_loaded(|program| {

@@ -1,4 +1,4 @@
-//! Who answers which system call.
+//! Dispatches each system call of a program to the module that simulates it. `me` is always the calling thread's index.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -20,18 +20,18 @@ use crate::{
     variations, waiting,
 };
 
-/// Answers a call that has come through [`exports`](crate::exports), on the program's stack. What needs the thread's
-/// registers takes the way through the trap: new threads and processes, and handlers of signals.
+/// Handles a call that has come through [`exports`](crate::exports), on the program's stack. Whatever needs the thread's
+/// registers goes through the trap instead: new threads and processes, and signal handlers.
 ///
 /// # Safety
 /// As for [`answer`].
-pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
+pub(crate) unsafe fn from_export(number: usize, arguments: Arguments) -> isize {
     if matches!(number, nr::CLONE | nr::FORK | nr::VFORK) {
-        // SAFETY: the caller guarantees the same.
-        return unsafe { trapped(number, arguments) };
+        // SAFETY: the caller's guarantee is what `call_via_trap` needs.
+        return unsafe { call_via_trap(number, arguments) };
     }
     loop {
-        // SAFETY: the caller guarantees the same.
+        // SAFETY: the caller's guarantee is what `enter` needs.
         let result = unsafe { enter(number, &arguments) };
         run_handlers();
         if result != signals::RESTART {
@@ -40,58 +40,59 @@ pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
     }
 }
 
-/// A function of the C library has taken a lock or given one back, on the program's stack. Where threads are switched, that
-/// counts as a call.
-pub(crate) fn has_locked(number: usize) {
+/// Called on the program's stack after a C library function has taken or released a lock. If the run switches threads
+/// between calls, this counts as a call.
+pub(crate) fn after_lock(number: usize) {
     if number == variations::UNLOCK {
-        steps::has_left_mutex();
+        steps::on_mutex_release();
     }
     if let Some(me) = threads::me().filter(|_| linux::rules().switch_every > 0) {
-        count(me, number);
-        threads::turns::has_called(me);
+        begin_call(me, number);
+        threads::turns::count_call(me);
         variations::after(me, number, [0; 6], 0);
         run_handlers();
-    } else if let Some(me) = threads::me().filter(|_| linux::rules().ends_lock_loops && is_in_loop_of_locks()) {
+    } else if let Some(me) = threads::me().filter(|_| linux::rules().ends_lock_loops && is_in_lock_loop()) {
         threads::turns::yields(me);
         run_handlers();
     }
 }
 
-/// Counts a lock. After very many without any call, the thread may be asking under a lock for what another is to do.
-fn is_in_loop_of_locks() -> bool {
-    // It is odd, so a thread that holds its lock at one time does not at the next.
-    const LOCKS: u32 = 100_003;
+/// Counts a lock operation. After very many without a system call, the thread may be polling for another thread's work.
+fn is_in_lock_loop() -> bool {
+    // The limit is odd, so a thread that holds its lock at one yield does not hold it at the next.
+    const LOCKS_MAX: u32 = 100_003;
+    // The host's count of calls at the last lock operation, and the lock operations since that count last changed.
     static SINCE_CALL: TurnCell<(u64, u32)> = TurnCell::new((0, 0));
-    let ((then, before), calls) = (SINCE_CALL.get(), life().calls.load(Relaxed));
-    let locks = if then == calls { before % LOCKS + 1 } else { 1 };
+    let ((previous_calls, previous_locks), calls) = (SINCE_CALL.get(), life().calls.load(Relaxed));
+    let locks = if previous_calls == calls { previous_locks % LOCKS_MAX + 1 } else { 1 };
     SINCE_CALL.set((calls, locks));
-    locks == LOCKS && threads::turns::has_company()
+    locks == LOCKS_MAX && threads::turns::has_peers()
 }
 
 /// # Safety
 /// As for [`answer`].
-unsafe fn trapped(number: usize, arguments: Arguments) -> isize {
+unsafe fn call_via_trap(number: usize, arguments: Arguments) -> isize {
     // SAFETY: the trap answers the call as `answer` does, and the caller guarantees what that needs.
     unsafe { processor::call_through(processor::trapped_call as *const () as usize, number, arguments) }
 }
 
 pub(crate) fn has_handlers_to_run() -> bool {
-    signals::due(threads::running()) != 0 || threads::running().usual_mask.get().is_some()
+    signals::deliverable(threads::running()) != 0 || threads::running().usual_mask.get().is_some()
 }
 
 fn run_handlers() {
     if has_handlers_to_run() {
         // SAFETY: this call takes no arguments.
-        unsafe { trapped(nr::RESTART_SYSCALL, [0; 6]) };
+        unsafe { call_via_trap(nr::RESTART_SYSCALL, [0; 6]) };
     }
 }
 
-fn count(me: usize, number: usize) {
+fn begin_call(me: usize, number: usize) {
     life().calls.store(life().calls.load(Relaxed) + 1, Relaxed);
     variations::before(me, number);
 }
 
-/// Answers a system call of a program, as the table in [`nr`] says.
+/// Handles a program's system call, as the table in [`nr`] says.
 ///
 /// # Safety
 /// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
@@ -119,11 +120,11 @@ unsafe fn enter(number: usize, arguments: &Arguments) -> isize {
 /// # Safety
 /// As for [`answer`].
 unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
-    // SAFETY: the kernel, `simulate`, `after` and `note` get the call unchanged, with the pointers that the caller guarantees.
+    // SAFETY: every callee gets the call unchanged, with the pointers that the caller guarantees.
     unsafe {
-        count(me, number);
+        begin_call(me, number);
         let result = match nr::call(number) {
-            // Like harmless calls, these two are no places for a variation or a fault.
+            // As with harmless calls, no variation or fault is injected at these two.
             _ if number == nr::GETRLIMIT => return limits::exchange(arguments[0], 0, arguments[1]),
             _ if number == nr::SETRLIMIT => return limits::exchange(arguments[0], arguments[1], 0),
             Some((_, Treatment::Simulated)) => {
@@ -132,7 +133,7 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
                     observed::before(number, arguments);
                 }
                 let result = simulate(me, number, arguments);
-                // It may have been turned on while the thread has waited.
+                // Check again: observation may have been switched on while the thread was blocked.
                 if observed::is_on() {
                     observed::after(number, arguments, result);
                 }
@@ -147,14 +148,14 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
             }
             Some((_, Treatment::Harmless)) if number == nr::MMAP => return files::answer(me, number, arguments),
             Some((_, Treatment::Harmless)) => return raw::call(number, arguments),
-            _ if number == nr::CHROOT && files::facts::keeps_root(files::text(arguments[0]).to_bytes()) => 0,
+            _ if number == nr::CHROOT && files::facts::is_noop_chroot(files::text(arguments[0]).to_bytes()) => 0,
             Some((_, Treatment::Ignored)) => 0,
             Some((_, Treatment::Absent)) => failed(errno::ENOSYS),
             Some((name, Treatment::Refused(error))) => process::refuse_listed(number, name, error),
             None => process::refuses_number(b"system call", number as u64, errno::ENOSYS),
         };
-        audit::note(me, number, arguments, result);
-        threads::turns::has_called(me);
+        audit::record_call(me, number, arguments, result);
+        threads::turns::count_call(me);
         variations::after(me, number, arguments, result);
         result
     }
@@ -163,7 +164,7 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
 /// # Safety
 /// As for [`answer`].
 unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
-    const HERE: usize = abi::AT_FDCWD as usize;
+    const CWD: usize = abi::AT_FDCWD as usize;
     if !is_quiet(number) {
         threads::is_active();
     }
@@ -261,14 +262,14 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::CLONE => fork::clone(me, arguments),
             nr::FORK => fork::clone(me, [0; 6]),
             nr::VFORK => fork::clone(me, [abi::CLONE_VFORK, 0, 0, 0, 0, 0]),
-            nr::EXECVE => exec::exec(me, [HERE, a, b, c, 0, 0]).unwrap_or_else(failed),
+            nr::EXECVE => exec::exec(me, [CWD, a, b, c, 0, 0]).unwrap_or_else(failed),
             nr::EXECVEAT => exec::exec(me, arguments).unwrap_or_else(failed),
-            nr::WAIT4 => ends::wait_for_number(me, arguments),
-            nr::WAITID => ends::wait_for_kind(me, arguments),
+            nr::WAIT4 => ends::wait4(me, arguments),
+            nr::WAITID => ends::waitid(me, arguments),
             nr::EXIT => births::end(a as i32),
             nr::EXIT_GROUP => process::exit(a as i32),
-            nr::SET_TID_ADDRESS => births::set_end_word(a),
-            // A function of the test has registered its first thread already, and glibc then insists on all others.
+            nr::SET_TID_ADDRESS => births::set_tid_address(a),
+            // A forked test has registered its first thread already, and glibc then demands that all other threads succeed.
             nr::RSEQ if own().program.is_empty() => 0,
             nr::RSEQ => failed(errno::ENOSYS),
             nr::GETPID => own().number.get() as isize,
@@ -288,8 +289,8 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             | nr::SETREGID
             | nr::SETRESGID
             | nr::SETFSGID => users::answer(number, arguments),
-            nr::GETGROUPS | nr::SETGROUPS => users::more_groups(number, arguments),
-            nr::FSTAT | nr::NEWFSTATAT | nr::STATX if descriptors::is_ours(a as i32) => failed(errno::EBADF),
+            nr::GETGROUPS | nr::SETGROUPS => users::get_or_set_groups(number, arguments),
+            nr::FSTAT | nr::NEWFSTATAT | nr::STATX if descriptors::is_reserved(a as i32) => failed(errno::EBADF),
             nr::SHMGET => ipc::memory::get(arguments).unwrap_or_else(failed),
             nr::SHMAT => ipc::memory::attach(arguments).unwrap_or_else(failed),
             nr::SHMDT => ipc::memory::detach(a).unwrap_or_else(failed),
@@ -307,7 +308,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
                 (a as *mut u64).write_unaligned(signals::pending(threads::running()));
                 0
             }
-            // No call is left to restart, and the trap itself answers the end of a handler.
+            // No call is left to restart, and the trap itself handles the return from a signal handler.
             nr::RESTART_SYSCALL | nr::RT_SIGRETURN => failed(errno::EINTR),
             nr::GETTID => threads::number(me) as isize,
             nr::UNAME => process::system(arguments),
@@ -323,7 +324,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::SENDMMSG | nr::RECVMMSG => waiting::messages(me, number, arguments),
             nr::TIMER_CREATE => timers::create_posix(arguments),
             nr::TIMER_SETTIME | nr::TIMER_GETTIME | nr::TIMER_GETOVERRUN | nr::TIMER_DELETE => {
-                timers::of_posix(number, arguments)
+                timers::control_posix(number, arguments)
             }
             nr::ALARM => timers::alarm(a),
             nr::SETITIMER => timers::set_interval(arguments),
@@ -336,7 +337,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
     }
 }
 
-/// Whether a call concerns nobody but the process.
+/// Whether a call affects only the calling process.
 const fn is_quiet(number: usize) -> bool {
     matches!(
         number,

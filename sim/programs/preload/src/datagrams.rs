@@ -1,5 +1,5 @@
-//! UDP. Each socket is one end of a real pair, as with TCP; before the bytes of each datagram stands where it goes, or
-//! where it comes from.
+//! Simulates UDP. As with TCP, each socket is one end of a real socket pair, and the supervisor has the other end. Each
+//! datagram is preceded by a `Stamp`, a header that holds its destination or its source.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -19,24 +19,24 @@ use crate::{
 /// The longest datagram of IPv4.
 const BYTES_MAX: usize = 65_507;
 
-/// Parts of a message, with the stamp.
+/// The most buffers of one message, including that of the stamp.
 const PARTS_MAX: usize = 64;
 
-/// Its port receives datagrams: from its peer only, if it has one.
+/// Tells the supervisor that the socket's port receives datagrams: only from its peer, if it is connected.
 pub fn receives(me: usize, fd: i32, socket: &Socket) {
-    let place = |place: &[core::sync::atomic::AtomicU32; 2]| place.each_ref().map(|part| part.load(Relaxed));
-    let peer = if socket.is(State::Connected) { place(&socket.peer) } else { [0; 2] };
-    sockets::tell_of(me, fd, Tell::Bind, place(&socket.own), peer, socket.families());
+    let load = |place: &[core::sync::atomic::AtomicU32; 2]| place.each_ref().map(|part| part.load(Relaxed));
+    let peer = if socket.is(State::Connected) { load(&socket.peer) } else { [0; 2] };
+    sockets::tell_of(me, fd, Tell::Bind, load(&socket.own), peer, socket.families());
 }
 
-/// `connect`: from now on it has one peer, or again none.
+/// `connect`: sets the socket's peer, or removes it if the address family is `AF_UNSPEC`.
 ///
 /// # Safety
 /// `address` is null or points to `length` readable bytes.
 pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, ..]: Arguments) -> isize {
     // SAFETY: `address` is not null, and the caller guarantees `length` readable bytes there, of which two are read.
-    let leaves = address != 0 && length >= 2 && unsafe { (address as *const u16).read_unaligned() } == 0;
-    if leaves {
+    let disconnects = address != 0 && length >= 2 && unsafe { (address as *const u16).read_unaligned() } == 0;
+    if disconnects {
         socket.set(State::Fresh);
     } else {
         // SAFETY: the caller guarantees that `address` is null or points to `length` readable bytes.
@@ -51,27 +51,27 @@ pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, 
     0
 }
 
-/// The parts of a message behind a stamp.
+/// Returns the buffers of a message with the stamp in front, and their count. Returns `None` if there are too many.
 ///
 /// # Safety
 /// Unless `message.iov_len` is 0, `message.iov` points to that many aligned `IoVec`s.
-unsafe fn stamped(stamp: &mut Stamp, message: &MsgHdr) -> Option<([IoVec; PARTS_MAX], usize)> {
+unsafe fn with_stamp(stamp: &mut Stamp, message: &MsgHdr) -> Option<([IoVec; PARTS_MAX], usize)> {
     let bytes = stamp.as_bytes_mut();
     let mut parts = [IoVec { base: bytes.as_mut_ptr(), len: bytes.len() }; PARTS_MAX];
-    let theirs = parts.get_mut(1..=message.iov_len)?;
+    let payload = parts.get_mut(1..=message.iov_len)?;
     if message.iov_len > 0 {
         // SAFETY: `iov_len` is not 0, so the caller guarantees that many `IoVec`s at `iov`. They are copied at once.
-        theirs.copy_from_slice(unsafe { core::slice::from_raw_parts(message.iov, message.iov_len) });
+        payload.copy_from_slice(unsafe { core::slice::from_raw_parts(message.iov, message.iov_len) });
     }
     Some((parts, message.iov_len + 1))
 }
 
-const fn with_parts(parts: &mut [IoVec], count: usize) -> MsgHdr {
+const fn header_for(parts: &mut [IoVec], count: usize) -> MsgHdr {
     let none = core::ptr::null_mut();
     MsgHdr { name: none, name_len: 0, iov: parts.as_mut_ptr(), iov_len: count, control: none, control_len: 0, flags: 0 }
 }
 
-/// Sends one datagram. That never waits for its receiver.
+/// Sends one datagram, without ever waiting for its receiver.
 ///
 /// # Safety
 /// `message.name` is null or points to `name_len` readable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
@@ -106,12 +106,12 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
         return failed(errno::ENETUNREACH);
     }
     // SAFETY: the caller guarantees `iov_len` aligned `IoVec`s at `message.iov`.
-    let Some((mut parts, count)) = (unsafe { stamped(&mut stamp, message) }) else { return failed(errno::EMSGSIZE) };
+    let Some((mut parts, count)) = (unsafe { with_stamp(&mut stamp, message) }) else { return failed(errno::EMSGSIZE) };
     let length: usize = parts[1..count].iter().map(|part| part.len).sum();
     if length > BYTES_MAX {
         return failed(errno::EMSGSIZE);
     }
-    let message = with_parts(&mut parts, count);
+    let message = header_for(&mut parts, count);
     let flags = (abi::MSG_DONTWAIT | abi::MSG_NOSIGNAL) as usize;
     loop {
         threads::is_active();
@@ -125,33 +125,33 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
     }
 }
 
-/// Receives one datagram: its length, or as much of it as there was room for.
+/// Receives one datagram. Returns the number of bytes received, or with `MSG_TRUNC` its full length.
 ///
 /// # Safety
 /// `message.name` is null or points to `name_len` writable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
 /// each of which describes writable memory. The control data is null or writable.
 pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr, flags: i32) -> isize {
-    let waits = flags & abi::MSG_DONTWAIT == 0 && waiting::blocks(fd);
-    let mut due_ns = None;
+    let is_blocking = flags & abi::MSG_DONTWAIT == 0 && waiting::blocks(fd);
+    let mut deadline_ns = None;
     loop {
         let mut stamp = Stamp::default();
         // SAFETY: the caller guarantees `iov_len` aligned `IoVec`s at `message.iov` until this function returns.
-        let stamped = unsafe { stamped(&mut stamp, message) };
+        let stamped = unsafe { with_stamp(&mut stamp, message) };
         let Some((mut parts, count)) = stamped else { return failed(errno::EMSGSIZE) };
-        let mut inner = with_parts(&mut parts, count);
-        let asked = (flags & (abi::MSG_PEEK | abi::MSG_TRUNC) | abi::MSG_DONTWAIT) as usize;
+        let mut inner = header_for(&mut parts, count);
+        let real_flags = (flags & (abi::MSG_PEEK | abi::MSG_TRUNC) | abi::MSG_DONTWAIT) as usize;
         // SAFETY: the kernel writes to `inner` and to the `stamp` in the first part, which are locals of this round,
         // and to the other parts, which the caller guarantees to be writable.
-        let received = unsafe { raw::call(nr::RECVMSG, [fd as usize, &raw mut inner as usize, asked, 0, 0, 0]) };
-        if received == WOULD_WAIT && waits {
-            let due = *due_ns.get_or_insert_with(|| sockets::deadline(fd, POLLIN));
-            match waiting::until_ready(me, fd, POLLIN, due) {
+        let received = unsafe { raw::call(nr::RECVMSG, [fd as usize, &raw mut inner as usize, real_flags, 0, 0, 0]) };
+        if received == WOULD_WAIT && is_blocking {
+            let deadline = *deadline_ns.get_or_insert_with(|| sockets::deadline(fd, POLLIN));
+            match waiting::until_ready(me, fd, POLLIN, deadline) {
                 Woken::There => continue,
                 Woken::TimedOut => return WOULD_WAIT,
                 Woken::Interrupted { restarts } => return crate::signals::interrupted(restarts),
             }
         }
-        // Whoever has shut it down reads nothing.
+        // An error, or 0 because the socket has been shut down.
         if received <= 0 {
             return received;
         }

@@ -1,11 +1,11 @@
-//! The programs and files that a run wants treated specially. The library itself knows none by name.
+//! The programs and files that a run treats specially. The supervisor lists them, so this library hard-codes no names.
 
 use crate::{
     life::{Life, life},
     turn_cell::TurnText,
 };
 
-/// Two lists of patterns, with `/` between them. A `*` at one end of a pattern stands for any text.
+/// Two lists of patterns, each separated by `/`. A `*` at one end of a pattern matches any text.
 #[repr(C)]
 pub(crate) struct Exceptions {
     not_as_root: TurnText<512>,

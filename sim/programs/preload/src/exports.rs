@@ -1,5 +1,6 @@
-//! The functions of the C library that programs find here first. Those that only make a system call take the short way;
-//! without them the same call would be caught a few microseconds later.
+//! Replacements for functions of the C library, which the dynamic loader finds before the originals. Most are only a fast
+//! path: without them, the same system call would be trapped, which costs a few microseconds. They call into the *core*,
+//! the copy of this library that simulates the calls (see `gate`), or into the kernel if there is no core.
 
 use core::{
     ffi::{c_char, c_int, c_long, c_void},
@@ -19,11 +20,11 @@ use crate::{
 /// # Safety
 /// Every pointer among `arguments` is valid and aligned for system call `number`.
 unsafe fn answer(number: usize, arguments: Arguments) -> isize {
-    // SAFETY: the caller guarantees what both need.
+    // SAFETY: the caller guarantees what the kernel and the core need.
     unsafe { gate::core().map_or_else(|| raw::call(number, arguments), |core| (core.call)(number, arguments)) }
 }
 
-/// Answers the call of a function that has its own name. A thread can be cancelled in those that may wait.
+/// Like `answer`, but a call that may block is a cancellation point. `syscall` does not use it, as it is never one.
 ///
 /// # Safety
 /// As for [`answer`].
@@ -46,7 +47,7 @@ unsafe fn answer_or_cancel(number: usize, arguments: Arguments) -> isize {
             | nr::NANOSLEEP
             | nr::CLOCK_NANOSLEEP
     );
-    // SAFETY: the caller guarantees the same.
+    // SAFETY: the caller's guarantee is what `answer` needs.
     let call = || unsafe { answer(number, arguments) };
     if may_wait { libc::cancellable(call) } else { call() }
 }
@@ -146,21 +147,21 @@ macro_rules! calls_of_paths {
 }
 
 /// The current folder.
-const HERE: usize = abi::AT_FDCWD as usize;
-const KEPT: usize = abi::AT_SYMLINK_NOFOLLOW as usize;
+const CWD: usize = abi::AT_FDCWD as usize;
+const NOFOLLOW: usize = abi::AT_SYMLINK_NOFOLLOW as usize;
 
 calls_of_paths! {
-    stat(path, status) = NEWFSTATAT[HERE, path, status, 0];
-    stat64(path, status) = NEWFSTATAT[HERE, path, status, 0];
-    lstat(path, status) = NEWFSTATAT[HERE, path, status, KEPT];
-    lstat64(path, status) = NEWFSTATAT[HERE, path, status, KEPT];
-    open(path, flags, mode) = OPENAT[HERE, path, flags, mode];
-    open64(path, flags, mode) = OPENAT[HERE, path, flags, mode];
-    unlink(path) = UNLINKAT[HERE, path, 0];
-    readlink(path, text, length) = READLINKAT[HERE, path, text, length];
-    rename(old, new) = RENAMEAT2[HERE, old, HERE, new, 0];
-    mkdir(path, mode) = MKDIRAT[HERE, path, mode];
-    access(path, what) = FACCESSAT[HERE, path, what];
+    stat(path, status) = NEWFSTATAT[CWD, path, status, 0];
+    stat64(path, status) = NEWFSTATAT[CWD, path, status, 0];
+    lstat(path, status) = NEWFSTATAT[CWD, path, status, NOFOLLOW];
+    lstat64(path, status) = NEWFSTATAT[CWD, path, status, NOFOLLOW];
+    open(path, flags, mode) = OPENAT[CWD, path, flags, mode];
+    open64(path, flags, mode) = OPENAT[CWD, path, flags, mode];
+    unlink(path) = UNLINKAT[CWD, path, 0];
+    readlink(path, text, length) = READLINKAT[CWD, path, text, length];
+    rename(old, new) = RENAMEAT2[CWD, old, CWD, new, 0];
+    mkdir(path, mode) = MKDIRAT[CWD, path, mode];
+    access(path, what) = FACCESSAT[CWD, path, what];
 }
 
 /// `syscall`
@@ -199,7 +200,7 @@ pub extern "C" fn sleep(seconds: u32) -> u32 {
     // SAFETY: `time` is a local that outlives the call. It can serve as both arguments, because the duration is copied
     // before the remaining time is written.
     let result = unsafe { nanosleep(&raw const time as usize, &raw mut time as usize) };
-    // After a signal it is what is left.
+    // After a signal, the result is the remaining time, rounded up.
     if result == 0 { 0 } else { time.seconds as u32 + u32::from(time.nanoseconds > 0) }
 }
 
@@ -239,7 +240,7 @@ pub extern "C" fn arc4random() -> u32 {
     u32::from_le_bytes(bytes)
 }
 
-/// The numbers of C++'s `std::random_device`, which libstdc++ takes from the processor.
+/// Replaces C++'s `std::random_device`, for which libstdc++ takes random numbers from the processor.
 #[cfg(preload)]
 #[unsafe(export_name = "_ZNSt13random_device9_M_getvalEv")]
 extern "C" fn random_device() -> u32 {

@@ -1,4 +1,4 @@
-//! The seccomp filter. It lets our own calls and the harmless ones through to the kernel, and catches all others.
+//! The seccomp filter. It lets this library's own calls and the harmless ones through to the kernel, and traps the others.
 
 use crate::{
     abi::{
@@ -8,7 +8,7 @@ use crate::{
     raw,
 };
 
-/// An instruction of a filter.
+/// A BPF instruction: Linux's `sock_filter`. `if_true` and `if_false` are the numbers of instructions to skip.
 #[repr(C)]
 #[derive(Clone, Copy)]
 struct Instruction {
@@ -18,7 +18,7 @@ struct Instruction {
     value: u32,
 }
 
-/// A filter, as the system takes it.
+/// Linux's `sock_fprog`.
 #[repr(C)]
 struct Program {
     length: u16,
@@ -33,28 +33,29 @@ const ALLOW: u32 = 0x7fff_0000;
 const TRAP: u32 = 0x0003_0000;
 const ERROR: u32 = 0x0005_0000;
 
+/// Offsets in Linux's `seccomp_data`.
 const NUMBER_AT: u32 = 0;
-const PROCESSOR_AT: u32 = 4;
-const PLACE_AT: u32 = 8;
+const ARCH_AT: u32 = 4;
+const IP_AT: u32 = 8;
 const SECOND_ARGUMENT_AT: u32 = 24;
 const FOURTH_ARGUMENT_AT: u32 = 40;
 
-/// Calls in the convention of a 32-bit processor have other numbers.
-const PROCESSOR: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
+/// The `AUDIT_ARCH_*` value. The filter rejects calls in a 32-bit convention, since they have other numbers.
+const NATIVE_ARCH: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 
-/// All calls of the table have lower numbers.
-const NUMBERS: usize = 512;
+/// Every call in the table `nr` has a lower number than this.
+const NUMBER_LIMIT: usize = 512;
 
-const fn step(code: u16, if_true: u8, if_false: u8, value: u32) -> Instruction {
+const fn bpf(code: u16, if_true: u8, if_false: u8, value: u32) -> Instruction {
     Instruction { code, if_true, if_false, value }
 }
 
-/// Returns whether the system has taken it.
+/// Installs the filter. Returns whether the kernel has accepted it.
 pub fn install() -> bool {
     const SET_NO_NEW_PRIVILEGES: usize = 38;
     const SET_FILTER: usize = 22;
-    let mut all = [step(RETURN, 0, 0, TRAP); NUMBERS];
-    let length = all.iter_mut().zip(steps(raw::place())).map(|(place, step)| *place = step).count();
+    let mut all = [bpf(RETURN, 0, 0, TRAP); NUMBER_LIMIT];
+    let length = all.iter_mut().zip(instructions(raw::place())).map(|(slot, instruction)| *slot = instruction).count();
     let program = Program { length: length as u16, instructions: all.as_ptr() };
     // SAFETY: the first `prctl` takes numbers. The second reads the local `program` and the first `length` of the local
     // `all`, and the kernel copies both.
@@ -64,39 +65,39 @@ pub fn install() -> bool {
     }
 }
 
-/// Our own calls are made at `place`.
-fn steps(place: usize) -> impl Iterator<Item = Instruction> {
+/// Builds the filter. It allows every call that is made at `own_ip`, the address of this library's call instruction.
+fn instructions(own_ip: usize) -> impl Iterator<Item = Instruction> {
     let absent = ERROR | errno::ENOSYS as u32;
-    let before = [
-        step(LOAD, 0, 0, PLACE_AT),
-        step(EQUALS, 0, 3, place as u32),
-        step(LOAD, 0, 0, PLACE_AT + 4),
-        step(EQUALS, 0, 1, (place as u64 >> 32) as u32),
-        step(RETURN, 0, 0, ALLOW),
-        step(LOAD, 0, 0, PROCESSOR_AT),
-        step(EQUALS, 1, 0, PROCESSOR),
-        step(RETURN, 0, 0, absent),
-        step(LOAD, 0, 0, NUMBER_AT),
-        // A power cut has to know of files that are written through memory, and large ones need a fixed address.
-        step(EQUALS, 0, 7, nr::MMAP as u32),
-        step(LOAD, 0, 0, FOURTH_ARGUMENT_AT),
-        step(HAS_BITS, 3, 0, abi::MAP_SHARED as u32),
-        step(HAS_BITS, 3, 0, (abi::MAP_ANONYMOUS | abi::MAP_FIXED) as u32),
-        step(LOAD, 0, 0, SECOND_ARGUMENT_AT),
-        step(HAS_BITS, 0, 1, !(crate::layout::HUGE_PAGE as u32 - 1)),
-        step(RETURN, 0, 0, TRAP),
-        step(RETURN, 0, 0, ALLOW),
+    let prologue = [
+        bpf(LOAD, 0, 0, IP_AT),
+        bpf(EQUALS, 0, 3, own_ip as u32),
+        bpf(LOAD, 0, 0, IP_AT + 4),
+        bpf(EQUALS, 0, 1, (own_ip as u64 >> 32) as u32),
+        bpf(RETURN, 0, 0, ALLOW),
+        bpf(LOAD, 0, 0, ARCH_AT),
+        bpf(EQUALS, 1, 0, NATIVE_ARCH),
+        bpf(RETURN, 0, 0, absent),
+        bpf(LOAD, 0, 0, NUMBER_AT),
+        // Traps shared mappings, which a power cut must know of, and large file mappings, which need a fixed address.
+        bpf(EQUALS, 0, 7, nr::MMAP as u32),
+        bpf(LOAD, 0, 0, FOURTH_ARGUMENT_AT),
+        bpf(HAS_BITS, 3, 0, abi::MAP_SHARED as u32),
+        bpf(HAS_BITS, 3, 0, (abi::MAP_ANONYMOUS | abi::MAP_FIXED) as u32),
+        bpf(LOAD, 0, 0, SECOND_ARGUMENT_AT),
+        bpf(HAS_BITS, 0, 1, !(crate::layout::HUGE_PAGE as u32 - 1)),
+        bpf(RETURN, 0, 0, TRAP),
+        bpf(RETURN, 0, 0, ALLOW),
     ];
-    let decided = (0..NUMBERS).filter_map(move |number| {
+    let untrapped = (0..NUMBER_LIMIT).filter_map(move |number| {
         let result = match nr::call(number)?.1 {
             Treatment::Harmless => ALLOW,
             Treatment::Ignored => ERROR,
             Treatment::Absent => absent,
             Treatment::Simulated | Treatment::Refused(_) => return None,
         };
-        Some([step(EQUALS, 0, 1, number as u32), step(RETURN, 0, 0, result)])
+        Some([bpf(EQUALS, 0, 1, number as u32), bpf(RETURN, 0, 0, result)])
     });
-    before.into_iter().chain(decided.flatten()).chain([step(RETURN, 0, 0, TRAP)])
+    prologue.into_iter().chain(untrapped.flatten()).chain([bpf(RETURN, 0, 0, TRAP)])
 }
 
 #[cfg(test)]
@@ -112,7 +113,7 @@ mod tests {
 
     fn decision_with(number: usize, processor: u32, place: usize, fourth: u32) -> u32 {
         let words = [number as u32, processor, place as u32, (place >> 32) as u32, 0, 0, 0, 0, 0, 0, fourth];
-        let (steps, mut at, mut held): (Vec<_>, _, _) = (steps(OURS).take(NUMBERS).collect(), 0, 0);
+        let (steps, mut at, mut held): (Vec<_>, _, _) = (instructions(OURS).take(NUMBER_LIMIT).collect(), 0, 0);
         loop {
             let Instruction { code, if_true, if_false, value } = steps[at];
             at += 1;
@@ -128,12 +129,12 @@ mod tests {
     #[test]
     fn only_harmless_calls_and_our_own_reach_the_kernel() {
         let elsewhere = OURS ^ 1 << 32;
-        for number in (0..2 * NUMBERS).chain([0x4000_0000 | nr::LSEEK]) {
+        for number in (0..2 * NUMBER_LIMIT).chain([0x4000_0000 | nr::LSEEK]) {
             let is_harmless = matches!(nr::call(number), Some((_, Treatment::Harmless)));
-            assert_eq!(decision(number, PROCESSOR, elsewhere) == ALLOW, is_harmless, "{number}");
-            assert_eq!(decision(number, PROCESSOR, OURS), ALLOW);
+            assert_eq!(decision(number, NATIVE_ARCH, elsewhere) == ALLOW, is_harmless, "{number}");
+            assert_eq!(decision(number, NATIVE_ARCH, OURS), ALLOW);
             assert_ne!(decision(number, 0x4000_0003, elsewhere), ALLOW);
         }
-        assert_eq!(decision_with(nr::MMAP, PROCESSOR, elsewhere, abi::MAP_SHARED as u32), TRAP);
+        assert_eq!(decision_with(nr::MMAP, NATIVE_ARCH, elsewhere, abi::MAP_SHARED as u32), TRAP);
     }
 }

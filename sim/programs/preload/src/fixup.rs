@@ -7,7 +7,7 @@ use crate::{
     threads,
 };
 
-/// Returns the result of `work`, or `EFAULT` if it faults. Calls may be nested; the innermost one returns.
+/// Returns the result of `work`, or `EFAULT` if it faults. If calls are nested, a fault returns from the innermost one.
 ///
 /// # Safety
 /// A fault abandons `work` as `longjmp` would. So wherever it follows a pointer of the program, it owns nothing that has to
@@ -25,7 +25,7 @@ pub(crate) unsafe fn or_efault<F: FnMut() -> isize>(mut work: F) -> isize {
     result
 }
 
-/// If a signal is a fault within [`or_efault`], changes its frame to return from there. Returns whether it has.
+/// If the signal is a fault within [`or_efault`], changes the signal frame to return from there, and returns `true`.
 pub(crate) fn apply(signal: i32, frame: Frame) -> bool {
     /// Compiled code touches its stack at least once a page.
     const PAGE: usize = 4_096;

@@ -1,4 +1,4 @@
-//! Names that a release had. Code that uses them still compiles.
+//! Deprecated names from earlier releases, kept so that code that uses them still compiles.
 
 use core::ffi::{c_int, c_void};
 

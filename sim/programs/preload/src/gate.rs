@@ -1,8 +1,8 @@
-//! One page at a fixed address, with the instruction from which the filter lets every call pass. The filter outlasts `exec`,
-//! and the library may be elsewhere afterwards.
+//! The *gate* is one page at a fixed address. It holds the system call instruction from which the seccomp filter allows every
+//! call. The address is fixed because the filter outlasts `exec`, after which the library may be loaded elsewhere.
 //!
-//! A program that glibc's loader has loaded has the library twice: the *core*, which the kernel has started and which
-//! simulates, and a copy that the loader has brought for its [`exports`](crate::exports). That finds the core here.
+//! A program that glibc's loader has loaded contains this library twice. The *core* was executed by the kernel, and does the
+//! simulation. The loader adds a second copy for its [`exports`](crate::exports), which finds the core through the gate.
 
 use core::ffi::c_int;
 
@@ -14,20 +14,22 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// Far from where programs and runtimes want to be, and within 39 bits.
+/// The gate's address. It is far from those that programs and runtimes ask for, and fits into 39 bits.
 const GATE: usize = 0x3f_dac0_0000;
 
-/// What the exports need of the core.
+/// The functions of the core that the exports call.
 pub(crate) struct Core {
+    /// Handles a system call.
     pub(crate) call: unsafe fn(usize, Arguments) -> isize,
-    /// A thread has taken a lock, or has given one back.
-    pub(crate) has_locked: fn(usize),
+    /// Reports that a thread has taken or released a lock.
+    pub(crate) after_lock: fn(usize),
+    /// Resolves a host name. Returns the number of IPv4 addresses written, or an error of `getaddrinfo`.
     pub(crate) look_up: fn(&[u8], &mut [u32]) -> Result<usize, c_int>,
-    /// The loader has done its work, and a part of glibc is at this address.
-    pub(crate) is_loaded: unsafe fn(usize),
+    /// Reports that the loader has finished, and that a part of glibc is at this address.
+    pub(crate) on_loaded: unsafe fn(usize),
 }
 
-static OWN: Core = Core { call: calls::of_export, has_locked: calls::has_locked, look_up: names::look_up, is_loaded };
+static OWN: Core = Core { call: calls::from_export, after_lock: calls::after_lock, look_up: names::look_up, on_loaded };
 static CORE: TurnCell<Option<&'static Core>> = TurnCell::new(None);
 
 /// The core, if this process is simulated.
@@ -35,11 +37,11 @@ pub(crate) fn core() -> Option<&'static Core> {
     CORE.get()
 }
 
-/// This copy is the core, and makes its calls through the gate from now on. Those that map it are harmless ones.
+/// Maps the gate and makes this copy the core, which then makes its calls through the gate. The calls here count as harmless.
 pub(crate) fn open() {
     let flags = abi::MAP_PRIVATE | abi::MAP_ANONYMOUS | abi::MAP_FIXED_NOREPLACE;
-    // SAFETY: the mapping replaces none, and is never unmapped. It gets the eight bytes of `system_call`, which name no
-    // address, and two pointers to statics.
+    // SAFETY: the mapping replaces none, and is never unmapped. It gets the eight bytes of `system_call`, which are
+    // position-independent, and two pointers to statics.
     unsafe {
         if raw::call(nr::MMAP, [GATE, 24, abi::READ_AND_WRITE, flags, usize::MAX, 0]) != GATE as isize {
             raw::exit(72);
@@ -64,13 +66,13 @@ pub(crate) fn find() -> Option<&'static Core> {
     core()
 }
 
-pub(crate) fn contains(place: usize) -> bool {
-    (GATE..GATE + 8).contains(&place)
+pub(crate) fn contains(address: usize) -> bool {
+    (GATE..GATE + 8).contains(&address)
 }
 
 /// # Safety
 /// `c_library` is where the C library begins.
-unsafe fn is_loaded(c_library: usize) {
+unsafe fn on_loaded(c_library: usize) {
     files::paths::set_loading(false);
     // SAFETY: the caller guarantees a loaded file.
     unsafe { patch::if_unfiltered(c_library) };

@@ -1,4 +1,4 @@
-//! Programs and libraries in the format ELF: as files, and in memory.
+//! Reads ELF programs and libraries, from files and from memory, and maps them.
 
 use core::{ffi::CStr, ops::Range};
 
@@ -8,12 +8,13 @@ use crate::{
     processor, raw,
 };
 
-pub(crate) const LOADED: u32 = 1;
-pub(crate) const DYNAMIC: u32 = 2;
-pub(crate) const INTERPRETER: u32 = 3;
-/// `PT_GNU_EH_FRAME`
+pub(crate) const PT_LOAD: u32 = 1;
+pub(crate) const PT_DYNAMIC: u32 = 2;
+pub(crate) const PT_INTERP: u32 = 3;
+/// `PT_GNU_EH_FRAME`: the segment with the index of the unwind information, which lists the functions.
 pub(crate) const FUNCTIONS: u32 = 0x6474_e550;
 
+/// Bits of a segment's `flags`.
 pub(crate) const EXECUTABLE: u32 = 1;
 pub(crate) const READABLE: u32 = 4;
 
@@ -28,34 +29,35 @@ pub(crate) struct Header {
     machine: u16,
     version: u32,
     pub(crate) entry: usize,
-    pub(crate) table: usize,
-    sections: usize,
+    /// The offset of the table of segments (program headers), which has `phnum` entries.
+    pub(crate) phoff: usize,
+    shoff: usize,
     flags: u32,
     bytes: u16,
     segment_bytes: u16,
-    pub(crate) segments: u16,
-    of_sections: [u16; 3],
+    pub(crate) phnum: u16,
+    section_fields: [u16; 3],
 }
 
 impl Header {
-    /// 64 bits, the low byte first, version 1.
+    /// The magic number, followed by: 64 bits, little-endian, version 1.
     const IDENTITY: [u8; 16] = *b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0";
-    const FIXED: u16 = 2;
-    const MOVABLE: u16 = 3;
+    const ET_EXEC: u16 = 2;
+    const ET_DYN: u16 = 3;
 
-    /// Of a library whose segments are right behind it.
-    pub(crate) fn of_library(segments: u16) -> Self {
+    /// Builds the header of a library whose table of segments follows directly.
+    pub(crate) fn for_library(segment_count: u16) -> Self {
         let (bytes, segment_bytes) = (size_of::<Self>() as u16, size_of::<Segment>() as u16);
-        let (kind, machine, table) = (Self::MOVABLE, processor::MACHINE, size_of::<Self>());
+        let (kind, machine, table_offset) = (Self::ET_DYN, processor::MACHINE, size_of::<Self>());
         Self {
             identity: Self::IDENTITY,
             kind,
             machine,
             version: 1,
-            table,
+            phoff: table_offset,
             bytes,
             segment_bytes,
-            segments,
+            phnum: segment_count,
             ..Self::default()
         }
     }
@@ -66,18 +68,19 @@ impl Header {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Segment {
     pub(crate) kind: u32,
-    pub(crate) rights: u32,
+    pub(crate) flags: u32,
     pub(crate) offset: usize,
     pub(crate) address: usize,
     pub(crate) physical: usize,
     pub(crate) file_bytes: usize,
-    pub(crate) bytes: usize,
+    pub(crate) memory_bytes: usize,
     pub(crate) alignment: usize,
 }
 
+/// Returns the range of virtual addresses that the loadable segments span.
 fn extent(segments: &[Segment]) -> Range<usize> {
-    let loaded = || segments.iter().filter(|segment| segment.kind == LOADED);
-    let end = loaded().map(|segment| segment.address.saturating_add(segment.bytes)).max();
+    let loaded = || segments.iter().filter(|segment| segment.kind == PT_LOAD);
+    let end = loaded().map(|segment| segment.address.saturating_add(segment.memory_bytes)).max();
     loaded().map(|segment| segment.address).min().unwrap_or(0)..end.unwrap_or(0)
 }
 
@@ -96,7 +99,7 @@ impl Image {
             let header = &*(start as *const Header);
             Self {
                 start,
-                segments: core::slice::from_raw_parts((start + header.table) as *const _, header.segments.into()),
+                segments: core::slice::from_raw_parts((start + header.phoff) as *const _, header.phnum.into()),
             }
         }
     }
@@ -106,7 +109,7 @@ impl Image {
     }
 }
 
-/// Corrects the addresses in this library's data, as a loader would. Before that it can call nothing.
+/// Applies this library's relative relocations, as a loader would. The library can call nothing before that.
 ///
 /// # Safety
 /// The kernel has just mapped the library at `start`, and `dynamic` is its dynamic section.
@@ -146,24 +149,24 @@ impl File {
             .map(|fd| Self(fd as i32))
     }
 
-    /// Whether there were enough bytes.
+    /// Fills `out` from `offset`. Returns whether the file had enough bytes.
     pub(crate) fn read_at<T: Plain>(&self, out: &mut [T], offset: usize) -> bool {
         let arguments = [self.0 as usize, out.as_mut_ptr() as usize, size_of_val(out), offset, 0, 0];
         // SAFETY: the kernel writes at most the bytes of `out`, for whose type any bytes are valid.
         unsafe { raw::call(nr::PREAD64, arguments) == size_of_val(out) as isize }
     }
 
-    /// Its header and segments, if it is a program for this processor.
-    pub(crate) fn program(&self) -> Result<Program<'_>, i32> {
+    /// Reads the ELF header and the table of segments. Fails with `ENOEXEC` unless this is a program for this processor.
+    pub(crate) fn read_program(&self) -> Result<Program<'_>, i32> {
         let (mut header, mut segments) = ([Header::default()], [Segment::default(); SEGMENTS_MAX]);
         let is_whole = self.read_at(&mut header, 0);
         let [header] = header;
-        let is_ours = is_whole
+        let is_valid = is_whole
             && header.identity[..6] == Header::IDENTITY[..6]
             && header.machine == processor::MACHINE
-            && matches!(header.kind, Header::FIXED | Header::MOVABLE)
-            && segments.get_mut(..header.segments.into()).is_some_and(|segments| self.read_at(segments, header.table));
-        if is_ours && !extent(&segments).is_empty() {
+            && matches!(header.kind, Header::ET_EXEC | Header::ET_DYN)
+            && segments.get_mut(..header.phnum.into()).is_some_and(|segments| self.read_at(segments, header.phoff));
+        if is_valid && !extent(&segments).is_empty() {
             Ok(Program { file: self, header, segments })
         } else {
             Err(errno::ENOEXEC)
@@ -177,7 +180,7 @@ impl Drop for File {
     }
 }
 
-/// Types of numbers alone, without padding.
+/// Types that consist only of numbers, without padding, so any bytes are a valid value.
 pub(crate) trait Plain {}
 impl Plain for u8 {}
 impl Plain for Header {}
@@ -190,31 +193,31 @@ pub(crate) struct Program<'a> {
 }
 
 impl Program<'_> {
-    /// The path of its loader; none if it is linked statically.
-    pub(crate) fn interpreter<'a>(&self, room: &'a mut [u8; 256]) -> Option<&'a [u8]> {
-        let segment = self.segments.iter().find(|segment| segment.kind == INTERPRETER)?;
-        self.file.read_at(&mut room[..segment.file_bytes.min(256)], segment.offset);
-        room.split(|byte| *byte == 0).next()
+    /// Returns the path of the program's dynamic loader, or `None` if it is linked statically.
+    pub(crate) fn interpreter<'a>(&self, buffer: &'a mut [u8; 256]) -> Option<&'a [u8]> {
+        let segment = self.segments.iter().find(|segment| segment.kind == PT_INTERP)?;
+        self.file.read_at(&mut buffer[..segment.file_bytes.min(256)], segment.offset);
+        buffer.split(|byte| *byte == 0).next()
     }
 
-    /// The address of its table of segments, before it is moved.
-    pub(crate) fn table(&self) -> usize {
-        let has_it =
-            |it: &&Segment| it.kind == LOADED && (it.offset..it.offset + it.file_bytes).contains(&self.header.table);
-        self.segments.iter().find(has_it).map_or(0, |segment| segment.address + self.header.table - segment.offset)
+    /// Returns the virtual address of the table of segments, without the load bias.
+    pub(crate) fn table_address(&self) -> usize {
+        let has_table =
+            |it: &&Segment| it.kind == PT_LOAD && (it.offset..it.offset + it.file_bytes).contains(&self.header.phoff);
+        self.segments.iter().find(has_table).map_or(0, |segment| segment.address + self.header.phoff - segment.offset)
     }
 
-    /// Maps it as the kernel would; by how much it was moved.
+    /// Maps the program as the kernel would. Returns the load bias, which is added to each of its virtual addresses.
     pub(crate) fn map(&self, page: usize) -> Result<usize, i32> {
         let (Range { start, end }, anonymous) = (extent(&self.segments), abi::MAP_PRIVATE | abi::MAP_ANONYMOUS);
-        let loaded = || self.segments.iter().filter(|segment| segment.kind == LOADED);
-        let map = |place: usize, end: usize, rights, flags, fd: i32, offset| {
-            // SAFETY: a fixed mapping lies within the room that the first one has taken, which replaces nothing.
-            done(unsafe { raw::call(nr::MMAP, [place, end - place, rights, flags, fd as usize, offset]) })
+        let loaded = || self.segments.iter().filter(|segment| segment.kind == PT_LOAD);
+        let map = |address: usize, end: usize, prot, flags, fd: i32, offset| {
+            // SAFETY: a fixed mapping lies within the range that the first mapping has reserved, which replaces nothing.
+            done(unsafe { raw::call(nr::MMAP, [address, end - address, prot, flags, fd as usize, offset]) })
                 .map(|it| it as usize)
         };
         let start = start & !(page - 1);
-        let moved = if self.header.kind == Header::FIXED {
+        let bias = if self.header.kind == Header::ET_EXEC {
             map(start, end, 0, anonymous | abi::MAP_FIXED_NOREPLACE, -1, 0)? - start
         } else {
             let alignment = loaded().map(|segment| segment.alignment).fold(page, usize::max);
@@ -222,30 +225,24 @@ impl Program<'_> {
         };
         for segment in loaded() {
             // ELF has the three bits in the opposite order.
-            let rights = (segment.rights.reverse_bits() >> 29) as usize;
+            let prot = (segment.flags.reverse_bits() >> 29) as usize;
+            // The segment's first page, and where its zero-filled part (`.bss`) begins.
             let (first, mut zeros) =
-                ((moved + segment.address) & !(page - 1), moved + segment.address + segment.file_bytes);
+                ((bias + segment.address) & !(page - 1), bias + segment.address + segment.file_bytes);
             if segment.file_bytes == 0 {
                 zeros = first;
             } else {
-                map(
-                    first,
-                    zeros,
-                    rights,
-                    abi::MAP_PRIVATE | abi::MAP_FIXED,
-                    self.file.0,
-                    segment.offset & !(page - 1),
-                )?;
+                map(first, zeros, prot, abi::MAP_PRIVATE | abi::MAP_FIXED, self.file.0, segment.offset & !(page - 1))?;
             }
-            let (next, end) = (zeros.next_multiple_of(page), moved + segment.address + segment.bytes);
-            if segment.bytes > segment.file_bytes && rights & abi::PROT_WRITE as usize != 0 {
+            let (next, end) = (zeros.next_multiple_of(page), bias + segment.address + segment.memory_bytes);
+            if segment.memory_bytes > segment.file_bytes && prot & abi::PROT_WRITE as usize != 0 {
                 // SAFETY: it is the rest of a page that was just mapped, writable and private.
                 unsafe { (zeros as *mut u8).write_bytes(0, next - zeros) };
             }
             if end > next {
-                map(next, end, rights, anonymous | abi::MAP_FIXED, -1, 0)?;
+                map(next, end, prot, anonymous | abi::MAP_FIXED, -1, 0)?;
             }
         }
-        Ok(moved)
+        Ok(bias)
     }
 }

@@ -1,4 +1,4 @@
-//! The network interfaces of a host, as `ioctl` tells them: `lo` and `eth0`.
+//! The network interfaces of a host, `lo` and `eth0`, as `ioctl` reports them.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -8,6 +8,7 @@ use crate::{
     runtime, threads,
 };
 
+/// The `ioctl` commands `SIOCGIF*`.
 const NAME: u32 = 0x8910;
 const LIST: u32 = 0x8912;
 const FLAGS: u32 = 0x8913;
@@ -62,7 +63,7 @@ impl Interface {
         if self.is_loopback() { 65_536 } else { 1_500 }
     }
 
-    /// The kind of its hardware, and its address there.
+    /// Returns the hardware type (`ARPHRD_*`) and the MAC address.
     pub(crate) const fn hardware(&self) -> (u16, [u8; 6]) {
         let [a, b, c, d] = self.address.to_be_bytes();
         if self.is_loopback() { (772, [0; 6]) } else { (1, [2, 0, a, b, c, d]) }
@@ -100,22 +101,22 @@ impl Interface {
     }
 }
 
-/// Answers a question about interfaces; none if the command is no such question.
+/// Handles an `ioctl` that queries network interfaces. Returns `None` for any other command.
 ///
 /// # Safety
-/// `argument` points to the aligned, writable structure of that command. A list has room for the bytes that it says.
+/// `argument` points to the aligned, writable structure of that command. An `ifconf`'s buffer has the size that it states.
 pub unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
     let all = Interface::all();
     match command {
         LIST => {
             // SAFETY: the caller guarantees a `struct ifconf`.
             let list = unsafe { &mut *(argument as *mut List) };
-            let room = (list.bytes.max(0) as usize / size_of::<Request>()).min(all.len());
-            for (n, interface) in all.iter().enumerate().take(room).filter(|_| !list.requests.is_null()) {
+            let capacity = (list.bytes.max(0) as usize / size_of::<Request>()).min(all.len());
+            for (n, interface) in all.iter().enumerate().take(capacity).filter(|_| !list.requests.is_null()) {
                 // SAFETY: the caller guarantees room for `list.bytes`, which holds more than `n` requests.
                 unsafe { list.requests.add(n).write(interface.answer(ADDRESS)) };
             }
-            list.bytes = (if list.requests.is_null() { all.len() } else { room } * size_of::<Request>()) as i32;
+            list.bytes = (if list.requests.is_null() { all.len() } else { capacity } * size_of::<Request>()) as i32;
             Some(0)
         }
         PEER | METRIC | QUEUE_LENGTH | DEVICE_MAP if !runtime::is_on() => None,
@@ -123,11 +124,11 @@ pub unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
         | DEVICE_MAP => {
             // SAFETY: the caller guarantees a `struct ifreq`.
             let request = unsafe { &mut *(argument as *mut Request) };
-            let is_meant = |interface: &&Interface| match command {
+            let is_requested = |interface: &&Interface| match command {
                 NAME => request.value[..4] == interface.index.to_ne_bytes(),
                 _ => request.name.split(|byte| *byte == 0).next() == Some(interface.name),
             };
-            let Some(interface) = all.iter().find(is_meant) else { return Some(failed(errno::ENODEV)) };
+            let Some(interface) = all.iter().find(is_requested) else { return Some(failed(errno::ENODEV)) };
             *request = interface.answer(command);
             Some(0)
         }

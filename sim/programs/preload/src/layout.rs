@@ -1,5 +1,5 @@
-//! Addresses that are the same in every run, whether or not the kernel randomises them. Docker's default profile refuses
-//! the `personality` that turns that off.
+//! Gives a program the same addresses in every run, whether or not the kernel randomises them. Randomisation cannot simply
+//! be turned off, since Docker's default profile refuses that `personality` call.
 //!
 //! The kernel puts a mapping at the highest free address below a random base. So all free addresses between a fixed
 //! ceiling and that base are reserved, and mappings go down from the ceiling. A program's stack and heap get fixed places.
@@ -14,14 +14,14 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-// Places are in 4,096ths of the address space. Those of a program are around where Linux loads it, since sanitizers accept
-// few others.
+// These positions are in 4,096ths of the address space. Those of a program are near where Linux loads it, since sanitizers
+// accept few others.
 const STACK_TOP: usize = 0xaa2;
 const HEAP: usize = 0xaa4;
-const CEILING_OF_PROGRAM: usize = 0xad0;
-/// This is between the test's executable and the base, also with the most randomness that Linux offers.
-const CEILING_OF_FUNCTION: usize = 0xde0;
-/// The base is far lower if the stack has no limit.
+const PROGRAM_CEILING: usize = 0xad0;
+/// The ceiling for a forked test function. It lies between the test's executable and the base, however Linux randomises them.
+const FUNCTION_CEILING: usize = 0xde0;
+/// The fallback ceiling. The base is far lower if the stack has no limit.
 const LOW_CEILING: usize = 0x80;
 
 /// Some file systems align mappings of this size and more, and others do not.
@@ -30,18 +30,19 @@ pub(crate) const HUGE_PAGE: usize = 2 << 20;
 /// The largest page of any system.
 const PAGE_MAX: usize = 64 << 10;
 
-/// So much of the stack is mapped at once, so that no other mapping can take its place.
+/// This much of the stack is mapped at once, so that no other mapping can take its place.
 const STACK_BYTES: usize = 8 << 20;
 
 const MAP_GROWSDOWN: usize = 0x100;
 
+/// The ceiling in effect. Mappings from this address up are hidden from `/proc/self/maps`.
 static HIDDEN_FROM: TurnCell<usize> = TurnCell::new(usize::MAX);
 
-/// Fixes the heap of the fork server, which the functions of a test inherit, unless a constructor has used it.
+/// Pins the address of the fork server's heap, which forked test functions inherit, unless a constructor has used the heap.
 ///
 /// # Safety
-/// `arguments` are the `count` of `main`, where the kernel has put them.
-pub(crate) unsafe fn fix_for_fork_server(count: usize, arguments: *const *mut c_char) {
+/// `count` and `arguments` are `main`'s `argc` and `argv`, still where the kernel has put them.
+pub(crate) unsafe fn pin_for_fork_server(count: usize, arguments: *const *mut c_char) {
     static BREAK: Original = Original::of(c"__curbrk");
     // SAFETY: glibc's variable is a pointer, which is null until the heap is used. The caller guarantees both lists.
     unsafe {
@@ -54,37 +55,37 @@ pub(crate) unsafe fn fix_for_fork_server(count: usize, arguments: *const *mut c_
     }
 }
 
-/// Fixes the addresses that a function of the test maps from now on. It runs in a new thread, so those include its stack and
+/// Pins the addresses that a forked test function maps from here on. It runs in a new thread, so those include its stack and
 /// what it allocates.
-pub(crate) fn fix_for_function() {
-    reserve_above(CEILING_OF_FUNCTION);
+pub(crate) fn pin_for_function() {
+    reserve_above(FUNCTION_CEILING);
 }
 
-/// Fixes all addresses of the program that is about to be loaded. Returns its stack.
+/// Pins all addresses of the program that is about to be loaded. Returns its stack.
 ///
 /// # Safety
 /// `stack` is as the kernel has made it, and nothing uses the heap.
-pub(crate) unsafe fn fix_for_program(stack: *mut usize) -> *mut usize {
-    let Some(ceiling) = reserve_above(CEILING_OF_PROGRAM) else { return stack };
+pub(crate) unsafe fn pin_for_program(stack: *mut usize) -> *mut usize {
+    let Some(ceiling) = reserve_above(PROGRAM_CEILING) else { return stack };
     // SAFETY: the caller guarantees the stack and the heap.
     unsafe { move_stack_and_heap(stack) }.inspect(|_| HIDDEN_FROM.set(ceiling)).unwrap_or(stack)
 }
 
-/// Whether a line of `/proc/self/maps` tells of what the kernel has placed, which is not the program's.
+/// Whether a line of `/proc/self/maps` describes a mapping that the kernel has placed, and that is not the program's.
 pub(crate) fn hides(line: &[u8]) -> bool {
     let digits = line.iter().map_while(|digit| char::from(*digit).to_digit(16));
     let start = digits.fold(0, |start, digit| start << 4 | digit as usize);
-    start >= HIDDEN_FROM.get() && !(address(STACK_TOP - 1)..address(CEILING_OF_PROGRAM)).contains(&start)
+    start >= HIDDEN_FROM.get() && !(address(STACK_TOP - 1)..address(PROGRAM_CEILING)).contains(&start)
 }
 
 /// `mmap`, at an address that does not depend on the file system of the file.
 ///
 /// # Safety
-/// What the call replaces is the program's.
+/// Any mapping that the call replaces is the program's.
 pub(crate) unsafe fn map(mut arguments: Arguments) -> isize {
     let [hint, bytes, _, flags, ..] = arguments;
     let is_placed = hint != 0 || flags & (abi::MAP_ANONYMOUS | abi::MAP_FIXED | abi::MAP_FIXED_NOREPLACE) != 0;
-    let reserved = if is_placed || bytes < HUGE_PAGE { None } else { anonymous(0, bytes, 0, 0) };
+    let reserved = if is_placed || bytes < HUGE_PAGE { None } else { map_anonymous(0, bytes, 0, 0) };
     if let Some(start) = reserved {
         [arguments[0], arguments[3]] = [start, flags | abi::MAP_FIXED];
     }
@@ -98,27 +99,31 @@ pub(crate) unsafe fn map(mut arguments: Arguments) -> isize {
     }
 }
 
-/// The kernel's first stack is at the end of the address space, whose size differs between machines.
-fn address(place: usize) -> usize {
+/// Converts a position in 4,096ths to an address. The size of the address space differs between machines, and is inferred
+/// from the kernel's initial stack, which is at its end.
+fn address(position: usize) -> usize {
     static END: TurnCell<usize> = TurnCell::new(0);
     if END.get() == 0 {
-        END.set((&raw const place).addr().next_power_of_two());
+        END.set((&raw const position).addr().next_power_of_two());
     }
-    END.get() / 4_096 * place
+    END.get() / 4_096 * position
 }
 
-/// Returns the ceiling; none if the kernel places mappings in another way, or the address space is limited.
-fn reserve_above(place: usize) -> Option<usize> {
+/// Reserves all free addresses above a ceiling at `position`, or at `LOW_CEILING`, and returns the ceiling's address.
+/// Returns `None` if the kernel places mappings in another way, or the address space is limited.
+fn reserve_above(position: usize) -> Option<usize> {
     const MADV_DONTDUMP: usize = 16;
-    /// No gap between the mappings so far is as large.
+    /// Larger than any gap between the existing mappings.
     const LARGE: usize = 1 << 28;
-    let (first, lowest) = (anonymous(0, LARGE, 0, 0)?, anonymous(0, LARGE, 0, 0)?);
-    let ceiling = [place, LOW_CEILING].map(address).into_iter().find(|ceiling| *ceiling < lowest && lowest < first)?;
-    anonymous(ceiling, lowest - ceiling, 0, abi::MAP_FIXED_NOREPLACE)?;
+    let (first, lowest) = (map_anonymous(0, LARGE, 0, 0)?, map_anonymous(0, LARGE, 0, 0)?);
+    let ceiling =
+        [position, LOW_CEILING].map(address).into_iter().find(|ceiling| *ceiling < lowest && lowest < first)?;
+    map_anonymous(ceiling, lowest - ceiling, 0, abi::MAP_FIXED_NOREPLACE)?;
     // SAFETY: the advice changes no memory. It also keeps the kernel from joining the next mapping to this one.
     unsafe { raw::call(nr::MADVISE, [ceiling, lowest - ceiling, MADV_DONTDUMP, 0, 0, 0]) };
+    // Fills the remaining gaps above the ceiling with ever smaller mappings.
     for bytes in [256 << 10, 32 << 10, 4 << 10] {
-        let below = core::iter::from_fn(|| anonymous(0, bytes, 0, 0)).find(|start| *start < ceiling)?;
+        let below = core::iter::from_fn(|| map_anonymous(0, bytes, 0, 0)).find(|start| *start < ceiling)?;
         // SAFETY: this was just mapped, and shows that no gap of its size is left.
         unsafe { unmap(below, bytes) };
     }
@@ -128,11 +133,11 @@ fn reserve_above(place: usize) -> Option<usize> {
 /// Copies the arguments, the variables and the auxiliary vector to a new stack, and returns that.
 ///
 /// # Safety
-/// As for [`fix_for_program`].
+/// As for [`pin_for_program`].
 unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
     const PLATFORM: usize = 15;
     const RLIMIT_STACK: usize = 3;
-    // SAFETY: the caller guarantees a count, two lists of C strings that end with null, and pairs up to the kind 0. The new
+    // SAFETY: the caller guarantees a count, two lists of C strings that end with null, and pairs up to type 0. The new
     // stack has room for all of that: Linux takes arguments up to 128 KiB, or up to a quarter of the limit but at most 6 MiB.
     unsafe {
         let mut limits = [STACK_BYTES; 2];
@@ -140,7 +145,7 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
         let bytes = limits[0].clamp(256 << 10, STACK_BYTES) & !(PAGE_MAX - 1);
         // An aligned stack could begin with a huge page, which every `exec` would have to clear.
         let top = address(STACK_TOP) - PAGE_MAX;
-        anonymous(top - bytes, bytes, abi::READ_AND_WRITE, abi::MAP_FIXED_NOREPLACE | MAP_GROWSDOWN)?;
+        map_anonymous(top - bytes, bytes, abi::READ_AND_WRITE, abi::MAP_FIXED_NOREPLACE | MAP_GROWSDOWN)?;
         let end = top - size_of::<usize>();
         let mut free = end;
         let mut push = |word: usize, bytes: Option<usize>| {
@@ -151,14 +156,14 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
             *old.add(word) = free;
             free
         };
-        let null = (*old + 2..usize::MAX).find(|word| *old.add(*word) == 0)?;
-        // Programs that set their titles expect the texts one after the other.
-        let variables = (*old + 2..null).rev().fold(end, |_, word| push(word, None));
+        let variables_end = (*old + 2..usize::MAX).find(|word| *old.add(*word) == 0)?;
+        // Programs that set their process title expect the strings to be contiguous.
+        let variables = (*old + 2..variables_end).rev().fold(end, |_, word| push(word, None));
         let arguments = (1..=*old).rev().fold(variables, |_, word| push(word, None));
-        let mut words = null + 1;
+        let mut words = variables_end + 1;
         while *old.add(words) != 0 {
-            if let kind @ (PLATFORM | loader::RANDOM) = *old.add(words) {
-                push(words + 1, (kind == loader::RANDOM).then_some(16));
+            if let kind @ (PLATFORM | loader::AT_RANDOM) = *old.add(words) {
+                push(words + 1, (kind == loader::AT_RANDOM).then_some(16));
             }
             words += 2;
         }
@@ -169,7 +174,7 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
     }
 }
 
-/// Moves the heap, and has `/proc/self` follow the stack. This needs no privilege. A kernel without
+/// Moves the heap, and tells the kernel where the stack is, for `/proc/self`. This needs no privilege. A kernel without
 /// `CONFIG_CHECKPOINT_RESTORE` refuses it, and the heap stays where it is.
 ///
 /// # Safety
@@ -185,6 +190,7 @@ unsafe fn inform_kernel(stack: usize, [arguments, variables, end]: [usize; 3]) {
         data: [usize; 2],
         heap: [usize; 2],
         stack: usize,
+        // The start and end of the arguments, then those of the environment.
         texts: [usize; 4],
         rest: [usize; 2],
     }
@@ -194,10 +200,10 @@ unsafe fn inform_kernel(stack: usize, [arguments, variables, end]: [usize; 3]) {
     unsafe { raw::call(nr::PRCTL, [SET_MM, SET_MM_MAP, &raw const map as usize, size_of::<Map>(), 0, 0]) };
 }
 
-fn anonymous(start: usize, bytes: usize, rights: usize, flags: usize) -> Option<usize> {
+fn map_anonymous(start: usize, bytes: usize, prot: usize, flags: usize) -> Option<usize> {
     let flags = flags | abi::MAP_PRIVATE | abi::MAP_ANONYMOUS;
     // SAFETY: no caller passes `MAP_FIXED`, so no mapping is replaced.
-    let mapped = usize::try_from(unsafe { raw::call(nr::MMAP, [start, bytes, rights, flags, usize::MAX, 0]) });
+    let mapped = usize::try_from(unsafe { raw::call(nr::MMAP, [start, bytes, prot, flags, usize::MAX, 0]) });
     mapped.ok().filter(|mapped| start == 0 || start == *mapped)
 }
 

@@ -1,4 +1,5 @@
-//! What the supervisor needs to let the time of an idle host leap: when its sleepers are due, and in which order they wake.
+//! Lets the supervisor skip the idle time of a host: reports when its long sleeps end, and sets the order in which its
+//! processes wake afterwards.
 
 use crate::{
     life::{Life, Member},
@@ -8,7 +9,7 @@ use crate::{
 /// The timers of a process.
 #[repr(C)]
 pub(crate) struct Sleepers {
-    /// When some of its threads that sleep for long are due; 0 for none.
+    /// The wake-up times of some of its threads that are in a long sleep. Unused slots are 0.
     far_ns: TurnCell<[u64; Self::KEPT]>,
     /// None of its timers fires before this time.
     pub(crate) not_before_ns: TurnCell<u64>,
@@ -17,7 +18,7 @@ pub(crate) struct Sleepers {
 impl Sleepers {
     const KEPT: usize = 6;
 
-    /// A shorter sleep is that of a poller, which does not mind when it wakes.
+    /// A thread with a shorter sleep is taken to be polling, so it does not matter when it wakes.
     const FAR_NS: u64 = 3_000_000_000;
 
     pub(crate) fn reset(&self) {
@@ -25,18 +26,18 @@ impl Sleepers {
         self.not_before_ns.set(0);
     }
 
-    /// Takes the times at which the threads are due.
-    pub(crate) fn note(&self, now_ns: u64, all: impl Iterator<Item = u64>) {
+    /// Stores the first wake-up times of the process's threads that are far enough in the future.
+    pub(crate) fn record(&self, now_ns: u64, wake_times_ns: impl Iterator<Item = u64>) {
         let mut far_ns = [0; Self::KEPT];
-        for (place, due_ns) in far_ns.iter_mut().zip(all.filter(|due_ns| *due_ns > now_ns + Self::FAR_NS)) {
-            *place = due_ns;
+        for (slot, due_ns) in far_ns.iter_mut().zip(wake_times_ns.filter(|due_ns| *due_ns > now_ns + Self::FAR_NS)) {
+            *slot = due_ns;
         }
         self.far_ns.set(far_ns);
     }
 }
 
 impl Life {
-    /// When threads are due that sleep for long.
+    /// Returns the wake-up times of threads that are in a long sleep.
     #[doc(hidden)]
     pub fn far_timers(&self) -> impl Iterator<Item = u64> {
         self.living().flat_map(|member| member.sleepers.far_ns.get()).filter(|due_ns| *due_ns != 0)
@@ -46,14 +47,14 @@ impl Life {
     #[doc(hidden)]
     pub fn delay_timers(&self, [childless_ns, parent_ns, grandparent_ns]: [u64; 3]) {
         for member in self.living() {
-            let for_child = |child| if self.offspring(child).next().is_some() { grandparent_ns } else { parent_ns };
-            let not_before_ns = self.offspring(member).map(for_child).max().unwrap_or(childless_ns);
+            let for_child = |child| if self.children(child).next().is_some() { grandparent_ns } else { parent_ns };
+            let not_before_ns = self.children(member).map(for_child).max().unwrap_or(childless_ns);
             member.sleepers.not_before_ns.set(not_before_ns);
             member.wake_ns.change(|wake_ns| wake_ns.max(not_before_ns));
         }
     }
 
-    fn offspring(&self, parent: &Member) -> impl Iterator<Item = &Member> {
+    fn children(&self, parent: &Member) -> impl Iterator<Item = &Member> {
         let number = parent.number.get();
         self.living().filter(move |member| member.parent.get() == number)
     }

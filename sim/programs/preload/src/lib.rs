@@ -1,11 +1,11 @@
 //! The library that Dacapo loads into simulated programs.
 //!
-//! A program keeps its code and its memory. Its system calls are answered here:
-//! waiting gives the turn to another thread, time is the run's, and what goes to another host goes to the supervisor of
-//! the run, which is another process. Files are real ones, in a folder of the host.
+//! A program keeps its code and its memory, but this library handles its system calls. Only the thread that has the *turn*
+//! runs, and a call that would block passes the turn on. Time is simulated. Traffic for other hosts goes to the
+//! *supervisor*, the process that drives the run. Files are real, and are stored in a folder of the host.
 //!
-//! This crate is compiled twice. As an ordinary dependency it is [`LIBRARY`], the library as data, and the layout of
-//! what both sides share ([`shared_page`]). Only the library itself has the C library's names.
+//! This crate is compiled twice. As an ordinary dependency it provides [`LIBRARY`], the compiled library as bytes, and the
+//! layout of the shared memory ([`shared_page`]). Only the loaded library exports the C library's symbols.
 //!
 //! Nothing in the library allocates, locks or unwinds: it runs inside of signal handlers, and between two instructions
 //! of any program.
@@ -13,25 +13,25 @@
 //! | module | content |
 //! |---|---|
 //! | [`shared_page`], [`life`] | what the processes of a host share with each other and with the supervisor |
-//! | [`message`], [`output`] | what a host tells the supervisor; what it prints |
-//! | [`threads`], `spin`, `ahead` | one thread at a time, and who is next; time that passes without a turn |
-//! | [`linux`], `variations`, `exceptions` | what Linux may do between two calls; where a fault waits for a call; special names |
-//! | [`time`], [`timers`], `vdso` | clocks, sleeps, words of memory that are waited for |
+//! | [`message`], [`output`] | a host's messages to the supervisor; what a host prints |
+//! | [`threads`], `spin`, `ahead` | the thread scheduler; spin loops; an idle host that advances its own clock |
+//! | [`linux`], `variations`, `exceptions` | preemption and faults between two calls; specially treated programs and files |
+//! | [`time`], [`timers`], `vdso` | clocks, sleeps, futexes and timers |
 //! | [`attended`] | debuggers, and a command that has the real terminal |
 //! | [`orders`] | what a process does for a snapshot |
-//! | [`signals`] | who gets a signal, and when |
+//! | [`signals`] | which thread gets a signal, and when |
 //! | [`waiting`], `descriptors` | reading, writing, polling; the table of descriptors, and their kinds |
 //! | [`sockets`], [`datagrams`], [`names`], `addrinfo` | TCP, UDP, and names of hosts |
 //! | [`files`] | files and random numbers |
-//! | [`process`], `family`, `ipc` | what a process is told; `fork`, `exec`, `wait` and users; System V |
+//! | [`process`], `family`, `ipc` | what a process learns about itself; `fork`, `exec`, `wait` and users; System V IPC |
 //! | [`scheduling`], [`limits`] | priorities and capabilities; resource limits |
 //! | [`commands`], [`interfaces`] | `ioctl`, `fcntl` and `prctl`; the interfaces of a host |
 //! | [`runtime`], `routes` | what only a container has; its routing table |
-//! | [`calls`], `fixup`, `audit` | which of them answers a system call; bad pointers; a hash of all calls |
+//! | [`calls`], `fixup`, `audit` | dispatch of system calls to these modules; bad pointers; a hash of all calls |
 //! | [`filter`], `gate`, `patch` | which calls the kernel gets, by the table in [`abi::nr`]; what is done without a filter |
-//! | [`exports`], `locks`, `musl`, [`trap`] | the two ways on which calls come here |
-//! | [`begin`], `loader`, `image`, `layout`, `passwd` | where it all begins; how, where and as whom a program is loaded |
-//! | [`raw`], [`libc`], `symbols`, [`abi`], `processor` | the system itself |
+//! | [`exports`], `locks`, `musl`, [`trap`] | how calls arrive here: through replaced C functions, or as signals |
+//! | [`begin`], `loader`, `image`, `layout`, `passwd` | start-up; how, at which address and as which user a program is loaded |
+//! | [`raw`], [`libc`], `symbols`, [`abi`], `processor` | access to the real kernel, C library and processor |
 
 #![doc(hidden)]
 #![cfg_attr(not(test), no_std)]
@@ -168,10 +168,10 @@ pub mod desk {
     };
 }
 
-/// The library, to be loaded into programs; none where it cannot work.
+/// The compiled library, to be loaded into programs. `None` on platforms where it cannot work.
 #[cfg(carried)]
 pub static LIBRARY: Option<&[u8]> = Some(include_bytes!(concat!(env!("OUT_DIR"), "/libdacapo_preload.so")));
-/// The library, to be loaded into programs; none where it cannot work.
+/// The compiled library, to be loaded into programs. `None` on platforms where it cannot work.
 #[cfg(not(carried))]
 pub static LIBRARY: Option<&[u8]> = None;
 
@@ -183,7 +183,7 @@ fn panic(panic: &core::panic::PanicInfo<'_>) -> ! {
     raw::exit(74)
 }
 
-/// Nothing unwinds here, but the compiled core of the language asks for somebody who could.
+/// Nothing unwinds here, but the precompiled `core` crate refers to this symbol.
 #[cfg(preload)]
 #[unsafe(no_mangle)]
 extern "C" fn rust_eh_personality() {}

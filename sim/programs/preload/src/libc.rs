@@ -1,5 +1,5 @@
-//! The few functions of the system's C library that this library calls, and the originals of those that it replaces. A
-//! core that the kernel has executed has none of them.
+//! The few functions of the system's C library that this library calls, and the originals of those that it replaces.
+//! They are not available in the *core*, the copy of this library that the kernel has executed (see `gate`).
 
 use core::{
     ffi::{CStr, c_char, c_int, c_void},
@@ -40,49 +40,48 @@ struct ServiceEntry {
 
 /// Returns the port that `/etc/services` has for a name.
 pub(crate) fn port_of(service: &CStr, protocol: &CStr) -> Option<u16> {
-    let (mut entry, mut room, mut found) = (ServiceEntry::default(), [0; 1_024], null_mut());
-    // SAFETY: it reads two borrowed C strings, and writes the three locals, of `room` no more than its length.
+    let (mut entry, mut buffer, mut found) = (ServiceEntry::default(), [0; 1_024], null_mut());
+    // SAFETY: it reads two borrowed C strings, and writes the three locals, within the length of `buffer`.
     unsafe {
         getservbyname_r(
             service.as_ptr(),
             protocol.as_ptr(),
             &raw mut entry,
-            room.as_mut_ptr(),
-            room.len(),
+            buffer.as_mut_ptr(),
+            buffer.len(),
             &raw mut found,
         );
     }
     (!found.is_null()).then_some(u16::from_be(entry.port as u16))
 }
 
-/// Reads an address of IPv4, also in a short form such as `0` or `127.1`.
-pub(crate) fn address_of(text: &CStr) -> Option<[u8; 4]> {
+/// Parses an IPv4 address, also in a short form such as `0` or `127.1`.
+pub(crate) fn parse_ipv4(text: &CStr) -> Option<[u8; 4]> {
     let mut address = 0;
     // SAFETY: it reads a borrowed C string, and writes four bytes to the local.
     (unsafe { inet_aton(text.as_ptr(), &raw mut address) } != 0).then_some(address.to_ne_bytes())
 }
 
-/// Copies a text to a C string that `free` takes back; null if there is no memory.
+/// Copies a text to a C string from `malloc`. Returns null if there is no memory.
 pub(crate) fn duplicate(text: &[u8]) -> *mut c_char {
     // SAFETY: it reads no more than the borrowed slice has.
     unsafe { strndup(text.as_ptr().cast(), text.len()) }
 }
 
-/// Makes a call at which the thread can be cancelled, as the C library's own are: only meanwhile does `pthread_cancel` send it
-/// a signal.
+/// Runs `call` as a cancellation point, as the C library does: `pthread_cancel` signals the thread only during the call.
 pub(crate) fn cancellable(call: impl FnOnce() -> isize) -> isize {
-    const AT_ONCE: c_int = 1;
-    let mut before = 0;
+    const CANCEL_ASYNCHRONOUS: c_int = 1;
+    let mut previous = 0;
     // SAFETY: the pointer is to a local. If the thread ends in there or in `call`, no frame has anything to drop.
-    unsafe { pthread_setcanceltype(AT_ONCE, &raw mut before) };
+    unsafe { pthread_setcanceltype(CANCEL_ASYNCHRONOUS, &raw mut previous) };
     let result = call();
-    // SAFETY: the pointer is to a local, and `before` is a kind that the C library has returned.
-    unsafe { pthread_setcanceltype(before, &raw mut before) };
+    // SAFETY: the pointer is to a local, and `previous` is a cancellation type that the C library has returned.
+    unsafe { pthread_setcanceltype(previous, &raw mut previous) };
     result
 }
 
-/// What the kernel has told this program.
-pub(crate) fn fact(kind: usize) -> usize {
+/// Returns an entry of this program's auxiliary vector.
+pub(crate) fn auxv_entry(kind: usize) -> usize {
     getauxval(kind)
 }
 
@@ -93,12 +92,12 @@ pub fn fail(error: c_int) -> isize {
     -1
 }
 
-/// The result of a system call as a function of the C library returns it.
+/// Converts a system call's result to the C library's convention: a negated error becomes -1, and sets `errno`.
 pub fn returned(result: isize) -> isize {
     if (-4095..0).contains(&result) { fail(-result as c_int) } else { result }
 }
 
-/// Memory for a `T` that `free` takes back, filled with zeros; none if there is no more.
+/// Allocates zeroed memory for a `T` with `malloc`. Returns null if there is no memory.
 pub fn allocate<T>() -> *mut T {
     // SAFETY: `malloc` accepts any size, and the zeros are written only if it has returned a block of one `T`. The
     // block is aligned to 16 bytes, which is enough for `Found`, the only `T`.
@@ -111,7 +110,7 @@ pub fn allocate<T>() -> *mut T {
     }
 }
 
-/// Gives memory back.
+/// `free`
 ///
 /// # Safety
 /// `memory` is null or a block from `malloc`, such as [`allocate`] returns, and is not used or freed afterwards.
@@ -120,7 +119,7 @@ pub unsafe fn give_back(memory: *mut u8) {
     unsafe { free(memory.cast()) };
 }
 
-/// The next function of this name after that of this library.
+/// The function that this library replaces: the next definition of its name, which is looked up at first use.
 pub struct Original {
     name: &'static CStr,
     found: AtomicPtr<c_void>,
@@ -136,7 +135,7 @@ impl Original {
         !self.found.load(Relaxed).is_null()
     }
 
-    /// Its address.
+    /// Returns the function's address, or null if no other library defines it.
     pub fn address(&self) -> *mut c_void {
         let found = self.found.load(Relaxed);
         if !found.is_null() {

@@ -1,7 +1,8 @@
-//! One life of a host: its processes, whose turn it is, and all that they have in common. It is one piece of memory, which
-//! begins as zeros, and which they share with each other and with the supervisor.
+//! A `Life` is one incarnation of a host, from its start to its end: its processes (`Member`s), which of them has the turn to
+//! run, and all their common state. It is one block of memory, initially zero, which they share with the supervisor.
 //!
-//! A process whose threads all wait gives the turn to another that has *news*; if none has, to the supervisor.
+//! When all threads of a process wait, it passes the turn to a process that has *news*, which is a reason to run.
+//! If none has, the turn goes to the supervisor.
 
 use core::sync::atomic::{
     AtomicU32, AtomicU64, AtomicUsize,
@@ -41,52 +42,52 @@ use crate::{
     variations::Variations,
 };
 
-/// Processes that a host can have at once.
+/// The most processes that a host can have at once.
 pub(crate) const MEMBERS_MAX: usize = 1_024;
 
-/// Why a process is to have a turn; and what of it one that rests wants to hear of.
+/// Bits that say why a process should get a turn. A waiting process also uses them to say which events it waits for.
 pub(crate) mod news {
     /// A pipe, a local socket or the like may be ready.
     pub(crate) const FILES: u32 = 1;
-    /// A socket of the network may be.
+    /// A network socket may be ready.
     pub(crate) const NETWORK: u32 = 2;
     /// Another process has run, and may have changed shared memory.
     pub(crate) const MEMORY: u32 = 4;
-    /// The time has come that it has named.
+    /// The process's wake-up time has come.
     pub(crate) const TIME: u32 = 8;
-    /// It is new, or has a signal, or a word that it waits for was woken.
+    /// The process is new, or has a signal, or a futex that it waits for was woken.
     pub(crate) const OTHER: u32 = 16;
 }
 
-/// A process.
+/// A simulated process. It occupies a slot of `Life::members`.
 #[repr(C)]
 pub(crate) struct Member {
-    /// 1 if it has the turn, or [`HAS_ORDER`].
-    pub(crate) go: AtomicU32,
-    /// The word on which the process waits that was frozen at this place.
-    pub(crate) forks: AtomicU32,
-    /// Its number in the kernel; 0 once it has ended.
-    pub(crate) real: AtomicU32,
-    /// Its number for programs; 0: this place is free.
+    /// The futex on which the process waits for its turn. It is 1 if the process gets the turn, or [`HAS_ORDER`].
+    pub(crate) turn_futex: AtomicU32,
+    /// The futex on which a process waits that was frozen in this slot for a snapshot.
+    pub(crate) fork_futex: AtomicU32,
+    /// Its real process id; 0 once it has ended.
+    pub(crate) os_pid: AtomicU32,
+    /// Its simulated process id, which programs see; 0 if this slot is free.
     pub(crate) number: TurnCell<i32>,
     pub(crate) parent: TurnCell<i32>,
     pub(crate) group: TurnCell<i32>,
     pub(crate) session: TurnCell<i32>,
-    /// What `wait` has not told its parent yet, plus one.
-    pub(crate) change: TurnCell<i32>,
+    /// The status that `wait` has yet to report to its parent, plus one; 0 if there is none.
+    pub(crate) wait_status: TurnCell<i32>,
     pub(crate) is_stopped: TurnCell<bool>,
     /// Its parent is not to wait for it.
     pub(crate) is_orphan: TurnCell<bool>,
     /// The supervisor has added it, or an ancestor of it, to the running host.
     pub(crate) is_added: TurnCell<bool>,
-    /// It is new, and has not joined the life yet.
+    /// It is new, and has not joined the host yet.
     pub(crate) is_joining: TurnCell<bool>,
-    /// `program` is a command, which it has still to look for in its `PATH`.
+    /// `program` is a command that the process still has to look up in its `PATH`.
     pub(crate) searches_path: TurnCell<bool>,
     /// The signal that it gets when its parent ends.
-    pub(crate) bereavement: TurnCell<i32>,
+    pub(crate) death_signal: TurnCell<i32>,
     pub(crate) users: TurnCell<Users>,
-    /// The place of the mount through which it has entered its current folder.
+    /// The index of the mount through which it has entered its working directory.
     pub(crate) mount: TurnCell<usize>,
     pub(crate) limits: TurnCell<Limits>,
 
@@ -94,21 +95,23 @@ pub(crate) struct Member {
     pub(crate) wanted_news: TurnCell<u32>,
     pub(crate) wake_ns: TurnCell<u64>,
     pub(crate) sleepers: crate::leap::Sleepers,
-    /// Its threads that wait for a lock.
+    /// The number of its threads that wait for a lock.
     pub(crate) locked: TurnCell<u32>,
-    /// The words of shared memory that its threads wait for, a bit for each kind of address; and those that were woken.
+    /// The futexes in shared memory that its threads wait for, with one bit for each class of address; and those that were woken.
     pub(crate) awaited_words: TurnCell<u64>,
     pub(crate) woken_words: TurnCell<u64>,
+    /// How often it has drawn a new `rank`.
     turns: TurnCell<u64>,
-    /// Its priority from when it gets the turn until all its threads wait; the lowest number is first. 0: it has none.
+    /// Its priority from when it gets the turn until all its threads wait. The lowest number runs first; 0 means none is drawn.
     pub(crate) rank: TurnCell<u64>,
 
     /// Signals that no thread has taken yet.
     pub(crate) pending: TurnCell<u64>,
-    /// Those whose action is to ignore them. They outlast `exec`, as does `mask`, that of the thread that calls it.
+    /// Signals whose action is to ignore them. They outlast `exec`, as does `mask`, the mask of the thread that calls `exec`.
     pub(crate) ignored: TurnCell<u64>,
     pub(crate) mask: TurnCell<u64>,
     pub(crate) alarm: TurnCell<Timer>,
+    /// The origin of each pending signal, by signal number minus one.
     pub(crate) origins: [TurnCell<Origin>; 64],
 
     /// Its name in `/proc`: that by which its program was started, unless it has set another.
@@ -119,10 +122,10 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Clears what an earlier process has left at this place. The new one wants a turn.
+    /// Clears what an earlier process has left in this slot. The new process asks for a turn.
     fn reset(&self) {
         self.sleepers.reset();
-        for zero in [&self.parent, &self.change, &self.bereavement] {
+        for zero in [&self.parent, &self.wait_status, &self.death_signal] {
             zero.set(0);
         }
         for zero in [&self.pending, &self.ignored, &self.mask, &self.awaited_words, &self.woken_words, &self.rank] {
@@ -138,14 +141,14 @@ impl Member {
     }
 
     pub(crate) fn is_alive(&self) -> bool {
-        self.real.load(Relaxed) != 0
+        self.os_pid.load(Relaxed) != 0
     }
 
     pub(crate) fn notify(&self, news: u32) {
         self.news.change(|others| others | news);
     }
 
-    /// Waits until it has the turn; why it has.
+    /// Waits until this process has the turn. Returns and clears its news.
     pub(crate) fn await_turn(&self) -> u32 {
         self.sleep();
         self.news.replace(0)
@@ -153,68 +156,69 @@ impl Member {
 
     pub(crate) fn sleep(&self) {
         loop {
-            match self.go.swap(0, SeqCst) {
-                0 => raw::futex_wait(&self.go, 0, None),
-                HAS_ORDER => orders::obey(self),
+            match self.turn_futex.swap(0, SeqCst) {
+                0 => raw::futex_wait(&self.turn_futex, 0, None),
+                HAS_ORDER => orders::execute(self),
                 _ => return,
             }
         }
     }
 
     pub(crate) fn wake(&self) {
-        self.go.store(1, SeqCst);
-        raw::futex_wake(&self.go);
+        self.turn_futex.store(1, SeqCst);
+        raw::futex_wake(&self.turn_futex);
     }
 }
 
-/// Counters whose numbers no two processes of a life may have in common.
+/// Counters that all processes of a host share, so that no two of them get the same number.
 #[repr(C)]
 pub(crate) struct Counters {
-    /// Of processes and threads.
-    pub(crate) born: TurnCell<i32>,
-    pub(crate) drawn: TurnCell<u64>,
+    /// The last id given to a process or thread.
+    pub(crate) last_id: TurnCell<i32>,
+    pub(crate) random_draws: TurnCell<u64>,
     pub(crate) reads: TurnCell<u64>,
     pub(crate) syncs: TurnCell<u64>,
-    pub(crate) looked_up: TurnCell<u64>,
-    /// What the processor's counter has shown last.
+    pub(crate) lookups: TurnCell<u64>,
+    /// The last value read from the processor's tick counter.
     pub(crate) ticks: TurnCell<u64>,
-    /// What the monotonic clock has shown last.
+    /// The last value read from the monotonic clock.
     pub(crate) monotonic_ns: TurnCell<i64>,
-    /// Changes of the flags of open files.
+    /// Counts changes of the flags of open files.
     pub(crate) flag_changes: TurnCell<u32>,
-    /// Of threads that have got the lowest priority.
+    /// Counts how often a thread was given the lowest priority.
     pub(crate) demotions: TurnCell<u64>,
 }
 
-/// See the module. The supervisor uses its methods while it has the turn, but for those that say otherwise.
+/// The shared state of one incarnation of a host. The supervisor calls its methods only while it has the turn, except for
+/// those that are safe "at any time".
 #[repr(C)]
 pub struct Life {
-    /// Time, names and the like.
+    /// The clock, the host names, and the other values that the supervisor exchanges with the host.
     pub page: SharedPage,
-    /// The place in `members` of the process that has the turn, or had it last.
+    /// The index in `members` of the process that has the turn, or had it last.
     running: AtomicUsize,
-    /// The kernel's number of a process that has just ended.
+    /// The real id of a process that has just ended.
     pub(crate) leaving: AtomicU32,
-    /// Counts calls.
+    /// Counts the system calls of all processes.
     pub(crate) calls: AtomicU64,
-    /// Where a process was when it was last asked.
+    /// The instruction address at which a process was when it last got `ASKS_FOR_PLACE`.
     pub(crate) place: AtomicUsize,
-    /// All members are at lower places.
+    /// All slots of `members` from this index on are unused.
     pub(crate) used: TurnCell<usize>,
     /// Its first program has begun.
     pub(crate) is_started: TurnCell<bool>,
-    /// Whoever has started the run.
+    /// The real user and group that have started the run.
     pub(crate) real_users: TurnCell<Users>,
-    /// The further groups of the user that the rules name.
+    /// The supplementary groups of the user that the rules name.
     pub(crate) groups: TurnCell<Groups>,
-    /// The machine has refused the filter.
+    /// The real machine has refused the seccomp filter.
     pub(crate) is_unfiltered: TurnCell<bool>,
-    /// A file was mapped to be written to, and one has begun to be synced, since the supervisor last asked.
+    /// Whether a file was mapped writable, and whether a sync has begun, since the supervisor last asked.
     pub(crate) has_mapped: TurnCell<bool>,
     pub(crate) has_synced: TurnCell<bool>,
-    /// How far its clocks are ahead of those of other lives that begin in the same moment.
+    /// How far its clocks are ahead of those of other hosts that start at the same moment.
     pub(crate) skew_ns: TurnCell<i64>,
-    /// The folder in which the run was started; of a temporary one, the whole of what lies beside others' there.
+    /// The folder in which the run was started. Below a temporary folder, only the first component of the path counts.
     pub(crate) start: TurnText<PATH_MAX>,
     /// The directory in which the first process starts; empty: the root.
     pub(crate) directory: TurnText<PATH_MAX>,
@@ -250,11 +254,11 @@ pub struct Life {
 }
 
 impl Life {
-    /// Its first process runs the program at this path; a function of the test if it is empty.
+    /// Sets up the first process, which runs the program at this path, or a function of the test if the path is empty.
     pub fn runs(&self, program: &[u8]) {
         let first = &self.members[0];
-        for one in [&first.number, &first.group, &first.session, &self.counters.born] {
-            one.set(1);
+        for id in [&first.number, &first.group, &first.session, &self.counters.last_id] {
+            id.set(1);
         }
         first.program.set(program);
         first.name.set(last_name(program));
@@ -263,17 +267,17 @@ impl Life {
         self.used.set(1);
     }
 
-    /// That process starts in this directory.
+    /// Sets the directory in which the first process starts.
     pub fn starts_in(&self, directory: &[u8]) {
         self.directory.set(directory);
     }
 
-    /// The kernel knows that process by this number.
+    /// Records the real process id of the first process.
     pub fn has_begun(&self, real: u32) {
-        self.runner().real.store(real, Relaxed);
+        self.runner().os_pid.store(real, Relaxed);
     }
 
-    /// The program of that process is a command, to be looked for in its `PATH` on the host's disk.
+    /// Marks the first process's program as a command, to be looked up in its `PATH` on the host's disk.
     pub fn searches_path(&self) {
         self.runner().searches_path.set(true);
     }
@@ -281,20 +285,20 @@ impl Life {
     /// Makes room for a process that runs this program and is nobody's child, as `docker exec` does. Returns whether there
     /// was room. The methods about the first process then mean the new one.
     pub fn add_process(&self, program: &[u8]) -> bool {
-        let Some((place, added)) = self.free_member() else { return false };
-        let number = self.next_number();
-        for own in [&added.number, &added.group, &added.session] {
-            own.set(number);
+        let Some((index, added)) = self.free_member() else { return false };
+        let number = self.next_id();
+        for id in [&added.number, &added.group, &added.session] {
+            id.set(number);
         }
         added.is_added.set(true);
         added.is_joining.set(true);
         added.program.set(program);
         added.name.set(last_name(program));
-        self.running.store(place, Relaxed);
+        self.running.store(index, Relaxed);
         true
     }
 
-    /// The number of the process that was added just now.
+    /// Returns the simulated id of the process that was just added.
     pub fn added_number(&self) -> i32 {
         self.runner().number.get()
     }
@@ -306,18 +310,18 @@ impl Life {
         }
     }
 
-    /// Returns a free place for a process. It stays free until it gets a number.
+    /// Returns a free slot for a process, with its index. It stays free until it gets a `number`.
     pub(crate) fn free_member(&self) -> Option<(usize, &Member)> {
-        let place = self.members.iter().position(|it| it.number.get() == 0 && !it.lent.is_awaited.get())?;
-        self.used.change(|used| used.max(place + 1));
-        self.members[place].reset();
-        Some((place, &self.members[place]))
+        let index = self.members.iter().position(|it| it.number.get() == 0 && !it.lent.is_awaited.get())?;
+        self.used.change(|used| used.max(index + 1));
+        self.members[index].reset();
+        Some((index, &self.members[index]))
     }
 
-    /// Takes what the supervisor has written to the page: the time, mail, a signal for the first process.
+    /// Turns what the supervisor has written to the page into news: the time, network traffic, a signal for the first process.
     pub fn hear_supervisor(&self) {
         if self.page.delivered.swap(0, Relaxed) != 0 {
-            self.spread(news::NETWORK, None);
+            self.broadcast(news::NETWORK, None);
         }
         let now_ns = self.page.now_ns.load(Relaxed);
         self.living().filter(|member| member.wake_ns.get() <= now_ns).for_each(|member| member.notify(news::TIME));
@@ -328,14 +332,14 @@ impl Life {
         self.page.clock_reads.store(0, Relaxed);
     }
 
-    /// Gives the turn to a process that has news. If none has, the page says for what they all wait.
+    /// Gives the turn to a process that has news, and returns `true`. If none has, writes to the page what they all wait for.
     pub fn pass_turn(&self) -> bool {
         self.choose_runner().map(Member::wake).is_some()
     }
 
     /// Chooses the process that gets the turn, but does not wake it yet.
     pub(crate) fn choose_runner(&self) -> Option<&Member> {
-        let Some((rank, place, member)) = self.next_member() else {
+        let Some((rank, index, member)) = self.next_member() else {
             let wakes = self.living().filter(|member| !member.is_stopped.get()).map(|member| member.wake_ns.get());
             self.page.wake_ns.store(wakes.min().unwrap_or(u64::MAX), Relaxed);
             self.page.locked.store(self.living().map(|member| member.locked.get()).sum(), Relaxed);
@@ -344,51 +348,51 @@ impl Life {
         if member.rank.replace(rank) == 0 {
             member.turns.change(|turns| turns + 1);
         }
-        self.running.store(place, Relaxed);
+        self.running.store(index, Relaxed);
         Some(member)
     }
 
-    /// Of the processes that have news, the one with the highest priority: that, its place, and itself.
+    /// Returns the rank, index and slot of the process with the highest priority among those that have news.
     pub(crate) fn next_member(&self) -> Option<(u64, usize, &Member)> {
         let all = self.members[..self.used.get()].iter().enumerate();
         let ready = all.filter(|(_, member)| member.news.get() != 0 && member.is_alive() && !member.is_stopped.get());
         let rank = |member: &Member| threads::rank(&self.page, &member.rank, member.number.get(), member.turns.get());
-        ready.map(|(place, member)| (rank(member), place, member)).min_by_key(|(rank, ..)| *rank)
+        ready.map(|(index, member)| (rank(member), index, member)).min_by_key(|(rank, ..)| *rank)
     }
 
-    /// The kernel's number of a process that has ended. Nobody goes on before it is gone, and its files with it.
+    /// Takes the real id of a process that has ended. Nothing may continue until that process is gone, and its files are closed.
     pub fn take_leaving(&self) -> Option<u32> {
         Some(self.leaving.swap(0, Relaxed)).filter(|real| *real != 0)
     }
 
-    /// Whether a file has begun to be synced since the news of the disk were taken.
+    /// Whether a sync has begun since the last `take_news_of_disk`.
     pub fn has_synced(&self) -> bool {
         self.has_synced.get()
     }
 
-    /// Whether a file was mapped to be written to, and whether one has begun to be synced, since this was last asked.
+    /// Returns whether a file was mapped writable, and whether a sync has begun, since the last call.
     pub fn take_news_of_disk(&self) -> (bool, bool) {
         (self.has_mapped.replace(false), self.has_synced.replace(false))
     }
 
-    /// The kernel's numbers of all processes; at any time.
+    /// Returns the real ids of all processes. Safe at any time.
     pub fn processes(&self) -> impl Iterator<Item = u32> {
         let used = self.members.iter().take(self.used.get());
-        used.map(|member| &member.real).map(|real| real.load(Relaxed)).filter(|real| *real != 0)
+        used.map(|member| &member.os_pid).map(|real| real.load(Relaxed)).filter(|real| *real != 0)
     }
 
-    /// The supervisor has waited for this process. Returns whether it was taken to be alive.
+    /// Records that the supervisor has reaped the process with this real id. Returns whether it still counted as alive.
     pub fn is_gone(&self, real: u32) -> bool {
         let mut used = self.members.iter().take(self.used.get());
-        used.any(|member| member.real.compare_exchange(real, 0, Relaxed, Relaxed).is_ok())
+        used.any(|member| member.os_pid.compare_exchange(real, 0, Relaxed, Relaxed).is_ok())
     }
 
-    /// That of the process that has the turn, and the calls of all so far; at any time.
+    /// Returns the real id of the process that has the turn, and the host's count of system calls. Safe at any time.
     pub fn progress(&self) -> (u32, u64) {
-        (self.runner().real.load(Relaxed), self.calls.load(Relaxed))
+        (self.runner().os_pid.load(Relaxed), self.calls.load(Relaxed))
     }
 
-    /// Where a process was when it last got [`ASKS_FOR_PLACE`]; at any time.
+    /// Returns the instruction address at which a process last got [`ASKS_FOR_PLACE`]. Safe at any time.
     pub fn place(&self) -> usize {
         self.place.load(Relaxed)
     }
@@ -397,7 +401,7 @@ impl Life {
         &self.members[self.running.load(Relaxed) % MEMBERS_MAX]
     }
 
-    /// Processes, also those that have ended and were not waited for.
+    /// Returns all processes, including zombies.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Member> + Clone {
         self.members[..self.used.get()].iter().filter(|member| member.number.get() != 0)
     }
@@ -410,18 +414,18 @@ impl Life {
         self.all().find(|member| member.number.get() == number)
     }
 
-    /// The number for programs of the process that the kernel knows by this one; 0 if there is none.
-    pub(crate) fn number_of(&self, real: i32) -> i32 {
-        self.living().find(|member| member.real.load(Relaxed) == real as u32).map_or(0, |member| member.number.get())
+    /// Converts a real process id to the simulated one; 0 if there is no such process.
+    pub(crate) fn pid_of(&self, real: i32) -> i32 {
+        self.living().find(|member| member.os_pid.load(Relaxed) == real as u32).map_or(0, |member| member.number.get())
     }
 
-    /// The number of a new process or thread.
-    pub(crate) fn next_number(&self) -> i32 {
-        self.counters.born.change(|born| born + 1) + 1
+    /// Allocates the id of a new process or thread.
+    pub(crate) fn next_id(&self) -> i32 {
+        self.counters.last_id.change(|born| born + 1) + 1
     }
 
-    /// Tells all who want to hear of it.
-    pub(crate) fn spread(&self, news: u32, from: Option<&Member>) {
+    /// Gives the news to every process that waits for it, except `from`.
+    pub(crate) fn broadcast(&self, news: u32, from: Option<&Member>) {
         let others =
             self.members[..self.used.get()].iter().filter(|it| from.is_none_or(|from| !core::ptr::eq(*it, from)));
         others.filter(|member| member.wanted_news.get() & news != 0).for_each(|member| member.notify(news));
@@ -433,18 +437,18 @@ impl Life {
     }
 }
 
-/// The real signal with which the supervisor asks a process where it is that has made no call for a while. It does no harm
-/// to one that has no handler yet.
+/// The real signal by which the supervisor asks for the instruction address of a process that has made no call for a while.
+/// It does no harm to a process that has no handler yet.
 pub const ASKS_FOR_PLACE: i32 = abi::SIGURG;
 
 static CURRENT: TurnCell<Option<&'static Life>> = TurnCell::new(None);
 
-/// The life, if this copy of the library simulates a process.
+/// Returns the host's shared state, if this copy of the library simulates a process.
 pub(crate) fn current() -> Option<&'static Life> {
     CURRENT.get()
 }
 
-/// The life of this process, which is simulated.
+/// Returns the host's shared state. Exits if this process is not simulated.
 pub(crate) fn life() -> &'static Life {
     CURRENT.get().unwrap_or_else(|| raw::exit(70))
 }

@@ -1,4 +1,4 @@
-//! Resource limits. Every host begins with the same, whatever the shell has in which the run was started.
+//! Resource limits. Every host starts with the same limits, whatever those of the shell that has started the run are.
 //!
 //! The kernel enforces those that concern only the process, as far as the caller's hard limits allow.
 
@@ -24,7 +24,7 @@ const NOFILE: usize = 7;
 /// Not even root can have more descriptors.
 const NR_OPEN: u64 = 1 << 20;
 
-/// By their numbers: name and unit in `/proc/self/limits`, and the limit at a host's start.
+/// Indexed by resource number: the name and unit in `/proc/self/limits`, and the limit at a host's start.
 const RESOURCES: [(&str, &str, Limit); 16] = [
     ("cpu time", "seconds", [UNLIMITED; 2]),
     ("file size", "bytes", [UNLIMITED; 2]),
@@ -69,26 +69,26 @@ pub fn reset() {
 /// `new` and `old` are each null or point to a `struct rlimit`; that at `old` is writable.
 pub(crate) unsafe fn exchange(resource: usize, new: usize, old: usize) -> isize {
     let (resource, mut limits) = (resource as u32 as usize, own().limits.get());
-    let Some(&before) = limits.0.get(resource) else { return failed(errno::EINVAL) };
+    let Some(&previous) = limits.0.get(resource) else { return failed(errno::EINVAL) };
     if new != 0 {
         // SAFETY: the caller guarantees a `struct rlimit`, which is two 64-bit numbers.
         let [soft, hard] = unsafe { (new as *const Limit).read_unaligned() };
         if soft > hard {
             return failed(errno::EINVAL);
         }
-        if hard > before[1] && own().users.get().user() != 0 || resource == NOFILE && hard > NR_OPEN {
+        if hard > previous[1] && own().users.get().user() != 0 || resource == NOFILE && hard > NR_OPEN {
             return failed(errno::EPERM);
         }
         limits.0[resource] = [soft, hard];
         own().limits.set(limits);
-        // The others count real time, the simulator's mappings or the real user's processes, or write to the real machine.
+        // The other limits count real time, the simulator's mappings or the real user's processes, or allow real core dumps.
         if matches!(resource, FSIZE | DATA | STACK | NOFILE) {
             enforce(resource, soft);
         }
     }
     if old != 0 {
         // SAFETY: the caller guarantees a writable `struct rlimit`.
-        unsafe { (old as *mut Limit).write_unaligned(before) };
+        unsafe { (old as *mut Limit).write_unaligned(previous) };
     }
     0
 }
@@ -104,8 +104,8 @@ pub(crate) fn write(fd: i32) {
         raw::write(fd, b"Max ");
         column(name.as_bytes(), 22);
         for value in limit {
-            let room = &mut [0; 20];
-            column(if value == UNLIMITED { b"unlimited" } else { decimal(value, room) }, 21);
+            let buffer = &mut [0; 20];
+            column(if value == UNLIMITED { b"unlimited" } else { decimal(value, buffer) }, 21);
         }
         column(unit.as_bytes(), 10);
         raw::write(fd, b"\n");

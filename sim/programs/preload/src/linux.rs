@@ -1,5 +1,5 @@
-//! What a run says of the system under its programs: whether what Linux always does holds, what varies, and after which
-//! calls a fault waits.
+//! The run's settings for the simulated Linux: which of its quirks are modelled, which *variations* (such as a thread switch
+//! between two calls) may happen, and after which calls the supervisor gets the turn to inject a fault.
 
 use crate::{
     life::{Life, life},
@@ -9,28 +9,28 @@ use crate::{
 /// The most variations that a run can name.
 const ONLY_MAX: usize = 4_096;
 
-/// The rules of a life. With the default, nothing varies.
+/// The settings of one incarnation of a host. With the default, nothing varies.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "each is a rule of its own")]
 pub struct Rules {
-    /// What Linux always does holds: closed ports wait, folders are unsorted, a write to a filling disk is short.
+    /// Linux's quirks are modelled: closed ports stay in use for a while, folders are unsorted, a filling disk gives short writes.
     pub is_on: bool,
     /// Each reading of a clock moves it, and a timed wait ends a little late.
     pub clock_moves: bool,
     /// A name server knows the other hosts, and `/etc/hosts` does not.
     pub has_name_server: bool,
-    /// So many names at the end of its table are in `/etc/hosts` all the same.
+    /// This many names at the end of the table of names are in `/etc/hosts` nevertheless.
     pub extra_hosts: usize,
     /// Files in memory have neither the faults nor the delays of the disk.
     pub has_tmpfs: bool,
-    /// The names of a large folder are gathered once for a listing, so it may lack those that are made meanwhile.
+    /// The names in a large folder are read once for a listing, so it may lack those that are created meanwhile.
     pub keeps_listings: bool,
-    /// Programs of musl get the exports, so threads are switched at their locks.
+    /// Programs that use musl get the exports, so threads can be switched at their locks.
     pub preloads_musl: bool,
-    /// A thread that only takes locks in a loop gives way.
+    /// A thread that only takes locks in a loop yields to others.
     pub ends_lock_loops: bool,
-    /// Look-ups of paths in a row count as one call.
+    /// Consecutive look-ups of paths count as one call.
     pub joins_lookups: bool,
     /// The real machine's time zone seems to be UTC.
     pub hides_time_zone: bool,
@@ -38,28 +38,28 @@ pub struct Rules {
     pub shows_sockets: bool,
     /// A shared mapping of a file changes its real `st_ctime`, by which a snapshot knows what to roll back.
     pub stamps_mapped_files: bool,
-    /// A folder that is used and was not made does not appear.
+    /// A folder that is used without having been created does not appear by itself.
     pub has_strict_folders: bool,
     /// Each variation that happens is sent in a message.
     pub says_variations: bool,
-    /// One of so many calls is a change point; 0: threads are switched only where they wait.
+    /// One call in this many is a *change point*, where the thread is preempted. With 0, threads switch only when they wait.
     pub switch_every: u32,
-    /// The longest time for which a thread loses the processor there.
+    /// The longest time for which a thread loses the processor at a change point.
     pub switch_ns: u64,
     /// The longest time of a call on a file.
     pub file_call_ns: u64,
-    /// The share of large sends without waiting that are short.
+    /// The share of large non-blocking sends that are short.
     pub short_permille: u32,
-    /// What variations and the order of names in a folder depend on. All lives of a machine have the same, so a variation
-    /// stays when a crash is taken out of a plan.
+    /// Determines the variations and the order of names in a folder. All incarnations of a machine have the same seed, so a
+    /// variation stays when a crash is taken out of a plan.
     pub seed: u64,
     /// How often the machine has lost its power.
     pub reboots: u64,
     /// By how much the last reboot has set the monotonic clock back.
     pub uptime_lost_ns: i64,
-    /// What it writes seems to go to a terminal, so that libraries hold no line back.
+    /// The host's output seems to go to a terminal, so that libraries do not buffer lines.
     pub has_terminal: bool,
-    /// The user and the group as which it starts; none: as whoever runs the test.
+    /// The user and group as which the host starts. `None` means those of whoever runs the test.
     pub user: Option<[u32; 2]>,
 }
 
@@ -67,13 +67,13 @@ pub struct Rules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Point {
-    /// Any call but a look at the clock.
+    /// Any call except reading the clock.
     Call,
-    /// One that changes the content of a file, or makes one.
+    /// A call that creates a file or changes its content.
     Write,
-    /// One that syncs.
+    /// A call that syncs.
     Sync,
-    /// One that changes names: `rename`, `link`, `unlink` and the like.
+    /// A call that changes names: `rename`, `link`, `unlink` and the like.
     Rename,
 }
 
@@ -82,35 +82,36 @@ impl Point {
     pub const ALL: [Self; 4] = [Self::Call, Self::Write, Self::Sync, Self::Rename];
 }
 
-/// The part of a life that holds all this.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(crate) struct Linux {
     rules: TurnCell<Rules>,
     /// For each [`Point`]: how often it was reached since the supervisor last asked, and at which count it wants the turn.
     points: [(TurnCell<u64>, TurnCell<u64>); Point::ALL.len()],
-    only_count: TurnCell<usize>,
-    only: [TurnCell<u32>; ONLY_MAX],
+    allowed_count: TurnCell<usize>,
+    /// The ids of the variations that may happen. If there are none, all may.
+    allowed: [TurnCell<u32>; ONLY_MAX],
 }
 
 impl Life {
-    /// It lives by these rules. Unless `only` is empty, no other variations happen.
+    /// Sets the host's rules. Unless `only` is empty, only the variations with these ids happen.
     pub fn follows(&self, rules: Rules, only: &[u32]) {
         self.linux.rules.set(rules);
-        self.linux.only_count.set(only.len().min(ONLY_MAX));
-        self.linux.only.iter().zip(only).for_each(|(to, from)| to.set(*from));
+        self.linux.allowed_count.set(only.len().min(ONLY_MAX));
+        self.linux.allowed.iter().zip(only).for_each(|(to, from)| to.set(*from));
     }
 
-    /// Returns the rules that it lives by.
+    /// Returns the host's rules.
     pub fn rules(&self) -> Rules {
         self.linux.rules.get()
     }
 
-    /// A thread gives the turn to the supervisor when it has reached the point so many more times; 0: never.
+    /// Makes the host give the turn to the supervisor once it has reached the point this many more times; 0 means never.
     pub fn stops_at(&self, point: Point, times: u64) {
         self.linux.points[point as usize].1.set(times);
     }
 
-    /// How often the point was reached since this was last asked, if it was to stop there.
+    /// Returns how often the point was reached since the last call. It is counted only while `stops_at` is set for it.
     pub fn take_reached(&self, point: Point) -> u64 {
         self.linux.points[point as usize].0.replace(0)
     }
@@ -122,12 +123,12 @@ pub(crate) fn rules() -> Rules {
 
 /// Whether the variation with this id may happen.
 pub(crate) fn allows(id: u32) -> bool {
-    let only = &life().linux.only[..life().linux.only_count.get()];
+    let only = &life().linux.allowed[..life().linux.allowed_count.get()];
     only.is_empty() || only.iter().any(|allowed| allowed.get() == id)
 }
 
-/// A thread has reached a point. Returns whether a fault waits for that.
-pub(crate) fn reaches(point: Point) -> bool {
+/// Counts that a thread has reached a point. Returns whether the supervisor wants the turn here, to inject a fault.
+pub(crate) fn reach_point(point: Point) -> bool {
     let (reached, stop) = &life().linux.points[point as usize];
     stop.get() != 0 && reached.change(|times| times + 1) + 1 == stop.get()
 }

@@ -1,5 +1,5 @@
-//! The C library's functions for locks. A free lock is taken without a system call, so these tell the core, and a thread can
-//! be switched there, too. So does `munmap`, which goes to the kernel untrapped and is slow there.
+//! Wrappers of the C library's lock functions. A free lock is taken without a system call, so they notify the core (see `gate`),
+//! which can then switch threads there too. So does `munmap`, which goes to the kernel untrapped and is slow there.
 
 #![cfg_attr(not(preload), expect(dead_code, reason = "only the loaded library has these names"))]
 
@@ -20,14 +20,14 @@ use crate::{
 /// # Safety
 /// The original is a function that takes a pointer and returns an `int`, and `lock` is valid for it.
 unsafe fn through(original: &Original, lock: *mut c_void, number: usize) -> c_int {
-    /// A program may have its own `dl_iterate_phdr`, which may lock. No other thread runs meanwhile.
-    static IS_LOOKING: AtomicBool = AtomicBool::new(false);
+    /// Guards against recursion: a program's own `dl_iterate_phdr` may lock during the look-up. No other thread runs meanwhile.
+    static IS_RESOLVING: AtomicBool = AtomicBool::new(false);
     if !original.is_found() {
-        if IS_LOOKING.swap(true, Relaxed) {
+        if IS_RESOLVING.swap(true, Relaxed) {
             return 0;
         }
         original.address();
-        IS_LOOKING.store(false, Relaxed);
+        IS_RESOLVING.store(false, Relaxed);
         // Before glibc 2.34, a program without threads may lack the library that has it.
         if !original.is_found() {
             return 0;
@@ -37,7 +37,7 @@ unsafe fn through(original: &Original, lock: *mut c_void, number: usize) -> c_in
     let result =
         unsafe { transmute::<*mut c_void, unsafe extern "C" fn(*mut c_void) -> c_int>(original.address())(lock) };
     if let Some(core) = gate::core() {
-        (core.has_locked)(number);
+        (core.after_lock)(number);
     }
     result
 }
@@ -49,7 +49,7 @@ unsafe extern "C" fn munmap(address: *mut c_void, length: usize) -> c_int {
     // SAFETY: the caller gives up the mapping, and the kernel reads no memory.
     let result = unsafe { raw::call(nr::MUNMAP, [address as usize, length, 0, 0, 0, 0]) };
     if let Some(core) = gate::core() {
-        (core.has_locked)(nr::MUNMAP);
+        (core.after_lock)(nr::MUNMAP);
     }
     libc::returned(result) as c_int
 }

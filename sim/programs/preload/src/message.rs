@@ -1,5 +1,5 @@
-//! Messages from a host to the supervisor. They have a file of their own, so nothing that a program prints is taken for one.
-//! Each says how long the host's output was when it was sent, which keeps the order of both.
+//! Messages from a host to the supervisor. They have their own file, so a program's output is never mistaken for a message.
+//! Each records how long the host's output was when it was sent, so that both can be put in order.
 
 use core::fmt;
 
@@ -12,7 +12,7 @@ use crate::{
     threads,
 };
 
-/// The descriptor of that file. What a process writes to it arrives as [`Message::Hosted`]. A read of it counts one byte
+/// The descriptor of the message file. What a process writes to it arrives as [`Message::Hosted`]. A read returns one byte
 /// while a trial holds a step, and none otherwise.
 pub const MESSAGES_FD: i32 = 1_005;
 
@@ -22,15 +22,15 @@ pub const MESSAGES_FD: i32 = 1_005;
 pub enum Message<T> {
     /// Something is not simulated. The kind says what the text is.
     Refused(Refusal, T),
-    /// The folder at this path has appeared, since it was used without being made.
+    /// The folder at this path has appeared, since it was used without having been created.
     Appeared(T),
-    /// The variation with this id has happened, as the sentence says.
+    /// The variation with this id has happened. The text describes it.
     Varied(u32, T),
     /// No host has this name.
     UnknownHost(T),
     /// A process other than the first has died of a fault or an abort.
     Crashed {
-        /// Its number.
+        /// Its simulated process id.
         pid: u32,
         /// The signal.
         signal: u32,
@@ -43,7 +43,7 @@ pub enum Message<T> {
     AddedEnded(u32),
     /// A sentence for the trace, on which nothing acts.
     Remark(T),
-    /// A path of the real machine was looked at. With a slash at its end, the folder was listed.
+    /// A path of the real machine was accessed. If it ends with a slash, the folder was listed.
     Input(T),
     /// A system call was made.
     Call(T),
@@ -59,7 +59,7 @@ pub enum Message<T> {
     Observed(T),
     /// Python has found no bytecode for many modules, the last of them at this path.
     Uncompiled(T),
-    /// A [call](crate::observed::steps::StepCall) for the footprint of a request.
+    /// A [call](crate::observed::steps::StepCall) for the access set of a request.
     Step(T),
 }
 
@@ -77,9 +77,9 @@ pub enum Refusal {
     QueuedSignal,
     /// A `clone` with these flags.
     CloneFlags,
-    /// One more process.
+    /// A new process beyond the limit.
     Process,
-    /// The folder at this path, which nobody has made.
+    /// The folder at this path, which nobody has created.
     Folder,
     /// This path of the real machine.
     RealPath,
@@ -110,23 +110,23 @@ impl Refusal {
     ];
 }
 
-/// What stands before the text of a message: the output's length, the text's length, the variant, and its two numbers.
+/// What precedes the text of a message: the output's length, the text's length, the variant, and its two numbers.
 type Header = [[u8; 8]; 5];
 
 impl<'a> Message<&'a [u8]> {
-    /// Sends it. The supervisor reads it when the turn is over.
+    /// Sends the message, and marks the host as active. The supervisor reads it when the turn is over.
     pub(crate) fn send(self) {
         threads::is_active();
         self.send_quietly();
     }
 
-    /// Sends it, and lets the run go on as it would have without it.
+    /// Sends the message without marking the host as active, so the run continues as it would have without it.
     pub(crate) fn send_quietly(self) {
-        self.send_behind(&[]);
+        self.send_with_prefix(&[]);
     }
 
-    /// Sends it quietly, with these bytes before its text.
-    pub(crate) fn send_behind(self, head: &[u8]) {
+    /// Like `send_quietly`, but puts `head` before the message's text.
+    pub(crate) fn send_with_prefix(self, head: &[u8]) {
         let (mut header, text) = self.encode(system::status_of(SAID_FD).map_or(0, |output| output.size as u64));
         header[1] = ((head.len() + text.len()) as u64).to_ne_bytes();
         let parts = [header.as_flattened(), head, text].map(|it| IoVec { base: it.as_ptr().cast_mut(), len: it.len() });
@@ -165,7 +165,7 @@ impl<'a> Message<&'a [u8]> {
 }
 
 impl<'a, T: From<&'a [u8]>> Message<T> {
-    /// Takes the first message off these bytes. Returns it with the length that the output had; none if it is damaged.
+    /// Removes the first message from `bytes`. Returns it with the length that the output had, or `None` if it is damaged.
     pub fn decode(bytes: &mut &'a [u8]) -> Option<(u64, Self)> {
         let header = Header::try_from(bytes.split_off(..size_of::<Header>())?.as_chunks().0).ok()?;
         let [offset, length, variant, first, second] = header.map(u64::from_ne_bytes);
@@ -206,7 +206,7 @@ pub(crate) fn refuse(kind: Refusal, parts: &[&[u8]]) {
     Message::Refused(kind, &*Text::of(parts)).send();
 }
 
-/// Answers a program's `write` by sending its bytes in a message.
+/// Handles a program's `write` by sending its bytes in a message.
 ///
 /// # Safety
 /// `base` is null, or points to `length` bytes that stay readable for `'a`.

@@ -1,7 +1,7 @@
 //! Brings the [exports](crate::exports) into programs of musl, whose loader knows `LD_PRELOAD` but no `/etc/ld.so.preload`.
 //!
-//! That variable takes the place of another until the loader opens its first file. So the program never sees it, and the
-//! stack keeps the layout by which runtimes find the auxiliary vector.
+//! `LD_PRELOAD` replaces another environment variable until the loader opens its first file. So the program never sees it,
+//! and the stack keeps the layout by which runtimes find the auxiliary vector.
 
 use core::ffi::CStr;
 
@@ -10,10 +10,10 @@ use crate::{files::system, linux, turn_cell::TurnCell};
 const NAME: &[u8] = b"LD_PRELOAD=";
 const LIBRARY: &[u8] = b"/proc/self/fd/1003 ";
 
-/// The address of the replaced pointer, and its value.
+/// The address of the replaced pointer in the environment, and its original value.
 static REPLACED: TurnCell<Option<(usize, usize)>> = TurnCell::new(None);
 
-/// Does so if this is musl's loader, and the program has a variable.
+/// Sets `LD_PRELOAD` if `interpreter` is musl's loader, and the environment has a variable that can be replaced.
 ///
 /// # Safety
 /// `variables` is a writable array of C strings that ends with null, and stays on the first stack.
@@ -25,9 +25,9 @@ pub(crate) unsafe fn preload(interpreter: &[u8], variables: *mut usize) {
     unsafe {
         let slots = (0..usize::MAX).map(|n| variables.add(n)).take_while(|slot| **slot != 0);
         let mut all = slots.map(|slot| (slot, CStr::from_ptr(*slot as *const _).to_bytes()));
-        let given = all.clone().find_map(|(slot, text)| Some((slot, text.strip_prefix(NAME)?)));
-        let unused = || all.find(|(_, text)| !text.starts_with(b"LD_")).map(|(slot, _)| (slot, &[][..]));
-        let Some((slot, others)) = given.or_else(unused) else { return };
+        let existing = all.clone().find_map(|(slot, text)| Some((slot, text.strip_prefix(NAME)?)));
+        let replaceable = || all.find(|(_, text)| !text.starts_with(b"LD_")).map(|(slot, _)| (slot, &[][..]));
+        let Some((slot, others)) = existing.or_else(replaceable) else { return };
         let Some(text) = system::memory(NAME.len() + LIBRARY.len() + others.len() + 1) else { return };
         let library = if others.is_empty() { LIBRARY.trim_ascii_end() } else { LIBRARY };
         text.iter_mut().zip([NAME, library, others].into_iter().flatten()).for_each(|(to, from)| *to = *from);

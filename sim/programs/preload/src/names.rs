@@ -1,4 +1,4 @@
-//! Looking up names of hosts.
+//! Resolves host names from the table in the shared page, and generates `/etc/hosts` and `/etc/resolv.conf`.
 
 use core::{ffi::c_int, sync::atomic::Ordering::Relaxed};
 
@@ -15,24 +15,24 @@ use crate::{
     threads::{self, turns},
 };
 
-/// The address and the port of each host's name server. Files written for Docker name it: 127.0.0.11.
+/// The address and port of each host's name server. It is Docker's 127.0.0.11, which files written for Docker name.
 pub const SERVER: [u32; 2] = [0x7f00_000b, 53];
 
-/// Returns the addresses of a name.
+/// Returns the addresses of a name. Among the entries that match it, only the most specific count.
 pub fn addresses_of(page: &SharedPage, wanted: &[u8]) -> impl Iterator<Item = u32> {
-    let best = all(page).filter_map(|name| fit(name, wanted)).max();
-    let same = all(page)
-        .filter(move |name| best.is_some() && fit(name, wanted) == best)
+    let best = entries(page).filter_map(|name| match_length(name, wanted)).max();
+    let matching = entries(page)
+        .filter(move |name| best.is_some() && match_length(name, wanted) == best)
         .map(|name| name.address.load(Relaxed));
-    same.chain(wanted.eq_ignore_ascii_case(b"localhost").then_some(LOOPBACK))
+    matching.chain(wanted.eq_ignore_ascii_case(b"localhost").then_some(LOOPBACK))
 }
 
-fn all(page: &SharedPage) -> impl Iterator<Item = &Name> {
+fn entries(page: &SharedPage) -> impl Iterator<Item = &Name> {
     page.names.iter().take_while(|name| name.address.load(Relaxed) != 0)
 }
 
-/// Returns how many bytes of `wanted` a name spells out, if it fits. `*.example.com` fits all names that end so.
-fn fit(name: &Name, wanted: &[u8]) -> Option<usize> {
+/// If an entry matches `wanted`, returns how many bytes match literally. `*.example.com` matches all names with that ending.
+fn match_length(name: &Name, wanted: &[u8]) -> Option<usize> {
     if letters(name).next() != Some(b'*') {
         return is_same(name, wanted).then_some(wanted.len());
     }
@@ -46,7 +46,7 @@ fn is_same(name: &Name, wanted: &[u8]) -> bool {
         .eq(shortened(wanted).map(|letter| letter.to_ascii_lowercase()))
 }
 
-/// Returns a name as the table has it. One that is too long for that ends with a hash of the whole (FNV-1a).
+/// Returns a name as the table stores it. A name that is too long is cut, and ends with a hash of the whole (FNV-1a).
 #[doc(hidden)]
 pub fn shortened(name: &[u8]) -> impl Iterator<Item = u8> + Clone {
     let (mut digits, mut hash) = (0, 0x811c_9dc5_u32);
@@ -62,8 +62,8 @@ pub fn shortened(name: &[u8]) -> impl Iterator<Item = u8> + Clone {
 
 /// Returns the names that a host finds without its name server.
 fn local(page: &SharedPage) -> impl Iterator<Item = &Name> {
-    let own = all(page).find(|name| name.address.load(Relaxed) == page.address.load(Relaxed));
-    own.into_iter().chain(all(page).skip(all(page).count().saturating_sub(linux::rules().extra_hosts)))
+    let own = entries(page).find(|name| name.address.load(Relaxed) == page.address.load(Relaxed));
+    own.into_iter().chain(entries(page).skip(entries(page).count().saturating_sub(linux::rules().extra_hosts)))
 }
 
 /// Writes `/etc/resolv.conf`.
@@ -90,7 +90,7 @@ pub fn write(fd: i32) {
     raw::write(fd, b"127.0.0.1 localhost\n::1 localhost\n");
     let Some(page) = threads::shared_page() else { return };
     let is_listed = |name: &&Name| !linux::rules().has_name_server || local(page).any(|it| core::ptr::eq(it, *name));
-    for name in all(page).filter(is_listed).filter(|name| letters(name).next() != Some(b'*')) {
+    for name in entries(page).filter(is_listed).filter(|name| letters(name).next() != Some(b'*')) {
         let (mut line, mut length) = ([0_u8; 80], 0);
         let mut put = |byte: u8| {
             line[length] = byte;
@@ -111,7 +111,7 @@ pub fn write(fd: i32) {
     }
 }
 
-/// Fills in the addresses of a name; how many it has.
+/// Writes the addresses of a name to `found`. Returns their count, or an error of `getaddrinfo`.
 pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> {
     let page = &life().page;
     let wanted = wanted.strip_suffix(b".").unwrap_or(wanted);
@@ -119,22 +119,22 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         found[0] = LOOPBACK;
         return Ok(1);
     }
-    // In the runs of older plans, the file only adds names, each with one address.
-    let (reads_file, most) = if runtime::is_on() {
-        (container::has_own_hosts(), found.len())
+    // In the runs of older plans, the container's own `/etc/hosts` only adds names, each with one address.
+    let (reads_file, limit) = if runtime::is_on() {
+        (container::has_custom_hosts(), found.len())
     } else {
         (addresses_of(page, wanted).next().is_none(), 1)
     };
-    if reads_file && let count @ 1.. = container::look_up(wanted, &mut found[..most]) {
+    if reads_file && let count @ 1.. = container::look_up(wanted, &mut found[..limit]) {
         return Ok(count);
     }
-    let asks_server = || !linux::rules().has_name_server || !local(page).any(|name| is_same(name, wanted));
+    let needs_server = || !linux::rules().has_name_server || !local(page).any(|name| is_same(name, wanted));
     if let delay_ns @ 1.. = page.lookup_ns.load(Relaxed)
-        && asks_server()
+        && needs_server()
     {
-        turns::delay(threads::running_place(), delay_ns);
+        turns::delay(threads::running_index(), delay_ns);
     }
-    if page.lookup_fails.load(Relaxed) != 0 && asks_server() {
+    if page.lookup_fails.load(Relaxed) != 0 && needs_server() {
         return Err(EAI_AGAIN);
     }
     let count = found.iter_mut().zip(addresses_of(page, wanted)).map(|(to, address)| *to = address).count();
@@ -142,8 +142,8 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         Message::UnknownHost(wanted).send();
         return Err(EAI_NONAME);
     }
-    // Most programs take the first: it is another one each time.
-    let first = threads::draw(page.seed.load(Relaxed), 2, life().counters.looked_up.change(|count| count + 1)) as usize;
+    // Most programs use only the first address, so each look-up draws which one comes first.
+    let first = threads::draw(page.seed.load(Relaxed), 2, life().counters.lookups.change(|count| count + 1)) as usize;
     found[..count].rotate_left(first % count);
     Ok(count)
 }

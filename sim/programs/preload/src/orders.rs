@@ -1,5 +1,5 @@
-//! What the supervisor can have a process do that waits for its turn. Snapshots are made of these orders, so they need neither
-//! `ptrace` nor privileges. The program notices nothing: no order is counted, and none takes simulated time.
+//! *Orders* are what the supervisor can make a process do while it waits for its turn. Snapshots are built from them, and so
+//! need neither `ptrace` nor privileges. The program notices nothing: orders are not counted, and take no simulated time.
 
 use core::sync::atomic::{
     AtomicU32,
@@ -17,20 +17,20 @@ use crate::{
 /// The size of the buffer that a call can read and write.
 pub const BUFFER_BYTES: usize = 1_024;
 
-/// In the word on which a process waits: it has an order, and not the turn.
+/// The value of a process's futex which says that it has an order, and not the turn.
 pub(crate) const HAS_ORDER: u32 = 2;
 
-/// A process that has not answered after so many seconds is taken to be dead.
-const ANSWER_WITHIN_S: u32 = 30;
+/// A process that has not answered within this many seconds counts as dead.
+const ANSWER_TIMEOUT_S: u32 = 30;
 
-/// An order. Zeros are a valid one, as everywhere in a life.
+/// An order. All zeros are a valid value, as everywhere in a `Life`.
 #[derive(Debug, Clone, Copy)]
 #[repr(u32)]
 #[non_exhaustive]
 pub enum Order {
     /// Makes the system call of this number.
     Call(usize, Arguments),
-    /// Makes that call with the address of the buffer as the argument at this place.
+    /// Makes a system call, with the address of the buffer as the argument at the given index.
     CallWithBuffer(usize, Arguments, usize),
     /// Sends this descriptor over the control socket.
     Send(i32),
@@ -38,39 +38,39 @@ pub enum Order {
     Receive,
     /// Never runs again, and only obeys [`Order::Fork`].
     Freeze,
-    /// The frozen process forks. The copy takes its place in the life, and is a child of the same parent.
+    /// The frozen process forks. The copy takes over its slot in the `Life`, and is a child of the same parent.
     Fork,
 }
 
-/// The part of a life through which orders go, one at a time.
+/// The shared memory through which orders and their results pass, one at a time.
 #[repr(C)]
 pub(crate) struct Orders {
     order: TurnCell<Order>,
     result: TurnCell<isize>,
     buffer: TurnCell<[u8; BUFFER_BYTES]>,
     is_answered: AtomicU32,
-    /// The kernel's number of the process that has made the life's sockets anew; 0 if none has.
+    /// The real id of the process that has recreated the host's sockets from a snapshot; 0 if none has.
     rebuilder: TurnCell<u32>,
     has_seen_rebuilder: TurnCell<bool>,
 }
 
 impl Life {
-    /// Returns the place and the kernel's number of each process.
+    /// Returns the slot index and the real id of each process.
     pub fn places(&self) -> impl Iterator<Item = (usize, u32)> {
         let used = self.members[..self.used.get()].iter();
-        used.map(|member| member.real.load(Relaxed)).enumerate().filter(|(_, real)| *real != 0)
+        used.map(|member| member.os_pid.load(Relaxed)).enumerate().filter(|(_, real)| *real != 0)
     }
 
-    /// Has the process at this place carry out an order, between two turns. Returns the result, or an error below zero.
+    /// Makes the process in this slot carry out an order, between two turns. Returns the result, or a negated `errno`.
     pub fn order(&self, place: usize, order: Order, buffer: &mut [u8]) -> isize {
-        let (orders, member, mut whole) = (&self.orders, &self.members[place], [0; BUFFER_BYTES]);
-        whole[..buffer.len()].copy_from_slice(buffer);
-        orders.buffer.set(whole);
+        let (orders, member, mut padded) = (&self.orders, &self.members[place], [0; BUFFER_BYTES]);
+        padded[..buffer.len()].copy_from_slice(buffer);
+        orders.buffer.set(padded);
         orders.order.set(order);
-        let word = if matches!(order, Order::Fork) { &member.forks } else { &member.go };
-        word.store(HAS_ORDER, SeqCst);
-        raw::futex_wake(word);
-        for _ in 0..ANSWER_WITHIN_S {
+        let futex = if matches!(order, Order::Fork) { &member.fork_futex } else { &member.turn_futex };
+        futex.store(HAS_ORDER, SeqCst);
+        raw::futex_wake(futex);
+        for _ in 0..ANSWER_TIMEOUT_S {
             raw::futex_wait(&orders.is_answered, 0, Some(Timespec { seconds: 1, nanoseconds: 0 }));
             if orders.is_answered.swap(0, SeqCst) != 0 {
                 buffer.copy_from_slice(&orders.buffer.get()[..buffer.len()]);
@@ -80,19 +80,19 @@ impl Life {
         failed(errno::ETIMEDOUT)
     }
 
-    /// The process of this number has made the life's sockets anew, so the kernel names it as their peer.
+    /// Records the real id of the process that has recreated the host's sockets. The kernel reports it as their peer.
     pub fn is_rebuilt_by(&self, real: u32) {
         self.orders.rebuilder.set(real);
     }
 
-    /// Returns whether a program has asked for such a peer, and so got another answer than without a snapshot.
+    /// Returns whether a program has asked for such a peer, and so got a different answer than without a snapshot.
     pub fn has_seen_rebuilder(&self) -> bool {
         self.orders.has_seen_rebuilder.get()
     }
 }
 
-/// The kernel has named this process as the peer of a socket.
-pub(crate) fn note_peer(real: u32) {
+/// Called when the kernel has reported this real process as the peer of a socket.
+pub(crate) fn record_peer(real: u32) {
     if real != 0 && real == life().orders.rebuilder.get() {
         life().orders.has_seen_rebuilder.set(true);
     }
@@ -101,21 +101,21 @@ pub(crate) fn note_peer(real: u32) {
 /// Carries out the order that this process has got.
 #[cold]
 #[inline(never)]
-pub(crate) fn obey(member: &Member) {
+pub(crate) fn execute(member: &Member) {
     let orders = &life().orders;
     // SAFETY: the supervisor names only the buffer and whole mappings of this process. What it replaces, a descriptor or a
     // mapping, gets an equal one before the program runs again.
     let call = |number, arguments| unsafe { raw::call(number, arguments) };
-    answer(match orders.order.get() {
+    reply(match orders.order.get() {
         Order::Call(nr::DUP3, arguments) => {
             let fd = call(nr::DUP3, arguments);
-            // A branch gets new real sockets.
-            crate::sockets::listing::note_inode(fd as i32);
+            // A branch from a snapshot gets new real sockets.
+            crate::sockets::listing::record_inode(fd as i32);
             fd
         }
         Order::Call(number, arguments) => call(number, arguments),
-        Order::CallWithBuffer(number, mut arguments, place) => {
-            arguments[place] = &raw const orders.buffer as usize;
+        Order::CallWithBuffer(number, mut arguments, index) => {
+            arguments[index] = &raw const orders.buffer as usize;
             call(number, arguments)
         }
         Order::Send(fd) => raw::send_with(CONTROL_SOCKET_FD, &[0], Some(fd)),
@@ -129,32 +129,32 @@ pub(crate) fn obey(member: &Member) {
     });
 }
 
-fn answer(result: isize) {
+fn reply(result: isize) {
     let orders = &life().orders;
     orders.result.set(result);
     orders.is_answered.store(1, SeqCst);
     raw::futex_wake(&orders.is_answered);
 }
 
-/// Returns only in the copies of this process.
+/// Forks on each order. Returns only in the copies of this process.
 fn stay_frozen(member: &Member) {
-    const SET_SIGNAL_FOR_PARENTS_END: usize = 1;
+    const SET_PDEATHSIG: usize = 1;
     // SAFETY: the three calls take numbers. Without a stack, `clone` forks a process that has one thread in the kernel.
     let call = |number, first, second| unsafe { raw::call(number, [first, second, 0, 0, 0, 0]) };
     let parent = call(nr::GETPPID, 0, 0);
-    answer(0);
+    reply(0);
     loop {
-        while member.forks.swap(0, SeqCst) == 0 {
-            raw::futex_wait(&member.forks, 0, None);
+        while member.fork_futex.swap(0, SeqCst) == 0 {
+            raw::futex_wait(&member.fork_futex, 0, None);
         }
         let copy = call(nr::CLONE, abi::CLONE_PARENT | abi::SIGCHLD as usize, 0);
         if copy == 0 {
             break;
         }
-        member.real.store(copy.max(0) as u32, Relaxed);
-        answer(copy);
+        member.os_pid.store(copy.max(0) as u32, Relaxed);
+        reply(copy);
     }
-    call(nr::PRCTL, SET_SIGNAL_FOR_PARENTS_END, abi::SIGKILL as usize);
+    call(nr::PRCTL, SET_PDEATHSIG, abi::SIGKILL as usize);
     if call(nr::GETPPID, 0, 0) != parent {
         raw::exit(70);
     }

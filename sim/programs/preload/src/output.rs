@@ -1,5 +1,5 @@
-//! The file that takes what a host writes. To a client it is a terminal, so that libraries hold no line back. The file of
-//! assertions is one to every program.
+//! The *output*, the file that receives what a host prints, and the file of assertions. Both can pose as terminals, so that
+//! libraries do not buffer lines: the output for a client, and the file of assertions for every program.
 
 use core::ffi::CStr;
 
@@ -15,25 +15,25 @@ use crate::{
     raw::{Arguments, failed},
 };
 
-/// Where programs are told to write their assertions. It is no file of their disk, so no fault takes a line.
+/// Where programs are told to write their assertions. It is not on their disk, so no fault can lose a line.
 pub const ASSERTIONS: &str = "/run/sdk.jsonl";
 
-/// Whether this is the status of the output.
-pub(crate) fn is(status: &Status) -> bool {
+/// Whether a file's status is that of the output.
+pub(crate) fn is_output(status: &Status) -> bool {
     system::status_of(SAID_FD).is_ok_and(|output| (output.device, output.number) == (status.device, status.number))
 }
 
-/// Whether a path leads to the output. Each opening of it has to append.
+/// Whether a path leads to the output, which must always be opened for appending.
 pub(crate) fn is_at(path: &CStr) -> bool {
-    system::status(path, 0).is_ok_and(|status| is(&status))
+    system::status(path, 0).is_ok_and(|status| is_output(&status))
 }
 
-/// Whether a file descriptor is one of the output.
+/// Whether a file descriptor refers to the output.
 pub(crate) fn is_open_as(fd: i32) -> bool {
-    system::status_of(fd).is_ok_and(|status| is(&status))
+    system::status_of(fd).is_ok_and(|status| is_output(&status))
 }
 
-/// Opens the file of assertions. To the kernel it is the output, so what is written in an unusual way is still heard.
+/// Opens the file of assertions. The real file is the output, so what is written by an unusual call is not lost.
 pub(crate) fn open(flags: i32) -> isize {
     const _: () = assert!(SAID_FD == 1_002);
     match system::open(c"/proc/self/fd/1002", abi::O_WRONLY | abi::O_APPEND | flags & abi::CLOEXEC, 0) {
@@ -42,11 +42,11 @@ pub(crate) fn open(flags: i32) -> isize {
     }
 }
 
-fn is_for_reports(fd: i32) -> bool {
+fn is_assertions(fd: i32) -> bool {
     matches!(descriptors::kind_of(fd), Some(Kind::Reports))
 }
 
-/// Answers a call that writes to the file of assertions.
+/// Handles a call that writes to the file of assertions. Returns `None` for other calls.
 ///
 /// # Safety
 /// As for [`calls::answer`](crate::calls::answer).
@@ -65,32 +65,32 @@ pub(crate) unsafe fn report(number: usize, [_, base, count, ..]: Arguments) -> O
     }
 }
 
-/// Makes the status of a descriptor that of a terminal, if it is to be one. glibc asks no further about a regular file.
+/// Marks a status as a character device's if `fd` poses as a terminal. glibc does not even check a regular file for that.
 pub(crate) fn disguise(fd: i32, status: &mut Status) {
-    if is_for_reports(fd) || linux::rules().has_terminal && is(status) {
+    if is_assertions(fd) || linux::rules().has_terminal && is_output(status) {
         status.set_kind(abi::S_IFCHR);
     }
 }
 
-/// An `ioctl` of terminals.
+/// Handles a terminal `ioctl`.
 ///
 /// # Safety
 /// `place` is valid for the structure of the command.
-pub(crate) unsafe fn of_terminal(fd: i32, command: u32, place: usize) -> isize {
+pub(crate) unsafe fn tty_ioctl(fd: i32, command: u32, place: usize) -> isize {
     /// The kernel's `termios2`, which begins as its `termios` does: four words of flags, the discipline with 19 control
     /// characters, and two speeds. Nothing is translated or echoed.
     const SETTINGS: [u32; 11] = [0, 0, 0xbf, 0, 0, 0, 0, 0, 0, 38_400, 38_400];
     /// Rows and columns, and no pixels.
     const SIZE: [u32; 2] = [24 + (80 << 16), 0];
     if attended::is_command() {
-        // SAFETY: the caller guarantees the same.
-        return unsafe { attended::of_terminal(fd, command, place) };
+        // SAFETY: the caller guarantees the command's structure.
+        return unsafe { attended::terminal_ioctl(fd, command, place) };
     }
     if terminal::is_open_as(fd) {
-        // SAFETY: the caller guarantees the same.
+        // SAFETY: the caller guarantees the command's structure.
         return unsafe { terminal::control(command, place) };
     }
-    if !(is_for_reports(fd) || linux::rules().has_terminal && is_open_as(fd)) {
+    if !(is_assertions(fd) || linux::rules().has_terminal && is_open_as(fd)) {
         return failed(errno::ENOTTY);
     }
     let answer: &[u32] = match command {

@@ -14,7 +14,7 @@ pub(crate) fn lacks(user: u32) -> bool {
     let fd = system::open(c"/etc/passwd", abi::CLOEXEC, 0) as i32;
     let length = system::read(fd, &mut text).max(0) as usize;
     raw::close(fd);
-    let number = |line: &[u8]| core::str::from_utf8(line.split(|byte| *byte == b':').nth(2)?).ok()?.parse::<u32>().ok();
+    let uid_of = |line: &[u8]| core::str::from_utf8(line.split(|byte| *byte == b':').nth(2)?).ok()?.parse::<u32>().ok();
     (1..BYTES_MAX).contains(&length)
-        && text[..length].split(|byte| *byte == b'\n').all(|line| number(line) != Some(user))
+        && text[..length].split(|byte| *byte == b'\n').all(|line| uid_of(line) != Some(user))
 }

@@ -1,64 +1,64 @@
-//! Where the machine allows no filter, each system call in glibc becomes an instruction that the processor refuses, and so
-//! comes to the trap all the same. Those that a program makes by itself then reach the kernel.
+//! The fallback where the machine allows no seccomp filter. Each system call instruction in glibc is replaced by an illegal
+//! instruction, so the call is still trapped. Calls that a program makes without glibc then reach the kernel.
 
 use crate::{
     abi::{self, nr},
-    image::{EXECUTABLE, FUNCTIONS, Image, LOADED},
+    image::{EXECUTABLE, FUNCTIONS, Image, PT_LOAD},
     life::life,
     processor::{self, CALL, REFUSED_CALL},
     raw,
 };
 
-/// Changes a library, if there is no filter.
+/// Patches a library's system calls, if there is no filter.
 ///
 /// # Safety
 /// A library is mapped at `start`, and stays there.
 pub(crate) unsafe fn if_unfiltered(start: usize) {
-    /// The largest page of any system.
-    const PAGES: [usize; 3] = [4 << 10, 16 << 10, 64 << 10];
+    /// The page sizes that a system may have.
+    const PAGE_SIZES: [usize; 3] = [4 << 10, 16 << 10, 64 << 10];
     if !life().is_unfiltered.get() {
         return;
     }
     // SAFETY: the caller guarantees the library.
     let image = unsafe { Image::at(start) };
-    let functions = functions(&image);
-    for segment in image.segments.iter().filter(|it| it.kind == LOADED && it.rights & EXECUTABLE != 0) {
+    let functions = function_starts(&image);
+    for segment in image.segments.iter().filter(|it| it.kind == PT_LOAD && it.flags & EXECUTABLE != 0) {
         let first = start + segment.address;
         let protect = |rights| {
             // SAFETY: the code stays executable. The kernel refuses an address that does not begin one of its pages.
-            PAGES.iter().any(|page| unsafe { raw::call(nr::MPROTECT, [first & !(page - 1), segment.bytes + first % page, rights, 0, 0, 0]) } == 0)
+            PAGE_SIZES.iter().any(|page| unsafe { raw::call(nr::MPROTECT, [first & !(page - 1), segment.memory_bytes + first % page, rights, 0, 0, 0]) } == 0)
         };
         if protect(abi::READ_AND_EXECUTE | abi::READ_AND_WRITE) {
             // SAFETY: the segment is mapped and now writable, and none of its code runs meanwhile.
-            let code = unsafe { core::slice::from_raw_parts_mut(first as *mut u8, segment.bytes) };
+            let code = unsafe { core::slice::from_raw_parts_mut(first as *mut u8, segment.memory_bytes) };
             let (length, mut starts) =
                 (code.len(), functions.clone().filter_map(|it| it.checked_sub(first)).peekable());
             while let Some(start) = starts.next() {
-                code.get_mut(start..starts.peek().map_or(length, |next| length.min(*next))).map(change);
+                code.get_mut(start..starts.peek().map_or(length, |next| length.min(*next))).map(patch);
             }
             protect(abi::READ_AND_EXECUTE);
         }
     }
 }
 
-/// Where the functions of a library begin, in order: by the table that unwinding uses.
-fn functions(image: &Image) -> impl Iterator<Item = usize> + Clone {
+/// Returns the start addresses of a library's functions, in order, from the table that unwinding uses.
+fn function_starts(image: &Image) -> impl Iterator<Item = usize> + Clone {
     /// Version 1; a pointer and a count of 32 bits; pairs of offsets from the table.
-    const USUAL: u32 = u32::from_le_bytes([1, 0x1b, 0x03, 0x3b]);
+    const USUAL_FORMAT: u32 = u32::from_le_bytes([1, 0x1b, 0x03, 0x3b]);
     let table = image
         .segments
         .iter()
         .find(|segment| segment.kind == FUNCTIONS)
-        .map(|segment| (image.start + segment.address, segment.bytes));
+        .map(|segment| (image.start + segment.address, segment.memory_bytes));
     // SAFETY: the segment is mapped, and its words are aligned.
     let words =
         table.map_or(&[][..], |(place, bytes)| unsafe { core::slice::from_raw_parts(place as *const i32, bytes / 4) });
-    let pairs = if words.len() > 3 && words[0] as u32 == USUAL { &words[3..] } else { &[] };
+    let pairs = if words.len() > 3 && words[0] as u32 == USUAL_FORMAT { &words[3..] } else { &[] };
     pairs.iter().step_by(2).map(move |offset| (words.as_ptr() as usize).wrapping_add_signed(*offset as isize))
 }
 
-/// The bytes of a call may be a part of another instruction, so a function is read from its beginning.
-fn change(function: &mut [u8]) {
+/// Replaces a function's system calls. It is decoded from its start, since their bytes may occur inside other instructions.
+fn patch(function: &mut [u8]) {
     let Some(last) = function.windows(CALL.len()).rposition(|bytes| bytes == CALL) else { return };
     let mut at = 0;
     while at <= last

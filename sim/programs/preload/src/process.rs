@@ -1,4 +1,4 @@
-//! What a process is told about itself, how it ends, and what it may not do.
+//! System calls by which a process learns about itself and its machine, or exits; and the refusal of unsupported calls.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -13,7 +13,7 @@ use crate::{
 /// The file descriptor of the host's output, wherever a process redirects its own.
 pub const SAID_FD: i32 = 1_002;
 
-/// The file descriptor of this library's own file, for programs that it is to be loaded into.
+/// The file descriptor of this library's own file, from which it is loaded into new programs.
 pub const LIBRARY_FD: i32 = 1_003;
 
 /// Sends a sentence for the trace.
@@ -35,7 +35,7 @@ pub unsafe fn kill(_: usize, number: usize, arguments: Arguments) -> isize {
     if number == nr::KILL { signals::kill(process, second) } else { signals::kill_thread(Some(process), second, third) }
 }
 
-/// The number of a life's first process.
+/// The simulated id of a host's first process.
 pub const fn number() -> isize {
     1
 }
@@ -82,14 +82,14 @@ pub unsafe fn processor([processor, node, ..]: Arguments) -> isize {
     0
 }
 
-/// `getrusage`: the time alone, of which work takes little.
+/// `getrusage`. It reports only the simulated processor time, which is short.
 ///
 /// # Safety
 /// `usage` points to a writable `struct rusage` (144 bytes).
 pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
-    let worked = time::read(me, abi::CLOCK_PROCESS_CPUTIME_ID);
+    let cpu_time = time::read(me, abi::CLOCK_PROCESS_CPUTIME_ID);
     let mut numbers = [0_i64; 18];
-    (numbers[0], numbers[1]) = (worked.seconds, worked.nanoseconds / 1_000);
+    (numbers[0], numbers[1]) = (cpu_time.seconds, cpu_time.nanoseconds / 1_000);
     // SAFETY: the caller guarantees a `struct rusage` at `usage`, which is as large as these 18 numbers.
     unsafe { (usage as *mut [i64; 18]).write_unaligned(numbers) };
     0
@@ -101,9 +101,9 @@ pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
 /// `info` points to a writable `struct sysinfo` (112 bytes).
 pub unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
     const GB: u64 = 1 << 30;
-    let up = time::read(me, abi::CLOCK_MONOTONIC).seconds as u64;
-    // Then come the number of processes and the unit of memory.
-    let numbers = [up, 0, 0, 0, 8 * GB, 4 * GB, 0, 0, 0, 0, 1, 0, 0, 1];
+    let uptime_s = time::read(me, abi::CLOCK_MONOTONIC).seconds as u64;
+    // After the memory sizes come the number of processes and the unit of memory.
+    let numbers = [uptime_s, 0, 0, 0, 8 * GB, 4 * GB, 0, 0, 0, 0, 1, 0, 0, 1];
     // SAFETY: the caller guarantees a `struct sysinfo` at `info`, which is as large as these 14 numbers.
     unsafe { (info as *mut [u64; 14]).write_unaligned(numbers) };
     0
@@ -130,7 +130,7 @@ pub unsafe fn system(arguments: Arguments) -> isize {
     0
 }
 
-/// A call that is not simulated: the trace has its name, the program an error that libraries know how to handle.
+/// Refuses a call that is not simulated. The trace gets its name, and the program an error that libraries can handle.
 pub fn refuses(what: &[u8], error: i32) -> isize {
     message::refuse(Refusal::Call, &[what]);
     failed(error)
@@ -142,12 +142,12 @@ pub fn refuses_number(what: &[u8], number: u64, error: i32) -> isize {
     failed(error)
 }
 
-/// Refuses a call of the table, whose name is in capitals.
+/// Refuses a call that is listed in `nr`. Its name is in capitals.
 pub fn refuses_call(name: &str, error: i32) -> isize {
     refuse_named(Refusal::Call, name, error)
 }
 
-/// Refuses the call of the table that has this number and this name.
+/// Refuses a call that is listed in `nr`, and derives the kind of refusal from its number.
 pub(crate) fn refuse_listed(number: usize, name: &str, error: i32) -> isize {
     let kind = match number {
         nr::MSGGET | nr::MQ_OPEN => Refusal::MessageQueue,
@@ -159,15 +159,15 @@ pub(crate) fn refuse_listed(number: usize, name: &str, error: i32) -> isize {
 }
 
 fn refuse_named(kind: Refusal, name: &str, error: i32) -> isize {
-    let mut small = [0; 32];
-    let length = small.iter_mut().zip(name.bytes()).map(|(to, from)| *to = from.to_ascii_lowercase()).count();
-    message::refuse(kind, &[&small[..length]]);
+    let mut lowercase = [0; 32];
+    let length = lowercase.iter_mut().zip(name.bytes()).map(|(to, from)| *to = from.to_ascii_lowercase()).count();
+    message::refuse(kind, &[&lowercase[..length]]);
     failed(error)
 }
 
-/// The digits of a number.
-pub fn decimal(mut number: u64, room: &mut [u8; 20]) -> &[u8] {
-    let digits = &mut room[..=number.checked_ilog10().unwrap_or(0) as usize];
+/// Formats a number in decimal, in the given buffer.
+pub fn decimal(mut number: u64, buffer: &mut [u8; 20]) -> &[u8] {
+    let digits = &mut buffer[..=number.checked_ilog10().unwrap_or(0) as usize];
     for digit in digits.iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;
         number /= 10;

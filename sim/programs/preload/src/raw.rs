@@ -1,5 +1,5 @@
-//! Real system calls, made from one single instruction: the filter lets calls from there pass, and catches the same calls
-//! from everywhere else.
+//! Real system calls, all made from a single instruction. The seccomp filter allows calls from that address, and traps the
+//! same calls from everywhere else.
 
 use core::{ptr::null_mut, sync::atomic::AtomicU32};
 
@@ -27,12 +27,12 @@ pub(crate) fn routine() -> usize {
 /// The arguments of a system call.
 pub type Arguments = [usize; 6];
 
-/// Where the processor is when a call of ours is in the kernel.
+/// Returns the instruction address that the filter sees for this library's own calls.
 pub fn place() -> usize {
     routine() + processor::CALL.len()
 }
 
-/// Makes a system call: its result, or an error number below zero.
+/// Makes a system call. Returns its result, or a negated `errno`.
 ///
 /// # Safety
 /// Every pointer among `arguments` is valid for what the kernel reads or writes through it in call `number`. The call
@@ -41,10 +41,10 @@ pub unsafe fn call(number: usize, arguments: Arguments) -> isize {
     loop {
         // SAFETY: the routine only makes the system call, whose pointers and effects the caller guarantees.
         let result = unsafe { processor::call_through(routine(), number, arguments) };
-        if room::is_lacking(result) {
-            room::has_lacked(number, arguments[0]);
+        if room::is_out_of_space(result) {
+            room::on_out_of_space(number, arguments[0]);
         }
-        // A simulated process has no real signals but the library's, of which it must see nothing.
+        // Retries on `EINTR`: all real signals of a simulated process are the library's, and the program must not notice them.
         if result != failed(errno::EINTR) || ROUTINE.get() == 0 {
             return result;
         }
@@ -58,18 +58,18 @@ fn checked(number: usize, arguments: Arguments) -> isize {
     unsafe { call(number, arguments) }
 }
 
-/// Waits until the word is no longer `value`, or somebody wakes, or time is up.
+/// Waits until the futex is woken or the timeout expires. Returns at once if `word` is not `value`.
 pub fn futex_wait(word: &AtomicU32, value: u32, timeout: Option<Timespec>) {
     let timeout = timeout.as_ref().map_or(0, |timeout| core::ptr::from_ref(timeout) as usize);
     checked(nr::FUTEX, [word.as_ptr() as usize, abi::FUTEX_WAIT as usize, value as usize, timeout, 0, 0]);
 }
 
-/// Wakes one who waits for this word.
+/// Wakes one waiter of this futex.
 pub fn futex_wake(word: &AtomicU32) {
     checked(nr::FUTEX, [word.as_ptr() as usize, abi::FUTEX_WAKE as usize, 1, 0, 0, 0]);
 }
 
-/// Which of these are ready now.
+/// Polls the descriptors without waiting.
 pub fn poll(fds: &mut [PollFd]) -> isize {
     let now = Timespec::default();
     checked(nr::PPOLL, [fds.as_mut_ptr() as usize, fds.len(), &raw const now as usize, 0, 0, 0])
@@ -81,12 +81,12 @@ pub fn flags(fd: i32) -> isize {
 }
 
 /// Whether a file descriptor is closed by `exec`.
-pub(crate) fn closes_at_exec(fd: i32) -> bool {
+pub(crate) fn is_cloexec(fd: i32) -> bool {
     checked(nr::FCNTL, [fd as usize, 1, 0, 0, 0, 0]) == 1
 }
 
-/// From now on it is.
-pub(crate) fn close_at_exec(fd: i32) {
+/// Marks a file descriptor to be closed by `exec`.
+pub(crate) fn set_cloexec(fd: i32) {
     checked(nr::FCNTL, [fd as usize, 2, 1, 0, 0, 0]);
 }
 
@@ -94,13 +94,13 @@ pub(crate) fn set_flags(fd: i32, flags: i32) {
     checked(nr::FCNTL, [fd as usize, abi::F_SETFL as usize, flags as usize, 0, 0, 0]);
 }
 
-/// A new counter of events.
-pub(crate) fn counter(flags: i32) -> isize {
+/// Creates an `eventfd`.
+pub(crate) fn eventfd(flags: i32) -> isize {
     checked(nr::EVENTFD2, [0, flags as usize, 0, 0, 0, 0])
 }
 
-/// The top of a new stack, below which nothing can be touched.
-pub(crate) fn stack(bytes: usize) -> Option<usize> {
+/// Maps a new stack above a guard page, and returns its top.
+pub(crate) fn map_stack(bytes: usize) -> Option<usize> {
     /// The largest page of any system.
     const GUARD: usize = 64 << 10;
     let memory = crate::files::system::memory(GUARD + bytes)?.as_mut_ptr_range();
@@ -109,7 +109,7 @@ pub(crate) fn stack(bytes: usize) -> Option<usize> {
     Some(memory.end as usize)
 }
 
-/// Closes.
+/// Closes a file descriptor.
 pub fn close(fd: i32) -> isize {
     checked(nr::CLOSE, [fd as usize, 0, 0, 0, 0, 0])
 }
@@ -138,25 +138,25 @@ pub fn write(fd: i32, bytes: &[u8]) -> isize {
     checked(nr::WRITE, [fd as usize, bytes.as_ptr() as usize, bytes.len(), 0, 0, 0])
 }
 
-/// Sends bytes and a file descriptor beside them, without waiting.
-pub fn send_with(fd: i32, bytes: &[u8], beside: Option<i32>) -> isize {
+/// Sends bytes without waiting, and passes a file descriptor with them if one is given.
+pub fn send_with(fd: i32, bytes: &[u8], passed: Option<i32>) -> isize {
     let mut part = IoVec { base: bytes.as_ptr().cast_mut(), len: bytes.len() };
     let mut control =
-        abi::ControlFd { len: 20, level: abi::SOL_SOCKET, kind: abi::SCM_RIGHTS, fd: beside.unwrap_or(0), rest: 0 };
+        abi::ControlFd { len: 20, level: abi::SOL_SOCKET, kind: abi::SCM_RIGHTS, fd: passed.unwrap_or(0), rest: 0 };
     let message = MsgHdr {
         name: null_mut(),
         name_len: 0,
         iov: &raw mut part,
         iov_len: 1,
-        control: if beside.is_some() { (&raw mut control).cast() } else { null_mut() },
-        control_len: if beside.is_some() { size_of::<abi::ControlFd>() } else { 0 },
+        control: if passed.is_some() { (&raw mut control).cast() } else { null_mut() },
+        control_len: if passed.is_some() { size_of::<abi::ControlFd>() } else { 0 },
         flags: 0,
     };
     let flags = (abi::MSG_DONTWAIT | abi::MSG_NOSIGNAL) as usize;
     checked(nr::SENDMSG, [fd as usize, &raw const message as usize, flags, 0, 0, 0])
 }
 
-/// Receives bytes and the file descriptor beside them, without waiting.
+/// Receives bytes without waiting. Returns their count, and the file descriptor that was passed with them, if any.
 pub fn receive_with(fd: i32, bytes: &mut [u8], cloexec: bool) -> Result<(usize, Option<i32>), i32> {
     let mut part = IoVec { base: bytes.as_mut_ptr(), len: bytes.len() };
     let mut control = abi::ControlFd { len: 0, level: 0, kind: 0, fd: -1, rest: 0 };
@@ -185,10 +185,10 @@ pub fn exit(code: i32) -> ! {
     }
 }
 
-/// The result of a call that this library makes up.
+/// Returns the result of a system call that has failed with this `errno`.
 pub const fn failed(error: i32) -> isize {
     -(error as isize)
 }
 
-/// What a blocking call says when it would have to wait.
+/// The result of a non-blocking call that would have to wait.
 pub const WOULD_WAIT: isize = failed(errno::EAGAIN);

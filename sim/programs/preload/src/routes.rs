@@ -2,14 +2,14 @@
 
 use crate::{addresses::is_loopback, files::made_up::put, interfaces::Interface, runtime};
 
-/// The network of each interface has a prefix of so many bits.
+/// The prefix length of each interface's network.
 const PREFIX: u8 = 8;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Route {
     pub(crate) destination: u32,
     pub(crate) prefix: u8,
-    /// It is 0 if the destination is reached directly.
+    /// 0 if the destination is reached directly.
     pub(crate) gateway: u32,
     /// The host's own address on it; 0 if the route names none.
     pub(crate) source: u32,
@@ -18,20 +18,20 @@ pub(crate) struct Route {
 
 /// Returns the table, with the most general route first. It is empty in a container without a network.
 pub(crate) fn all() -> impl DoubleEndedIterator<Item = Route> {
-    let ([_, outer], gateway) = (Interface::all(), runtime::container().gateway);
-    let default = Route { destination: 0, prefix: 0, gateway, source: 0, interface: outer.index };
-    let destination = outer.address & mask(PREFIX);
-    let direct = Route { destination, prefix: PREFIX, gateway: 0, source: outer.address, ..default };
+    let ([_, eth0], gateway) = (Interface::all(), runtime::container().gateway);
+    let default = Route { destination: 0, prefix: 0, gateway, source: 0, interface: eth0.index };
+    let destination = eth0.address & mask(PREFIX);
+    let direct = Route { destination, prefix: PREFIX, gateway: 0, source: eth0.address, ..default };
     [default, direct].into_iter().filter(move |_| gateway != 0)
 }
 
 /// Returns the route to one address.
 pub(crate) fn to(destination: u32) -> Option<Route> {
-    let [loopback, outer] = Interface::all();
+    let [loopback, eth0] = Interface::all();
     let (interface, gateway) = if is_loopback(destination) {
         (loopback, 0)
     } else {
-        (outer, all().rfind(|route| destination & mask(route.prefix) == route.destination)?.gateway)
+        (eth0, all().rfind(|route| destination & mask(route.prefix) == route.destination)?.gateway)
     };
     Some(Route { destination, prefix: 32, gateway, source: interface.address, interface: interface.index })
 }

@@ -1,9 +1,9 @@
-//! What a container runtime gives to a host that runs an image: limits, a gateway, and the setting of its first process.
-//! Installed programs and the runs of older plans have none of it.
+//! What a container runtime gives to a host that runs an image: limits, a gateway, and the settings of its first process.
+//! Hosts that run installed programs, and the runs of older plans, have none of this.
 //!
 //! As in Linux, process 1 gets only the signals that it handles or blocks. There are two exceptions:
 //!
-//! * The signal of a crash ends it. The C library would go on to a fault, which hides that it was an `abort`.
+//! * A crash signal ends it. Otherwise the C library would go on to cause a fault, which hides that it was an `abort`.
 //! * The supervisor's request to stop ends it. Docker would kill it ten seconds later, with as little warning. Most runs are
 //!   over by then, and would have tried no restart.
 
@@ -14,7 +14,7 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// What all processes of a container are told. A limit of 0 is none. No limit is enforced.
+/// The settings that a container's processes can read. A limit of 0 means unlimited. No limit is enforced.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct Container {
@@ -28,11 +28,11 @@ pub struct Container {
     pub pids: u64,
 }
 
-/// How a container's own command is started. Steps of preparation and a person's commands have the default.
+/// How a container's own command is started. Preparation steps and a user's commands have the default.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct FirstProcess {
-    /// No init runs before it, so signals have no default action.
+    /// The process is process 1, with no init before it, so signals have no default action.
     pub is_init: bool,
     /// Its input and its output are a terminal.
     pub has_terminal: bool,
@@ -40,7 +40,7 @@ pub struct FirstProcess {
     pub has_open_input: bool,
 }
 
-/// The part of a life that holds all this.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(crate) struct Runtime {
     is_on: TurnCell<bool>,
@@ -60,7 +60,7 @@ impl Life {
         self.runtime.container.set(container);
     }
 
-    /// Says how its first process is started, before its first turn.
+    /// Sets how the host's first process is started, before its first turn.
     pub fn set_first_process(&self, first: FirstProcess) {
         self.runtime.first.set(first);
     }
@@ -75,7 +75,7 @@ pub(crate) fn container() -> Container {
 }
 
 /// Returns whether this process is spared the default action of a signal.
-pub(crate) fn spares_from(signal: i32) -> bool {
+pub(crate) fn is_immune_to(signal: i32) -> bool {
     let runtime = &life().runtime;
     let is_init = own().number.get() == 1 && runtime.first.get().is_init;
     is_init && !attended::is_crash(signal) && signal != runtime.stop_signal.get()

@@ -1,4 +1,4 @@
-//! Priorities, limits and capabilities. Their calls name a process, and no number of the simulation may reach the kernel.
+//! Priorities, limits and capabilities. Their calls take a process id, and no simulated id may reach the kernel.
 
 use core::sync::atomic::{AtomicI32, AtomicU8, Ordering::Relaxed};
 
@@ -9,33 +9,33 @@ use crate::{
     threads,
 };
 
-/// What the program has asked for. It has no effect: the seed says who runs.
+/// The nice value that the program has set. It has no effect: the seed decides which thread runs.
 static NICE: AtomicI32 = AtomicI32::new(0);
 
 /// The processors that the process has asked for, a bit for each. That has no effect either.
-pub(crate) static AFFINITY: AtomicU8 = AtomicU8::new(BOTH);
-const BOTH: u8 = 0b11;
+pub(crate) static AFFINITY: AtomicU8 = AtomicU8::new(BOTH_CPUS);
+const BOTH_CPUS: u8 = 0b11;
 
 /// The capabilities that root has in a container of Docker, a bit for each.
 pub(crate) const BOUNDING_SET: u64 = 0xa804_25fb;
 
-/// The calls whose names begin with `sched_`, and that name a process.
+/// Handles the `sched_*` calls that take a process id.
 ///
 /// # Safety
 /// Every pointer among the arguments is valid and aligned for system call `number`.
 pub(crate) unsafe fn answer(number: usize, arguments @ [id, second, third, ..]: Arguments) -> isize {
-    let is_of_affinity = matches!(number, nr::SCHED_GETAFFINITY | nr::SCHED_SETAFFINITY);
+    let is_affinity_call = matches!(number, nr::SCHED_GETAFFINITY | nr::SCHED_SETAFFINITY);
     if (id as u32).cast_signed() < 0 {
-        return failed(if is_of_affinity { errno::ESRCH } else { errno::EINVAL });
+        return failed(if is_affinity_call { errno::ESRCH } else { errno::EINVAL });
     }
     // SAFETY: the caller guarantees the pointers, and each is used as its call says.
     unsafe {
         match number {
             nr::SCHED_GETPARAM => return parameters(arguments),
             nr::SCHED_GETAFFINITY => return crate::process::processors(arguments),
-            nr::SCHED_SETAFFINITY => match if second == 0 { 0 } else { *(third as *const u8) & BOTH } {
+            nr::SCHED_SETAFFINITY => match if second == 0 { 0 } else { *(third as *const u8) & BOTH_CPUS } {
                 0 => return failed(errno::EINVAL),
-                // A thread that binds itself to one processor must not halve what the others count.
+                // Only a process with one thread changes the mask, so a thread that pins itself does not halve the others' count.
                 wanted if threads::all().count() == 1 && is_own(id) => AFFINITY.store(wanted, Relaxed),
                 _ => {}
             },
@@ -46,7 +46,7 @@ pub(crate) unsafe fn answer(number: usize, arguments @ [id, second, third, ..]: 
     0
 }
 
-/// Whether a number means this process, or a thread of it.
+/// Whether an id means this process, or one of its threads.
 fn is_own(id: usize) -> bool {
     id as i32 <= 0 || id as i32 == crate::life::own().number.get() || threads::known_as(u64::from(id as u32)).is_some()
 }
@@ -60,12 +60,12 @@ pub fn set_priority([_, id, nice, ..]: Arguments) -> isize {
     0
 }
 
-/// `getpriority`, which counts down from 40.
+/// `getpriority`. As in the kernel, the result is 20 minus the nice value.
 pub fn priority([_, id, ..]: Arguments) -> isize {
     if is_own(id) { (20 - NICE.load(Relaxed)) as isize } else { failed(errno::ESRCH) }
 }
 
-/// `sched_getparam`: no thread has a priority of real time.
+/// `sched_getparam`. No thread has a real-time priority.
 ///
 /// # Safety
 /// `out` is null or points to an aligned, writable `int`.

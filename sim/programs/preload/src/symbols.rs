@@ -1,9 +1,9 @@
-//! Finds a symbol in the libraries that are loaded behind this one, as `dlsym(RTLD_NEXT)` does. That function would tie the
+//! Finds a symbol in the libraries that are loaded after this one, as `dlsym(RTLD_NEXT)` does. That function would tie the
 //! library to glibc 2.34, and earlier versions of it allocate.
 
 use core::ffi::{CStr, c_char, c_int, c_void};
 
-use crate::image::{DYNAMIC, LOADED, Segment};
+use crate::image::{PT_DYNAMIC, PT_LOAD, Segment};
 
 const DT_HASH: usize = 4;
 const DT_STRTAB: usize = 5;
@@ -35,24 +35,24 @@ unsafe extern "C" {
     fn dl_iterate_phdr(visit: extern "C" fn(&LoadedObject, usize, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
 }
 
-/// Calls `is_enough` with the program and then with each library, until it returns true.
-pub(crate) fn each_loaded<F: FnMut(&LoadedObject) -> bool>(mut is_enough: F) {
+/// Calls `should_stop` with the program and then with each library, until it returns true.
+pub(crate) fn each_loaded<F: FnMut(&LoadedObject) -> bool>(mut should_stop: F) {
     extern "C" fn visit<F: FnMut(&LoadedObject) -> bool>(loaded: &LoadedObject, _: usize, data: *mut c_void) -> c_int {
         // SAFETY: `data` is the address of the closure below, which nothing else uses meanwhile.
         unsafe { (*data.cast::<F>())(loaded).into() }
     }
     // SAFETY: `visit` has the callback's signature, and its data outlives the call.
-    unsafe { dl_iterate_phdr(visit::<F>, (&raw mut is_enough).cast()) };
+    unsafe { dl_iterate_phdr(visit::<F>, (&raw mut should_stop).cast()) };
 }
 
 /// Returns the address of the next definition of a name.
 pub(crate) fn next(name: &CStr) -> Option<usize> {
-    let (mut is_behind, mut found) = (false, None);
+    let (mut is_after_us, mut found) = (false, None);
     each_loaded(|loaded| {
-        if is_behind {
+        if is_after_us {
             found = loaded.find(name);
         }
-        is_behind |= loaded.contains(next as *const () as usize);
+        is_after_us |= loaded.contains(next as *const () as usize);
         found.is_some()
     });
     found
@@ -67,12 +67,12 @@ impl LoadedObject {
     }
 
     fn contains(&self, address: usize) -> bool {
-        self.segments(LOADED).any(|it| address.wrapping_sub(self.address).wrapping_sub(it.address) < it.bytes)
+        self.segments(PT_LOAD).any(|it| address.wrapping_sub(self.address).wrapping_sub(it.address) < it.memory_bytes)
     }
 
     /// Returns the table that the dynamic section has under a tag. glibc has relocated most such addresses, and musl none.
     fn table<T>(&self, tag: usize) -> Option<*const T> {
-        let section = self.address.wrapping_add(self.segments(DYNAMIC).next()?.address) as *const [usize; 2];
+        let section = self.address.wrapping_add(self.segments(PT_DYNAMIC).next()?.address) as *const [usize; 2];
         // SAFETY: the section is mapped, and is read only up to the tag 0, which ends it.
         let entries = (0..usize::MAX).map(|n| unsafe { *section.add(n) });
         let [_, value] = entries.take_while(|entry| entry[0] != 0).find(|entry| entry[0] == tag)?;
@@ -82,7 +82,7 @@ impl LoadedObject {
     fn find(&self, name: &CStr) -> Option<usize> {
         let (symbols, names) = (self.table::<Symbol>(DT_SYMTAB)?, self.table::<c_char>(DT_STRTAB)?);
         let versions = self.table::<u16>(DT_VERSYM);
-        // SAFETY: the numbers come from the library's own hash table, so its other tables have them.
+        // SAFETY: the indices come from the library's own hash table, so its other tables have them.
         self.candidates(name)?.find_map(|n| unsafe {
             let (symbol, is_default) = (&*symbols.add(n), versions.is_none_or(|all| *all.add(n) & 0x8000 == 0));
             (symbol.section != 0 && is_default && CStr::from_ptr(names.add(symbol.name as usize)) == name)
@@ -90,7 +90,7 @@ impl LoadedObject {
         })
     }
 
-    /// Returns the numbers of the symbols that may have a name.
+    /// Returns the indices of the symbols that may have this name, from the hash table.
     fn candidates(&self, name: &CStr) -> Option<core::ops::Range<usize>> {
         // SAFETY: the loader has used the same tables. The older kind has the count of symbols as its second word. GNU's has
         // four words, a filter, the buckets, and a word for each hashed symbol, which is odd for the last of a bucket.
@@ -98,10 +98,11 @@ impl LoadedObject {
             let Some(table) = self.table::<u32>(DT_GNU_HASH) else {
                 return Some(0..*self.table::<u32>(DT_HASH)?.add(1) as usize);
             };
-            let [count, unhashed, filter] = table.cast::<[u32; 3]>().read().map(|word| word as usize);
+            // The number of buckets, the index of the first hashed symbol, and the length of the Bloom filter.
+            let [count, unhashed, bloom_words] = table.cast::<[u32; 3]>().read().map(|word| word as usize);
             let hash =
                 name.to_bytes().iter().fold(5_381_u32, |sum, it| sum.wrapping_mul(33).wrapping_add((*it).into()));
-            let buckets = table.add(4 + 2 * filter);
+            let buckets = table.add(4 + 2 * bloom_words);
             let first = Some(*buckets.add((hash as usize).checked_rem(count)?) as usize).filter(|first| *first != 0)?;
             let end = (first..usize::MAX).find(|n| *buckets.add(count + n - unhashed) & 1 != 0)? + 1;
             Some(first..end)

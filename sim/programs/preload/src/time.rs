@@ -1,4 +1,4 @@
-//! Clocks, sleeps and waiting for words of memory.
+//! Clocks, sleeps and futexes. A host's clocks show the run's time, with the host's own offset and drift.
 
 use core::sync::atomic::{AtomicU32, Ordering::Relaxed, Ordering::SeqCst};
 
@@ -12,14 +12,14 @@ use crate::{
     threads::{self, Wait, Woken, turns},
 };
 
-/// The work before each reading of a clock takes so long. Runtimes multiply the rounds of a loop until it lasts more than a
+/// Each reading of a clock advances it by this much simulated work. Runtimes repeat a loop until it lasts more than a
 /// microsecond; with shorter steps, .NET would compute for minutes.
 const WORK_NS: u64 = 1_100;
 
-/// When work has taken a host so far past the run's time, the reader of a clock waits for the run.
+/// When such work has put a host this far ahead of the run's time, a thread that reads a clock waits for the run.
 const LEAD_NS_MAX: u64 = 1_000_000;
 
-/// A timed wait ends so much later than it was asked to, as with Linux's default timer slack.
+/// A timed wait ends this much later than requested, as with Linux's default timer slack.
 const SLACK_NS: u64 = 50_000;
 
 /// Returns the run's time, or the later one at which the host has last read a clock.
@@ -27,13 +27,13 @@ pub(crate) fn host_ns() -> u64 {
     threads::now_ns().max(life().worked_until_ns.get())
 }
 
-/// Returns when a wait ends that is due at this time.
+/// Returns when a wait with this deadline really ends.
 pub(crate) fn with_slack(due_ns: u64) -> u64 {
     if linux::rules().clock_moves { due_ns.saturating_add(SLACK_NS) } else { due_ns }
 }
 
-/// Returns the time of a new reading of a clock. That costs no turn of the supervisor: the run catches up when the host waits.
-fn reading_ns(me: usize) -> u64 {
+/// Advances the host's time for one reading of a clock. This needs no supervisor: the run catches up when the host waits.
+fn next_reading_ns(me: usize) -> u64 {
     let (now_ns, until_ns) = (threads::clock_ns(me), &life().worked_until_ns);
     if !linux::rules().clock_moves {
         return now_ns;
@@ -47,15 +47,15 @@ fn reading_ns(me: usize) -> u64 {
 
 /// How far the host's clocks are ahead of the run's time.
 fn ahead_ns(page: &SharedPage, now_ns: u64) -> i64 {
-    let since = now_ns.saturating_sub(page.clock_since_ns.load(Relaxed));
+    let elapsed_ns = now_ns.saturating_sub(page.clock_since_ns.load(Relaxed));
     let drift = match page.clock_drift_ppb.load(Relaxed) {
         0 => 0,
-        ppb => i128::from(since) * i128::from(ppb) / 1_000_000_000,
+        ppb => i128::from(elapsed_ns) * i128::from(ppb) / 1_000_000_000,
     };
     page.clock_ahead_ns.load(Relaxed) + life().skew_ns.get() + drift as i64
 }
 
-/// What a clock of the host shows.
+/// Returns what a clock of the host shows when the run's time is `now_ns`.
 pub fn shows(clock: i32, now_ns: u64) -> i64 {
     let Some(page) = threads::shared_page() else { return 0 };
     let ahead = ahead_ns(page, now_ns);
@@ -68,31 +68,31 @@ pub fn shows(clock: i32, now_ns: u64) -> i64 {
     }
 }
 
-/// The run's time at which a clock of the host will show this.
+/// Returns the run's time at which a clock of the host will show `shown_ns`.
 pub fn time_of(clock: i32, shown_ns: i64) -> u64 {
     after(shown_ns.saturating_sub(shows(clock, host_ns())))
 }
 
-/// What a clock shows, to a program that asks.
+/// Reads a clock for the program, which takes a little simulated time.
 pub fn read(me: usize, clock: i32) -> Timespec {
-    let shown = shows(clock, reading_ns(me));
+    let shown = shows(clock, next_reading_ns(me));
     if clock != abi::CLOCK_MONOTONIC {
         return Timespec::of_ns(shown);
     }
-    // When a drift changes, what it has added up to is rounded.
+    // The monotonic clock must not go back, but the accumulated drift is rounded when its rate changes.
     let shown = shown.max(life().counters.monotonic_ns.get());
     life().counters.monotonic_ns.set(shown);
     Timespec::of_ns(shown)
 }
 
-/// The processor's counter, at a tick a nanosecond. It never shows the same twice: programs measure it against itself.
+/// Reads the processor's counter, one tick per nanosecond. It never repeats a value, as programs compare its readings.
 pub(crate) fn counter(me: usize) -> u64 {
     let ticks = (read(me, abi::CLOCK_MONOTONIC).ns() as u64).max(life().counters.ticks.get() + 1);
     life().counters.ticks.set(ticks);
     ticks
 }
 
-/// The run's time after a while that a program names. By a clock that is slow, that takes longer.
+/// Returns the run's time at which `ns` will have passed on the host's clock. That takes longer if the clock is slow.
 pub fn after(ns: i64) -> u64 {
     let Ok(ns @ 1..) = u64::try_from(ns) else { return threads::now_ns() };
     let lag_ns = match threads::shared_page().map_or(0, |page| page.clock_drift_ppb.load(Relaxed)) {
@@ -102,8 +102,7 @@ pub fn after(ns: i64) -> u64 {
     host_ns().saturating_add(ns).saturating_add(u64::try_from(lag_ns).unwrap_or(u64::MAX))
 }
 
-/// `nanosleep`, and `clock_nanosleep` without the flag for absolute times. What is left after a signal is written to
-/// `rest`.
+/// `nanosleep`, and `clock_nanosleep` with a relative time. After a signal, the remaining time is written to `rest`.
 ///
 /// # Safety
 /// `rest` is null or points to an aligned, writable `Timespec`, until this returns.
@@ -137,7 +136,7 @@ pub unsafe fn sleep_until(me: usize, clock: i32, flags: i32, time: Timespec, res
     }
 }
 
-/// The locks of the C library and of Rust's have this value while others wait for them.
+/// The locks of the C library and of Rust's standard library have this value while other threads wait for them.
 const CONTENDED: usize = 2;
 
 /// `futex`
@@ -149,20 +148,20 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
     let operation = operation as i32;
     let command = operation & !(abi::FUTEX_PRIVATE_FLAG | abi::FUTEX_CLOCK_REALTIME);
     let has_bits = matches!(command, abi::FUTEX_WAIT_BITSET | abi::FUTEX_WAKE_BITSET);
-    let (compared, is_shared, value) = (bits as u32, operation & abi::FUTEX_PRIVATE_FLAG == 0, value as u32 as usize);
-    let bits = if has_bits { compared } else { u32::MAX };
+    let (expected, is_shared, value) = (bits as u32, operation & abi::FUTEX_PRIVATE_FLAG == 0, value as u32 as usize);
+    let bits = if has_bits { expected } else { u32::MAX };
     match command {
         abi::FUTEX_WAIT | abi::FUTEX_WAIT_BITSET => {
             // SAFETY: this operation waits, so the caller guarantees an aligned `u32` at `word` that is changed only
             // atomically.
-            let now = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
-            if now != value as u32 {
+            let current = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
+            if current != value as u32 {
                 return failed(errno::EAGAIN);
             }
             // SAFETY: this operation waits, so the caller guarantees a `Timespec` or null at `time`. It is read before
             // the wait.
             let time = unsafe { (time as *const Timespec).as_ref() };
-            let due = time.map(|time| {
+            let deadline = time.map(|time| {
                 if command == abi::FUTEX_WAIT {
                     return after(time.ns());
                 }
@@ -170,13 +169,13 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
                 time_of(if is_wall { abi::CLOCK_REALTIME } else { abi::CLOCK_MONOTONIC }, time.ns())
             });
             let woken = if is_shared {
-                turns::wait_shared(me, word, bits, due)
+                turns::wait_shared(me, word, bits, deadline)
             } else {
-                threads::wait(me, Wait::Futex(word, bits, value == CONTENDED), due)
+                threads::wait(me, Wait::Futex(word, bits, value == CONTENDED), deadline)
             };
             match woken {
                 Woken::There => 0,
-                Woken::Interrupted { restarts } => signals::interrupted(restarts && due.is_none()),
+                Woken::Interrupted { restarts } => signals::interrupted(restarts && deadline.is_none()),
                 Woken::TimedOut => failed(errno::ETIMEDOUT),
             }
         }
@@ -188,8 +187,8 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
         abi::FUTEX_REQUEUE | abi::FUTEX_CMP_REQUEUE => {
             // SAFETY: this operation requeues, so the caller guarantees an aligned `u32` at `word` that is changed only
             // atomically. `other` and `time` are used as numbers only.
-            let now = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
-            if command == abi::FUTEX_CMP_REQUEUE && now != compared {
+            let current = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
+            if command == abi::FUTEX_CMP_REQUEUE && current != expected {
                 return failed(errno::EAGAIN);
             }
             let woken = threads::wake(word, u32::MAX, value);

@@ -1,8 +1,8 @@
-//! The real signals, which are all the library's: system calls that the filter has caught, faults, and the supervisor's
-//! question where a thread is.
+//! Handles the real signals, which all belong to the library: system calls that the filter has trapped, faults, and the
+//! supervisor's request for a thread's instruction address.
 //!
-//! Each arrives on one stack, and moves at once to the library's stack of its thread, where it can wait. The thread goes on
-//! from the `Frame` there.
+//! Each signal arrives on one shared stack. Its `Frame`, the saved registers, is at once copied to the thread's own stack in
+//! the library, where the thread can wait. The thread later resumes from that copy.
 
 use core::{ops::Range, sync::atomic::Ordering::Relaxed};
 
@@ -29,24 +29,24 @@ static STACK: TurnCell<SignalStack> = TurnCell::new([0; 3]);
 /// Where this copy of the library begins and ends.
 static CODE: TurnCell<[usize; 2]> = TurnCell::new([0; 2]);
 
-/// From here on this process is held to the simulation. Returns whether the system helps with that.
+/// Starts trapping this process's system calls. Returns whether the kernel has accepted the seccomp filter.
 pub fn begin() -> bool {
     catch_signals();
     processor::guard_counter();
     filter::install()
 }
 
-/// What has to be done anew after `exec`, which the filter outlasts.
+/// Installs the signal handler and its stack. This must be repeated after `exec`, unlike the filter.
 pub(crate) fn catch_signals() {
-    const SET: usize = 2;
+    const SIG_SETMASK: usize = 2;
     // SAFETY: the loader or the kernel has mapped the library whole.
     let Range { start, end } = unsafe { Image::at(processor::library()) }.extent();
     CODE.set([start, end]);
-    let stack = [raw::stack(STACK_BYTES).unwrap_or_else(|| raw::exit(72)) - STACK_BYTES, 0, STACK_BYTES];
+    let stack = [raw::map_stack(STACK_BYTES).unwrap_or_else(|| raw::exit(72)) - STACK_BYTES, 0, STACK_BYTES];
     STACK.set(stack);
     let handler = on_signal as *const () as usize;
     let flags = Action::INFO | Action::RESTORER | Action::ON_STACK | Action::NO_DEFER | Action::RESTARTS;
-    // It never returns, so any restorer will do.
+    // The handler never returns, so any restorer will do.
     let ours = Action { handler, flags, restorer: handler, mask: 0 };
     let caught = [abi::SIGSYS, abi::SIGSEGV, abi::SIGBUS, abi::SIGILL, abi::SIGFPE, abi::SIGTRAP, ASKS_FOR_PLACE];
     let actions = caught.map(|signal| (signal, ours));
@@ -57,13 +57,13 @@ pub(crate) fn catch_signals() {
         for (signal, action) in actions.into_iter().chain([abi::SIGPIPE, abi::SIGXFSZ].map(|it| (it, Action::IGNORE))) {
             raw::call(nr::RT_SIGACTION, [signal as usize, &raw const action as usize, 0, 8, 0, 0]);
         }
-        raw::call(nr::RT_SIGPROCMASK, [SET, core::ptr::from_ref(&0_u64) as usize, 0, 8, 0, 0]);
+        raw::call(nr::RT_SIGPROCMASK, [SIG_SETMASK, core::ptr::from_ref(&0_u64) as usize, 0, 8, 0, 0]);
     }
 }
 
-pub(crate) fn is_in_library(place: usize) -> bool {
+pub(crate) fn is_in_library(address: usize) -> bool {
     let [start, end] = CODE.get();
-    (start..end).contains(&place) || gate::contains(place)
+    (start..end).contains(&address) || gate::contains(address)
 }
 
 extern "C" fn on_signal(signal: i32, _: usize, context: usize) -> ! {
@@ -100,7 +100,7 @@ extern "C" fn on_signal(signal: i32, _: usize, context: usize) -> ! {
 }
 
 extern "C" fn handle(signal: usize) -> i64 {
-    let (me, thread) = (threads::running_place(), threads::running());
+    let (me, thread) = (threads::running_index(), threads::running());
     let Some(frame) = thread.frame.get() else { raw::exit(70) };
     let is_step = signal as i32 == abi::SIGTRAP && spin::is_step(frame);
     if !is_step {
@@ -110,14 +110,14 @@ extern "C" fn handle(signal: usize) -> i64 {
         abi::SIGSYS => {
             #[cfg(target_arch = "x86_64")]
             processor::shortcut::was_trapped(frame);
-            answer(frame);
+            handle_call(frame);
         }
         #[cfg(target_arch = "x86_64")]
         abi::SIGILL if processor::shortcut::returns(frame) => {}
-        // SAFETY: the processor has fetched an instruction there, and none that it refuses is shorter.
+        // SAFETY: the processor has fetched an instruction there, and no illegal instruction is shorter.
         abi::SIGILL if unsafe { *(frame.place() as *const [u8; REFUSED_CALL.len()]) } == REFUSED_CALL => {
             frame.skip(REFUSED_CALL.len());
-            answer(frame);
+            handle_call(frame);
         }
         abi::SIGSEGV if frame.asks_processor(|| time::counter(me)) => {}
         abi::SIGTRAP if is_step => spin::step(me, frame),
@@ -127,14 +127,14 @@ extern "C" fn handle(signal: usize) -> i64 {
     resume(frame)
 }
 
-fn answer(frame: Frame) {
+fn handle_call(frame: Frame) {
     let (number, arguments) = frame.call();
     if number == nr::RT_SIGRETURN {
         // SAFETY: a handler of the program has returned, to the stack that it was given.
         return unsafe { delivery::leave_handler(frame) };
     }
     if number == nr::MMAP && arguments[3] & abi::MAP_SHARED as usize == 0 && !life().is_unfiltered.get() {
-        // SAFETY: the program has asked for this mapping. It is caught only for its address, and counts as no call.
+        // SAFETY: the program has asked for this mapping. It is trapped only to pin its address, and counts as no call.
         return frame.set_result(unsafe { crate::layout::map(arguments) });
     }
     // SAFETY: number and arguments are those of the system call that the program has just made, and its thread stays in
@@ -143,7 +143,7 @@ fn answer(frame: Frame) {
     if result == RESTART { frame.repeat_call() } else { frame.set_result(result) }
 }
 
-/// The running thread goes on in the program.
+/// Resumes the running thread in the program.
 pub(crate) fn resume(frame: Frame) -> ! {
     frame.set_signals(0, STACK.get());
     threads::running().frame.set(None);

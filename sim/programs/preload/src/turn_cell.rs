@@ -1,8 +1,8 @@
-//! State that belongs to whoever has the turn.
+//! Cells for shared state without locks. Only the process or supervisor that has the turn to run may access them.
 
 use core::{cell::UnsafeCell, ops::Deref};
 
-/// A value in a static, or in memory that the processes of a life share.
+/// A `Cell` for a static, or for memory that the processes of a host share.
 ///
 /// A simulated process has one thread in the kernel, one process of a run works at a time, and passing the turn orders
 /// their accesses. Nothing but the holder of the turn touches such a value.
@@ -28,12 +28,12 @@ impl<T: Copy> TurnCell<T> {
         unsafe { *self.0.get() = value }
     }
 
-    /// Returns the value before.
+    /// Returns the previous value.
     pub(crate) fn replace(&self, value: T) -> T {
         self.change(|_| value)
     }
 
-    /// Returns the value before.
+    /// Applies a function to the value. Returns the previous value.
     pub(crate) fn change(&self, change: impl FnOnce(T) -> T) -> T {
         let before = self.get();
         self.set(change(before));
@@ -46,14 +46,14 @@ impl<T> TurnCell<Option<T>> {
         Self(UnsafeCell::new(None))
     }
 
-    /// Returns the value before.
+    /// Returns the previous value.
     pub(crate) fn exchange(&self, value: Option<T>) -> Option<T> {
         // SAFETY: nobody else has the turn, and there is no reference to the value.
         unsafe { self.0.get().replace(value) }
     }
 }
 
-/// A path, or another short text, that is held in this way.
+/// A path, or another short text, that only the holder of the turn accesses.
 #[repr(C)]
 pub(crate) struct TurnText<const N: usize> {
     length: TurnCell<usize>,
@@ -84,7 +84,7 @@ impl<const N: usize> TurnText<N> {
         unsafe { core::slice::from_raw_parts(self.bytes.0.get().cast(), self.length.get().min(N)) }
     }
 
-    /// As much as there is room for.
+    /// Stores as much of `text` as fits.
     pub(crate) fn set(&self, text: &[u8]) {
         self.length.set(text.len().min(N));
         // SAFETY: no more than the array's length is copied, and the two may overlap.
@@ -92,7 +92,7 @@ impl<const N: usize> TurnText<N> {
     }
 }
 
-/// A text of at most `N` bytes that owns them.
+/// An owned text of at most `N` bytes.
 pub(crate) struct TextCopy<const N: usize> {
     length: usize,
     bytes: [u8; N],

@@ -1,12 +1,12 @@
-//! What may happen to a thread between two calls, although it does not wait: another thread runs, time passes, a fault
-//! begins.
+//! *Variations* are what may happen to a thread between two calls, although it does not block: another thread runs, time
+//! passes, or a fault begins.
 //!
-//! Threads have priorities, and the highest that is ready runs (PCT). At a *change point* the running one gets the lowest,
-//! and loses the processor for a while: work takes no time here, so nobody else would become ready otherwise. Whether a
-//! call is a change point depends on the seed and on the thread's last calls, its *place*.
+//! Threads have priorities, and the highest that is ready runs (the PCT algorithm). At a *change point* the running thread gets
+//! the lowest, and is delayed: computing takes no simulated time, so no other thread would become ready otherwise.
+//! Whether a call is a change point depends on the seed and on the thread's *place*, a number that encodes its last calls.
 //!
 //! How many paths a program looks up depends on where its project lies, on what else is there, and on the user's `PATH`. So
-//! look-ups in a row are one *search*, which counts as one call. It has one place after its first look-up, and one
+//! consecutive look-ups are one *search*, which counts as one call. It has one place after its first look-up, and one
 //! before the thread's next call.
 
 use core::fmt::{self, Write as _};
@@ -22,29 +22,29 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// In the place of a call's number: a thread has taken a lock, or has given one back.
+/// Pseudo call numbers: a thread has taken a lock, or has released one.
 pub(crate) const LOCK: usize = 510;
 pub(crate) const UNLOCK: usize = 511;
 
-/// Delays add up to this at most, and then to half of the time. So a program is late, but never seems to hang.
+/// Delays may add up to this much, and beyond that to half of the elapsed time. So a program is late, but never seems to hang.
 const DELAYS_MAX_NS: u64 = 100_000_000;
 
-/// Each delay counts at least so much, since it costs a turn of the supervisor.
+/// Each delay counts as at least this long, since it costs a turn of the supervisor.
 const DELAY_COST_NS: u64 = 200_000;
 
-/// Of a place, the bits that count small steps; each call before them has nine.
+/// A place's low bits count *small steps* (clock reads and locks) since the last call. Above them, each call has nine bits.
 const STEP_BITS: u32 = 10;
 
-/// What a life keeps for this.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(crate) struct Variations {
-    /// When all delays so far are made up for.
+    /// The time at which all delays so far are paid off.
     owed_until_ns: TurnCell<u64>,
-    /// The number of the thread that has begun a call last, while variations are said.
+    /// The id of the thread that has last begun a call. It is tracked only while variations are reported.
     last_caller: TurnCell<u64>,
 }
 
-/// Each kind draws for itself.
+/// The kinds of variation. Each has its own stream of random numbers.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
     Switch = 10,
@@ -52,18 +52,18 @@ pub(crate) enum Kind {
     ShortSend,
 }
 
-/// Whether a thread's last calls were look-ups of paths.
+/// Whether a thread's last calls were a search.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Search {
     None,
-    /// They were, and the place at their end is still to come.
+    /// They were, and the place at the search's end is still to come.
     Open,
-    /// They were, and it has come before an `open`, which may yet find nothing.
+    /// They were, and the place at its end has been used before an `open`, which may yet find nothing and continue the search.
     Drawn,
 }
 
-/// What is drawn at the running thread's place. Its upper half is the variation's id.
+/// Returns the random number for the running thread's place. Its upper half is the variation's id.
 pub(crate) fn drawn(kind: Kind) -> u64 {
     threads::draw(linux::rules().seed, kind as u64, threads::running().place.get())
 }
@@ -72,7 +72,7 @@ pub(crate) const fn id(drawn: u64) -> u32 {
     (drawn >> 32) as u32
 }
 
-/// Tells the trace of a variation, if it wants to know.
+/// Reports a variation to the trace, if the rules ask for that.
 pub(crate) fn say(id: u32, text: fmt::Arguments<'_>) {
     if linux::rules().says_variations {
         let mut line = Text::of(&[]);
@@ -82,7 +82,7 @@ pub(crate) fn say(id: u32, text: fmt::Arguments<'_>) {
     }
 }
 
-/// A thread is about to make a call.
+/// Called before each call of a thread. Ends its search, and reports if another thread has run since its last call.
 pub(crate) fn before(me: usize, number: usize) {
     let search = &threads::get(me).search;
     if search.get() == Search::Open && !continues_search(number) {
@@ -95,15 +95,15 @@ pub(crate) fn before(me: usize, number: usize) {
     if !linux::rules().says_variations || is_clock(number) {
         return;
     }
-    let own = threads::number(me);
-    life().variations.last_caller.set(own);
+    let tid = threads::number(me);
+    life().variations.last_caller.set(tid);
     if let Some((id, last, other)) = threads::get(me).overtaken.replace(None) {
         let (last, next) = (Name(last), Name(number));
-        say(id, format_args!("thread {other} ran between this {last} and this {next} of thread {own}"));
+        say(id, format_args!("thread {other} ran between this {last} and this {next} of thread {tid}"));
     }
 }
 
-/// A thread has made a call.
+/// Called after each call of a thread. Updates its place, and may let a fault begin, delay the thread, or switch to another.
 pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isize) {
     let rules = linux::rules();
     if !rules.is_on {
@@ -111,15 +111,15 @@ pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isiz
     }
     let (search, mut number) = (&threads::get(me).search, number);
     if rules.joins_lookups {
-        let is_missed =
+        let is_miss =
             matches!(result.wrapping_neg() as i32, abi::errno::ENOENT | abi::errno::ENOTDIR | abi::errno::EACCES);
-        let is_missed_open = is_missed && matches!(number, nr::OPEN | nr::OPENAT);
-        let is_in_search = search.get() != Search::None && (is_missed_open || continues_search(number));
-        // `execvp` tries each folder of the `PATH`, and may miss in none. SQLite sets the owner of its files only as root.
-        if is_in_search || is_missed && number == nr::EXECVE || number == nr::FCHOWN {
+        let is_open_miss = is_miss && matches!(number, nr::OPEN | nr::OPENAT);
+        let is_in_search = search.get() != Search::None && (is_open_miss || continues_search(number));
+        // Ignores the misses of `execvp`, whose number depends on the `PATH`, and `fchown`, which SQLite calls only as root.
+        if is_in_search || is_miss && number == nr::EXECVE || number == nr::FCHOWN {
             return;
         }
-        if is_missed_open || is_lookup(number) {
+        if is_open_miss || is_lookup(number) {
             search.set(Search::Open);
             number = nr::NEWFSTATAT;
         } else {
@@ -130,13 +130,13 @@ pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isiz
     let shifted = |place: u64| (place >> STEP_BITS << 9 | number as u64) << STEP_BITS;
     threads::get(me).place.change(|place| if is_small { after_small_step(place) } else { shifted(place) });
     if !is_small {
-        let point = on_disk(number, arguments, result);
-        let is_awaited = point.filter(|point| *point != Point::Call).is_some_and(linux::reaches);
-        if linux::reaches(Point::Call) || is_awaited {
+        let point = disk_point(number, arguments, result);
+        let is_fault_due = point.filter(|point| *point != Point::Call).is_some_and(linux::reach_point);
+        if linux::reach_point(Point::Call) || is_fault_due {
             threads::let_supervisor_work(me);
         }
         if rules.file_call_ns > 0 && point.is_some_and(|point| point != Point::Sync) {
-            takes_time(me, number, rules);
+            delay_file_call(me, number, rules);
         }
     }
     if rules.switch_every > 0 {
@@ -153,7 +153,7 @@ const fn is_lookup(number: usize) -> bool {
         || matches!(number, nr::ACCESS | nr::FACCESSAT | nr::FACCESSAT2 | nr::GETCWD | nr::GETDENTS64)
 }
 
-/// Interpreters take a lock around each call and each name of a listing, also while they have only one thread.
+/// Locks continue a search: interpreters take one around each call and each name of a listing, even with only one thread.
 fn continues_search(number: usize) -> bool {
     is_lookup(number) || is_clock(number) || number == nr::FCHOWN || number >= LOCK && threads::all().nth(1).is_none()
 }
@@ -162,8 +162,8 @@ const fn is_clock(number: usize) -> bool {
     matches!(number, nr::CLOCK_GETTIME | nr::GETTIMEOFDAY | nr::TIME)
 }
 
-/// What a call has done to the host's own disk; [`Point::Call`] if it has only read.
-fn on_disk(number: usize, [fd, second, third, ..]: Arguments, result: isize) -> Option<Point> {
+/// Returns what a call has done to the host's own disk: [`Point::Call`] if it has only read, `None` if it has not used it.
+fn disk_point(number: usize, [fd, second, third, ..]: Arguments, result: isize) -> Option<Point> {
     const MS_SYNC: usize = 4;
     let is_own = |fd: i32| open::get(fd).is_some_and(Open::is_on_disk);
     let opened =
@@ -188,13 +188,13 @@ fn on_disk(number: usize, [fd, second, third, ..]: Arguments, result: isize) -> 
     (is_own && result >= 0).then_some(point)
 }
 
-fn takes_time(me: usize, number: usize, rules: Rules) {
+fn delay_file_call(me: usize, number: usize, rules: Rules) {
     let drawn = drawn(Kind::FileCall);
-    let ns = share(rules.file_call_ns, drawn);
-    if linux::allows(id(drawn)) && may_delay(ns) {
-        let (name, own) = (Name(number), threads::number(me));
-        say(id(drawn), format_args!("this {name} of thread {own} took {} µs", GroupedNumber(ns / 1_000)));
-        set_aside(me, id(drawn), number, || turns::stall(me, ns));
+    let ns = draw_delay(rules.file_call_ns, drawn);
+    if linux::allows(id(drawn)) && charge_delay(ns) {
+        let (name, tid) = (Name(number), threads::number(me));
+        say(id(drawn), format_args!("this {name} of thread {tid} took {} µs", GroupedNumber(ns / 1_000)));
+        preempt(me, id(drawn), number, || turns::stall(me, ns));
     }
 }
 
@@ -204,37 +204,38 @@ fn may_switch(me: usize, number: usize, rules: Rules) {
     if !linux::allows(id) {
         return;
     }
-    let (name, own) = (Name(number), threads::number(me));
-    if let Some(ns) = is_change_point.then(|| share(rules.switch_ns, drawn)).filter(|ns| may_delay(*ns)) {
-        say(id, format_args!("thread {own} lost the processor for {} µs after this {name}", GroupedNumber(ns / 1_000)));
-        return set_aside(me, id, number, || turns::stall(me, ns));
+    let (name, tid) = (Name(number), threads::number(me));
+    if let Some(ns) = is_change_point.then(|| draw_delay(rules.switch_ns, drawn)).filter(|ns| charge_delay(*ns)) {
+        say(id, format_args!("thread {tid} lost the processor for {} µs after this {name}", GroupedNumber(ns / 1_000)));
+        return preempt(me, id, number, || turns::stall(me, ns));
     }
     if is_change_point {
-        say(id, format_args!("thread {own} got the lowest priority after this {name}"));
+        say(id, format_args!("thread {tid} got the lowest priority after this {name}"));
         turns::demote(me);
     }
     if turns::is_outranked(me) {
-        say(id, format_args!("thread {own} gave way to another after this {name}"));
-        set_aside(me, id, number, || turns::give_way(me));
+        say(id, format_args!("thread {tid} gave way to another after this {name}"));
+        preempt(me, id, number, || turns::give_way(me));
     }
 }
 
-/// From a microsecond up to `most_ns`.
-const fn share(most_ns: u64, drawn: u64) -> u64 {
+/// Returns a random delay from a microsecond up to `most_ns`.
+const fn draw_delay(most_ns: u64, drawn: u64) -> u64 {
     (threads::mix(drawn) % (most_ns / 1_000 + 1) + 1) * 1_000
 }
 
-fn may_delay(ns: u64) -> bool {
+/// Adds a delay to the host's debt, and returns `true`, unless the debt is already too large.
+fn charge_delay(ns: u64) -> bool {
     let (owed, now_ns) = (&life().variations.owed_until_ns, threads::now_ns());
-    let may = owed.get() <= now_ns + DELAYS_MAX_NS;
-    if may {
+    let is_allowed = owed.get() <= now_ns + DELAYS_MAX_NS;
+    if is_allowed {
         owed.change(|until_ns| until_ns.max(now_ns) + 2 * ns.max(DELAY_COST_NS));
     }
-    may
+    is_allowed
 }
 
-/// Lets others run, and notes who did.
-fn set_aside(me: usize, id: u32, number: usize, wait: impl FnOnce()) {
+/// Runs `wait`, which lets other threads run, and records which of them ran last.
+fn preempt(me: usize, id: u32, number: usize, wait: impl FnOnce()) {
     let last_caller = &life().variations.last_caller;
     last_caller.set(0);
     wait();
@@ -243,7 +244,7 @@ fn set_aside(me: usize, id: u32, number: usize, wait: impl FnOnce()) {
     }
 }
 
-/// A call, as programmers know it.
+/// Displays a call number by the name that programmers know.
 struct Name(usize);
 
 impl fmt::Display for Name {

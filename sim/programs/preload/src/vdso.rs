@@ -1,17 +1,17 @@
-//! The small library in which Linux offers its clock to programs. Ours reads the run's, without a trap; Go does that all the
-//! time.
+//! A replacement for the vDSO, the small library through which Linux offers its clock to programs. This one reads the
+//! simulated clock without a trap, which matters because Go reads it all the time.
 
 use core::mem::offset_of;
 
 use crate::{
     abi::Timespec,
     files::system,
-    image::{DYNAMIC, EXECUTABLE, Header, LOADED, READABLE, Segment},
+    image::{EXECUTABLE, Header, PT_DYNAMIC, PT_LOAD, READABLE, Segment},
     processor::{self, CLOCK_SYMBOL},
     threads, time,
 };
 
-/// Where the names of the library, the symbol and its version are in `names`.
+/// The offsets in `names` of the names of the library, the symbol and its version.
 const NAMES_AT: [usize; 3] = [1, 24, 56];
 
 #[repr(C)]
@@ -29,32 +29,32 @@ struct Library {
     names: [u8; 80],
 }
 
-/// Makes it; where it is.
-pub(crate) fn make() -> Option<usize> {
+/// Builds the library in new memory, and returns its address.
+pub(crate) fn build() -> Option<usize> {
     /// A global function in section 1.
     const FUNCTION: usize = 0x0001_0012 << 32;
     let start = system::memory(size_of::<Library>())?.as_mut_ptr().cast::<()>().cast::<Library>();
     let texts = [&b"linux-vdso.so.1"[..], CLOCK_SYMBOL[0], CLOCK_SYMBOL[1]];
     let mut names = [0; 80];
     NAMES_AT.into_iter().zip(texts).for_each(|(at, text)| names[at..][..text.len()].copy_from_slice(text));
-    let segment = |kind, rights, at, bytes| Segment {
+    let segment = |kind, flags, at, memory_bytes| Segment {
         kind,
-        rights,
+        flags,
         offset: at,
         address: at,
         physical: at,
-        file_bytes: bytes,
-        bytes,
+        file_bytes: memory_bytes,
+        memory_bytes,
         alignment: 8,
     };
     let version = |n: usize, flags: u32, index: u32, next| {
         [1 | flags << 16, index | 1 << 16, hash(texts[n]), 20, next, NAMES_AT[n] as u32, 0]
     };
     let library = Library {
-        header: Header::of_library(2),
+        header: Header::for_library(2),
         segments: [
-            segment(LOADED, READABLE | EXECUTABLE, 0, size_of::<Library>()),
-            segment(DYNAMIC, READABLE, offset_of!(Library, dynamic), 160),
+            segment(PT_LOAD, READABLE | EXECUTABLE, 0, size_of::<Library>()),
+            segment(PT_DYNAMIC, READABLE, offset_of!(Library, dynamic), 160),
         ],
         dynamic: [
             [4, offset_of!(Library, hash)],
@@ -68,7 +68,7 @@ pub(crate) fn make() -> Option<usize> {
             [0x6fff_fffd, 2],
             [0, 0],
         ],
-        // The function is not in it, but programs only add the two numbers.
+        // The function lies outside the library, but programs only add the symbol's value to the base address.
         symbols: [[0; 3], [FUNCTION | NAMES_AT[1], (clock as *const () as usize).wrapping_sub(start as usize), 1]],
         versions: [version(0, 1, 1, 28), version(2, 0, 2, 0)],
         hash: [1, 2, 1, 0, 0],
@@ -91,7 +91,7 @@ fn hash(name: &[u8]) -> u32 {
 /// `clock_gettime`
 unsafe extern "C" fn clock(clock: i32, out: *mut Timespec) -> i32 {
     extern "C" fn read(clock: usize) -> i64 {
-        time::read(threads::running_place(), clock as i32).ns()
+        time::read(threads::running_index(), clock as i32).ns()
     }
     // SAFETY: the caller's stack may be too small for a wait; the thread's own in the library is free while the program runs.
     // The caller guarantees a writable `Timespec`.

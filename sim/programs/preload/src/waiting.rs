@@ -1,4 +1,4 @@
-//! Reading, writing and polling: whatever would wait in the system waits for its turn instead.
+//! Reading, writing and polling. A call that would block is made non-blocking, and its thread waits in the simulation instead.
 
 use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -17,76 +17,76 @@ use crate::{
     variations::{self, GroupedNumber},
 };
 
-/// What a file descriptor is, as far as waiting goes.
+/// The type of a file descriptor, as far as blocking is concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum FileType {
     Unknown = 0,
-    /// It never waits.
+    /// A file, which never blocks.
     File,
     Socket,
-    /// A counter of events, a device.
+    /// An `eventfd` or a device.
     Other,
     Pipe,
 }
 
-/// So many polls without a result and without a wait are made in a row before others get their turn.
+/// After this many consecutive polls without a result or a wait, the thread yields to others.
 const IDLE_POLLS_MAX: u32 = 100;
 static IDLE_POLLS: AtomicU32 = AtomicU32::new(0);
 
 /// A signal came while a call waited.
 const INTERRUPTED: isize = raw::failed(abi::errno::EINTR);
 
-/// This file descriptor now means something else.
+/// Clears what is cached about a file descriptor, which now refers to something else.
 pub fn forget(fd: i32) {
     descriptor(fd).inspect(|known| known.invalidate());
 }
 
-/// This file descriptor is a file, which never waits.
+/// Records that a file descriptor is a file, which never blocks.
 pub fn is_file(fd: i32) {
     descriptor(fd).inspect(|known| known.file_type.set(FileType::File));
 }
 
 fn file_type(fd: i32) -> FileType {
-    let known = descriptor(fd).map(|known| &known.file_type);
-    if let Some(kind) = known.map(TurnCell::get).filter(|kind| *kind != FileType::Unknown) {
+    let cached = descriptor(fd).map(|cached| &cached.file_type);
+    if let Some(kind) = cached.map(TurnCell::get).filter(|kind| *kind != FileType::Unknown) {
         return kind;
     }
     let Ok(status) = files::system::status_of(fd) else { return FileType::File };
     let kind = match status.mode() & abi::S_IFMT {
         abi::S_IFSOCK => FileType::Socket,
         abi::S_IFIFO => FileType::Pipe,
-        // What has no type is a counter of events.
+        // An `eventfd` has no file type.
         abi::S_IFCHR | 0 => FileType::Other,
         _ => FileType::File,
     };
-    if let Some(known) = known {
-        known.set(kind);
+    if let Some(cached) = cached {
+        cached.set(kind);
     }
     kind
 }
 
-/// The flags of a file have changed, and with them those of all its descriptors, in all processes.
+/// Invalidates the cached flags of all descriptors in all processes, because the flags of some open file have changed.
 pub fn forget_flags() {
     life().counters.flag_changes.change(|changes| (changes + 1) % (u32::MAX >> 1));
 }
 
-/// Whether calls wait for this file descriptor.
+/// Whether a file descriptor is in blocking mode.
 pub fn blocks(fd: i32) -> bool {
-    // The cached answer is in the lowest bit, below the count of changes at which it was right.
-    let (known, changes) = (descriptor(fd).map(|known| &known.blocks), life().counters.flag_changes.get() + 1);
-    if let Some(known) = known.map(TurnCell::get).filter(|known| known >> 1 == changes) {
-        return known & 1 == 1;
+    // The lowest bit of the cache is the answer. The bits above are the count of flag changes at which it was valid.
+    let (cached, changes) = (descriptor(fd).map(|cached| &cached.blocks), life().counters.flag_changes.get() + 1);
+    if let Some(cached) = cached.map(TurnCell::get).filter(|cached| cached >> 1 == changes) {
+        return cached & 1 == 1;
     }
     let flags = raw::flags(fd);
     let blocks = flags >= 0 && flags as i32 & abi::NONBLOCK == 0;
-    if let Some(known) = known.filter(|_| flags >= 0) {
-        known.set(changes << 1 | u32::from(blocks));
+    if let Some(cached) = cached.filter(|_| flags >= 0) {
+        cached.set(changes << 1 | u32::from(blocks));
     }
     blocks
 }
 
-/// Waits until a file descriptor is ready, or it is late.
+/// Waits until a file descriptor is ready, the deadline has passed, or a signal arrives.
 pub fn until_ready(me: usize, fd: i32, events: i16, due_ns: Option<u64>) -> Woken {
     let mut fds = [PollFd { fd, events, revents: 0 }];
     while raw::poll(&mut fds) == 0 {
@@ -101,8 +101,8 @@ pub fn until_ready(me: usize, fd: i32, events: i16, due_ns: Option<u64>) -> Woke
     Woken::There
 }
 
-/// A call that reads or writes and does not wait, repeated until it need not.
-fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut() -> isize) -> isize {
+/// Makes a non-blocking read or write. If both the call and `fd` are blocking, waits and retries until it succeeds.
+fn retry_io(me: usize, fd: i32, events: i16, may_wait: bool, mut call: impl FnMut() -> isize) -> isize {
     let mut due_ns = None;
     loop {
         let result = call();
@@ -114,11 +114,11 @@ fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut()
             }
             return result;
         }
-        if !waits || !blocks(fd) {
+        if !may_wait || !blocks(fd) {
             return sockets::ended(fd, result, events);
         }
-        let due = *due_ns.get_or_insert_with(|| sockets::deadline(fd, events));
-        match until_ready(me, fd, events, due) {
+        let deadline = *due_ns.get_or_insert_with(|| sockets::deadline(fd, events));
+        match until_ready(me, fd, events, deadline) {
             Woken::There => {}
             Woken::TimedOut => return WOULD_WAIT,
             Woken::Interrupted { restarts } => return signals::interrupted(restarts),
@@ -134,8 +134,8 @@ fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut()
 pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let events = if matches!(number, nr::READ | nr::READV) { POLLIN } else { POLLOUT };
-    // SAFETY: the caller guarantees the same.
-    if let Some(result) = attended::is_on().then(|| unsafe { attended::of_pdb(number, arguments) }).flatten() {
+    // SAFETY: the caller guarantees the buffer.
+    if let Some(result) = attended::is_on().then(|| unsafe { attended::serve_pdb(number, arguments) }).flatten() {
         return result;
     }
     match file_type(fd) {
@@ -164,10 +164,10 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize 
 unsafe fn when_ready(me: usize, events: i16, number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     // The wrong end of a pipe would never be ready.
-    let may = || raw::flags(fd) as i32 & 3 != if events == POLLIN { abi::O_WRONLY } else { 0 };
+    let is_right_end = || raw::flags(fd) as i32 & 3 != if events == POLLIN { abi::O_WRONLY } else { 0 };
     if arguments[2] > 0
         && blocks(fd)
-        && may()
+        && is_right_end()
         && let Woken::Interrupted { restarts } = until_ready(me, fd, events, None)
     {
         return signals::interrupted(restarts);
@@ -180,7 +180,7 @@ unsafe fn when_ready(me: usize, events: i16, number: usize, arguments: Arguments
     signals::after_write(result)
 }
 
-/// A pipe that is ready has room for one page; with more the kernel might wait.
+/// Writes to a blocking pipe page by page. A pipe that is ready has room for one page, and with more the kernel might block.
 ///
 /// # Safety
 /// As for [`transfer`], and the call writes.
@@ -251,7 +251,7 @@ pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
     }
 }
 
-/// Every way to use a socket is this one in the end.
+/// Every send and receive on a socket ends up here. `events` is `POLLIN` to receive, and `POLLOUT` to send.
 ///
 /// # Safety
 /// `message.iov` points to `iov_len` aligned `IoVec`s. Their buffers, and `name` and `control` unless null, have the
@@ -273,31 +273,31 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         return if flags & abi::MSG_NOSIGNAL == 0 { signals::after_write(error) } else { error };
     }
     if socket.is_some() && events == POLLOUT {
-        // Whoever is connected names nobody.
+        // A connected socket ignores the destination address.
         (message.name, message.name_len) = (core::ptr::null_mut(), 0);
     }
-    let waits = flags & abi::MSG_DONTWAIT == 0;
+    let may_wait = flags & abi::MSG_DONTWAIT == 0;
     let mut cut = IoVec { base: core::ptr::null_mut(), len: 0 };
     let mut short = None;
-    if socket.is_some() && events == POLLOUT && linux::rules().short_permille > 0 && !(waits && blocks(fd)) {
+    if socket.is_some() && events == POLLOUT && linux::rules().short_permille > 0 && !(may_wait && blocks(fd)) {
         // SAFETY: the caller guarantees the parts.
         let parts = shortened(unsafe { parts(message.iov as usize, message.iov_len) }, &mut cut);
         short = parts.map(|parts| MsgHdr { iov: parts.as_ptr().cast_mut(), iov_len: parts.len(), ..*message });
     }
-    let fills = short.is_some() || socket.is_some_and(sockets::has_small_buffer);
+    let fills_buffer = short.is_some() || socket.is_some_and(sockets::has_small_buffer);
     let message = short.as_mut().unwrap_or(message);
-    let once = |message: &mut MsgHdr| {
+    let transfer_once = |message: &mut MsgHdr| {
         let number = if events == POLLIN { nr::RECVMSG } else { nr::SENDMSG };
         let flags = (flags | abi::MSG_DONTWAIT) as usize;
         let arguments = [fd as usize, core::ptr::from_mut(message) as usize, flags, 0, 0, 0];
-        let result = repeated(me, fd, events, waits, || {
-            // It may have waited since the program has made its call.
+        let result = retry_io(me, fd, events, may_wait, || {
+            // The thread may have waited since the program made its call, so the host is marked as active again.
             threads::is_active();
             // SAFETY: `arguments` points to the borrowed `message`. It describes the memory that the caller guarantees,
             // or the rest of one of its parts.
             let result = unsafe { raw::call(number, arguments) };
             if socket.is_some() && events == POLLOUT {
-                sockets::sent(if fills { WOULD_WAIT } else { result });
+                sockets::sent(if fills_buffer { WOULD_WAIT } else { result });
             }
             result
         });
@@ -305,31 +305,31 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             // SAFETY: the kernel has just taken or filled the message.
             unsafe {
                 if events == POLLIN {
-                    rights::received(message, flags as i32);
+                    rights::on_received(message, flags as i32);
                 } else {
-                    rights::sent(message);
+                    rights::on_sent(message);
                 }
             }
         }
         if flags as i32 & abi::MSG_NOSIGNAL == 0 { signals::after_write(result) } else { result }
     };
-    let named = |address: &[u8]| {
-        once(&mut MsgHdr { name: address.as_ptr().cast_mut(), name_len: address.len() as u32, ..*message })
+    let send_to = |address: &[u8]| {
+        transfer_once(&mut MsgHdr { name: address.as_ptr().cast_mut(), name_len: address.len() as u32, ..*message })
     };
     let name = if events == POLLOUT { message.name as usize } else { 0 };
     // SAFETY: the caller guarantees that the name is null or has its length.
-    let sent = unsafe { files::local::with_address(nr::SENDMSG, name, message.name_len as usize, named) };
+    let sent = unsafe { files::local::with_address(nr::SENDMSG, name, message.name_len as usize, send_to) };
     if let Some(sent) = sent {
         return sent;
     }
     let first = if socket.is_none() && events == POLLIN && !message.name.is_null() {
-        // SAFETY: the caller guarantees that the name has its length. The room for the kernel has that of `used`.
+        // SAFETY: the caller guarantees that the name has its length. The buffer for the kernel has the length at `used`.
         unsafe {
             let (name, length) = (message.name, message.name_len);
             let mut name_bytes = length;
-            let result = files::local::with_socket_name(name as usize, &raw mut name_bytes as usize, |room, used| {
-                (message.name, message.name_len) = (room as *mut u8, *(used as *const u32));
-                let result = once(message);
+            let result = files::local::with_socket_name(name as usize, &raw mut name_bytes as usize, |buffer, used| {
+                (message.name, message.name_len) = (buffer as *mut u8, *(used as *const u32));
+                let result = transfer_once(message);
                 *(used as *mut u32) = message.name_len;
                 result
             });
@@ -337,27 +337,27 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             result
         }
     } else {
-        once(message)
+        transfer_once(message)
     };
-    // Whoever waits does so until everything is sent.
+    // A blocking call continues until everything is sent, or with `MSG_WAITALL` received.
     let wants_all = events == POLLOUT || flags & abi::MSG_WAITALL != 0;
-    if first <= 0 || !waits || !wants_all || !blocks(fd) {
+    if first <= 0 || !may_wait || !wants_all || !blocks(fd) {
         return first;
     }
     // SAFETY: the caller guarantees the parts.
     let parts = unsafe { parts(message.iov as usize, message.iov_len) };
     if events == POLLIN && flags & abi::MSG_PEEK != 0 {
         let wanted = parts.iter().map(|part| part.len).sum::<usize>() as isize;
-        return peek_all(me, fd, first, wanted, || once(message));
+        return peek_all(me, fd, first, wanted, || transfer_once(message));
     }
-    let (mut done, mut before) = (first as usize, 0);
+    let (mut done, mut part_start) = (first as usize, 0);
     for part in parts {
-        while done < before + part.len {
-            let at = done - before;
+        while done < part_start + part.len {
+            let at = done - part_start;
             // SAFETY: `before <= done < before + part.len`, so `at` is inside the buffer that the caller guarantees for
             // this part.
             let mut rest = IoVec { base: unsafe { part.base.add(at) }, len: part.len - at };
-            let more = once(&mut MsgHdr {
+            let more = transfer_once(&mut MsgHdr {
                 iov: &raw mut rest,
                 iov_len: 1,
                 control: core::ptr::null_mut(),
@@ -369,43 +369,43 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             }
             done += more as usize;
         }
-        before += part.len;
+        part_start += part.len;
     }
     done as isize
 }
 
-/// As much as a send that does not wait takes of these parts, if it is to be short. Linux takes some packets at least.
+/// Draws whether a non-blocking send is short, and if so returns the parts that it takes. Linux takes at least some packets.
 fn shortened<'a>(parts: &'a [IoVec], cut: &'a mut IoVec) -> Option<&'a [IoVec]> {
     const SEGMENT: usize = 1_448;
     const SEGMENTS_MIN: usize = 10;
     let bytes = |parts: &[IoVec]| parts.iter().fold(0_usize, |sum, part| sum.saturating_add(part.len));
-    let (all, drawn) = (bytes(parts), variations::drawn(variations::Kind::ShortSend));
-    let more = (all.saturating_sub(1) / SEGMENT).checked_sub(SEGMENTS_MIN)?;
+    let (total, drawn) = (bytes(parts), variations::drawn(variations::Kind::ShortSend));
+    let extra_segments = (total.saturating_sub(1) / SEGMENT).checked_sub(SEGMENTS_MIN)?;
     let id = variations::id(drawn);
     if drawn as u32 % 1_000 >= linux::rules().short_permille || !linux::allows(id) {
         return None;
     }
-    let most = (SEGMENTS_MIN + id as usize % (more + 1)) * SEGMENT;
-    let short = files::transfer::beginning(parts, most, cut);
+    let limit = (SEGMENTS_MIN + id as usize % (extra_segments + 1)) * SEGMENT;
+    let short = files::transfer::prefix_of(parts, limit, cut);
     variations::say(
         id,
-        format_args!("the send took {} of {} bytes", GroupedNumber(bytes(short) as u64), GroupedNumber(all as u64)),
+        format_args!("the send took {} of {} bytes", GroupedNumber(bytes(short) as u64), GroupedNumber(total as u64)),
     );
     Some(short)
 }
 
-/// Looks at a stream, from its beginning each time, until so many bytes are there or no more will come.
-fn peek_all(me: usize, fd: i32, mut there: isize, wanted: isize, mut peek: impl FnMut() -> isize) -> isize {
-    const HAS_ENDED: i16 = 0x2000;
+/// Peeks at a stream, from its beginning each time, until `wanted` bytes are available or no more will come.
+fn peek_all(me: usize, fd: i32, mut available: isize, wanted: isize, mut peek: impl FnMut() -> isize) -> isize {
+    const POLLRDHUP: i16 = 0x2000;
     let due_ns = sockets::deadline(fd, POLLIN);
-    while (1..wanted).contains(&there)
+    while (1..wanted).contains(&available)
         && sockets::is_stream(fd)
-        && raw::poll(&mut [PollFd { fd, events: HAS_ENDED, revents: 0 }]) == 0
+        && raw::poll(&mut [PollFd { fd, events: POLLRDHUP, revents: 0 }]) == 0
         && threads::wait(me, Wait::Anything, due_ns) == Woken::There
     {
-        there = peek();
+        available = peek();
     }
-    there
+    available
 }
 
 /// `sendmmsg` and `recvmmsg`
@@ -433,13 +433,13 @@ pub unsafe fn messages(me: usize, number: usize, [fd, first, count, flags, ..]: 
     count as isize
 }
 
-/// When a wait of so many milliseconds ends; below zero: never.
+/// Returns the deadline of a timeout in milliseconds. A negative timeout has none.
 fn due_in(ms: i32) -> Option<u64> {
     (ms >= 0).then(|| time::after(i64::from(ms) * 1_000_000))
 }
 
-/// Nothing is there, and the program does not wait: now and then others get their turn.
-pub(crate) fn polled_for_nothing(me: usize) {
+/// Counts a non-blocking poll that has found nothing. Now and then the thread yields to others.
+pub(crate) fn count_idle_poll(me: usize) {
     if IDLE_POLLS.fetch_add(1, Relaxed) >= IDLE_POLLS_MAX {
         IDLE_POLLS.store(0, Relaxed);
         threads::yields(me);
@@ -461,7 +461,7 @@ pub unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
             return result;
         }
         if ms as i32 == 0 {
-            polled_for_nothing(me);
+            count_idle_poll(me);
             return 0;
         }
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
@@ -490,7 +490,7 @@ pub unsafe fn poll(me: usize, first: usize, count: usize, due_ns: Option<u64>) -
             return result;
         }
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
-            polled_for_nothing(me);
+            count_idle_poll(me);
             return 0;
         }
         let what = if fds.is_empty() { Wait::Time } else { Wait::Files(fds) };
@@ -522,7 +522,7 @@ pub unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
     }
 }
 
-/// `select` and `pselect6`; the time is in `unit_ns` after whole seconds.
+/// `select` and `pselect6`. The fractional part of the timeout counts units of `unit_ns`.
 ///
 /// # Safety
 /// Each set is null or points to `count` writable bits, rounded up to whole 64-bit words, until this returns. `time` is
@@ -531,12 +531,12 @@ pub unsafe fn select(me: usize, arguments @ [.., time, _]: Arguments, unit_ns: i
     let time = time as *mut [i64; 2];
     // SAFETY: the caller guarantees the sets and the time, which is written only if it has changed.
     unsafe {
-        let asked_ns =
+        let timeout_ns =
             time.as_ref().map(|[s, rest]| s.saturating_mul(1_000_000_000).saturating_add(rest.saturating_mul(unit_ns)));
         let began_ns = threads::now_ns();
-        let result = select_until(me, arguments, asked_ns.map(time::after));
-        if let Some(asked_ns) = asked_ns.filter(|asked_ns| *asked_ns > 0 && threads::now_ns() > began_ns) {
-            let left = Timespec::of_ns((asked_ns - (threads::now_ns() - began_ns) as i64).max(0));
+        let result = select_until(me, arguments, timeout_ns.map(time::after));
+        if let Some(timeout_ns) = timeout_ns.filter(|timeout_ns| *timeout_ns > 0 && threads::now_ns() > began_ns) {
+            let left = Timespec::of_ns((timeout_ns - (threads::now_ns() - began_ns) as i64).max(0));
             *time = [left.seconds, left.nanoseconds / unit_ns];
         }
         result
@@ -555,9 +555,9 @@ unsafe fn select_until(me: usize, [count, read, write, except, ..]: Arguments, d
     // SAFETY: the caller guarantees `bytes` writable bytes for each set that is not null. `bytes` is at most `BYTES`, the
     // size of each local copy, and the kernel's time-out is the local `now`.
     unsafe {
-        let mut asked = [[0_u8; BYTES]; 3];
-        for (kept, set) in asked.iter_mut().zip(sets).filter(|(_, set)| *set != 0) {
-            core::ptr::copy_nonoverlapping(set as *const u8, kept.as_mut_ptr(), bytes);
+        let mut saved = [[0_u8; BYTES]; 3];
+        for (copy, set) in saved.iter_mut().zip(sets).filter(|(_, set)| *set != 0) {
+            core::ptr::copy_nonoverlapping(set as *const u8, copy.as_mut_ptr(), bytes);
         }
         loop {
             let now = Timespec::default();
@@ -566,15 +566,15 @@ unsafe fn select_until(me: usize, [count, read, write, except, ..]: Arguments, d
                 return result;
             }
             if due_ns.is_some_and(|due| due <= threads::now_ns()) {
-                polled_for_nothing(me);
+                count_idle_poll(me);
                 return 0;
             }
             let what = if count == 0 { Wait::Time } else { Wait::Anything };
-            for (kept, set) in asked.iter().zip(sets).filter(|(_, set)| *set != 0) {
-                core::ptr::copy_nonoverlapping(kept.as_ptr(), set as *mut u8, bytes);
+            for (copy, set) in saved.iter().zip(sets).filter(|(_, set)| *set != 0) {
+                core::ptr::copy_nonoverlapping(copy.as_ptr(), set as *mut u8, bytes);
             }
             let is_for_input = count == 1 && due_ns.is_none();
-            if let Woken::Interrupted { .. } = attended::reading(is_for_input, || threads::wait(me, what, due_ns)) {
+            if let Woken::Interrupted { .. } = attended::mark_reader(is_for_input, || threads::wait(me, what, due_ns)) {
                 return INTERRUPTED;
             }
         }

@@ -1,25 +1,25 @@
-//! Every system call: its number on x86-64 and on aarch64, and what becomes of it in a simulation.
+//! Every system call: its number on x86-64 and on aarch64, and how a simulation treats it.
 //!
-//! Where a processor lacks an older call, functions of the C library still do what it did: it has a number from
-//! [`MADE_UP`] on, which the system never sees.
+//! Where a processor lacks an older call, the C library still has a function for it. The call then gets a number from
+//! [`MADE_UP`] on, which the kernel never sees.
 
 use self::Treatment::{Absent, Harmless, Ignored, Refused, Simulated};
 use super::errno::{EINVAL, ENOSYS, EPERM};
 
-/// No processor has calls with such numbers.
+/// The first made-up call number. No processor has calls with such numbers.
 pub const MADE_UP: usize = 0x1_0000;
 const NONE: usize = usize::MAX;
 
-/// What becomes of a call.
+/// How a simulation treats a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Treatment {
-    /// [`calls`](crate::calls) answers it.
+    /// [`calls`](crate::calls) handles it.
     Simulated,
-    /// The kernel does: it concerns only the process itself.
+    /// The kernel handles it, since it concerns only the process itself.
     Harmless,
-    /// It says 0 and does nothing.
+    /// It returns 0 and does nothing.
     Ignored,
-    /// It says `ENOSYS` without a word, as in an older kernel: libraries expect that.
+    /// It fails with `ENOSYS`, as in an older kernel, and is not traced. Libraries expect that.
     Absent,
     /// It fails with this error, and the trace has its name.
     Refused(i32),
@@ -36,7 +36,7 @@ macro_rules! calls {
             };
         )*)*
 
-        /// The name of a call in capitals, and what becomes of it. A number that is not here is refused, too.
+        /// Returns the name of a call in capitals, and its treatment. A number that is not listed is refused, too.
         pub const fn call(number: usize) -> Option<(&'static str, Treatment)> {
             match number {
                 $($($name => Some((stringify!($name), $treatment)),)*)*
@@ -289,7 +289,7 @@ calls! {
         MEMBARRIER 324, 283;
         MSEAL 462, 462;
     }
-    // The simulation schedules, users are only numbers, and no host swaps.
+    // These need no effect: the simulation does the scheduling, users are only numbers, and no host swaps.
     Ignored => {
         CAPSET 126, 91;
         MLOCK 149, 228;
@@ -318,7 +318,7 @@ calls! {
         SET_MEMPOLICY_HOME_NODE 450, 450;
         FCHMODAT2 452, 452;
     }
-    // What would change the machine or look into other processes, also for root.
+    // Calls that would change the machine or inspect other processes. They are refused even for root.
     Refused(EPERM) => {
         PTRACE 101, 117;
         SYSLOG 103, 116;
@@ -363,7 +363,7 @@ calls! {
         MOUNT_SETATTR 442, 442;
         QUOTACTL_FD 443, 443;
     }
-    // Programs read and write instead.
+    // Programs fall back to reading and writing.
     Refused(EINVAL) => {
         TEE 276, 77;
         VMSPLICE 278, 75;

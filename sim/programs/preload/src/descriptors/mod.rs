@@ -1,5 +1,5 @@
-//! File descriptors. Each is a real one. Where the library knows more of it than the kernel, the [`table`] leads to an open
-//! file description, which has a [`Kind`]. `dup`, `close`, `fork` and `exec` are written here, once for all kinds.
+//! File descriptors. Each is a real one. If the library has state for it beyond the kernel's, the [`table`] maps it to an open
+//! file description, which has a [`Kind`]. `dup`, `close`, `fork` and `exec` are implemented here, once for all kinds.
 
 pub(crate) mod kind;
 pub(crate) mod rights;
@@ -18,22 +18,22 @@ use crate::{
     threads,
 };
 
-/// Whether it is the simulation's own, which stays as it is, whatever a program tidies up.
-pub(crate) fn is_ours(fd: i32) -> bool {
+/// Whether a descriptor is one of the simulation's own, which a program can neither close nor replace.
+pub(crate) fn is_reserved(fd: i32) -> bool {
     (SHARED_PAGE_FD..=MESSAGES_FD).contains(&fd)
 }
 
 /// `close`
 pub(crate) fn close(fd: i32) -> isize {
-    if is_ours(fd) {
+    if is_reserved(fd) {
         return failed(errno::EBADF);
     }
-    forget(fd);
+    before_close(fd);
     raw::close(fd)
 }
 
-fn forget(fd: i32) {
-    // Others wait for the end of a pipe or a local socket.
+fn before_close(fd: i32) {
+    // Other processes may be waiting for a pipe or a local socket to be closed.
     if matches!(kind_of(fd), Some(Kind::File | Kind::Socket(_))) {
         threads::touch();
     } else {
@@ -54,17 +54,17 @@ pub(crate) fn duplicate(number: usize, [from, to, flags, ..]: Arguments) -> isiz
     if number == nr::DUP3 && flags as i32 & !abi::CLOEXEC != 0 {
         return failed(errno::EINVAL);
     }
-    if replaces && (is_ours(to as i32) || raw::flags(from as i32) < 0) {
+    if replaces && (is_reserved(to as i32) || raw::flags(from as i32) < 0) {
         return failed(errno::EBADF);
     }
     if replaces {
-        forget(to as i32);
+        before_close(to as i32);
     }
     // SAFETY: these calls take no pointer, and what they replace is the program's.
     duplicated(from as i32, unsafe { raw::call(number, [from, to, flags, 0, 0, 0]) })
 }
 
-/// A call has returned `to` as another file descriptor for the same.
+/// Records that a call has returned `to` as a duplicate of `from`, unless it is an error. Returns `to`.
 pub(crate) fn duplicated(from: i32, to: isize) -> isize {
     if to >= 0 && to != from as isize {
         table::set(to as i32, description(from));
@@ -74,37 +74,37 @@ pub(crate) fn duplicated(from: i32, to: isize) -> isize {
 
 /// `close_range`
 pub(crate) fn close_range([first, last, flags, ..]: Arguments) -> isize {
-    const AT_EXEC: usize = 4;
-    let is_meant = |fd: i32| (first as u32..=last as u32).contains(&(fd as u32));
+    const SET_CLOEXEC: usize = 4;
+    let is_in_range = |fd: i32| (first as u32..=last as u32).contains(&(fd as u32));
     if first as u32 > last as u32 {
         return failed(errno::EINVAL);
     }
-    if flags & AT_EXEC == 0 {
-        close_all(is_meant);
+    if flags & SET_CLOEXEC == 0 {
+        close_all(is_in_range);
     } else {
-        each(|fd| _ = is_meant(fd).then(|| raw::close_at_exec(fd)));
+        for_each_open(|fd| _ = is_in_range(fd).then(|| raw::set_cloexec(fd)));
     }
     0
 }
 
-pub(crate) fn close_all(is_meant: impl Fn(i32) -> bool) {
-    each(|fd| _ = is_meant(fd).then(|| close(fd)));
+pub(crate) fn close_all(should_close: impl Fn(i32) -> bool) {
+    for_each_open(|fd| _ = should_close(fd).then(|| close(fd)));
 }
 
-/// Calls `work` with each of the program's, in order.
-fn each(mut work: impl FnMut(i32)) {
+/// Calls `work` with each of the program's descriptors, in order.
+fn for_each_open(mut work: impl FnMut(i32)) {
     let folder = system::open(c"/proc/self/fd", abi::O_DIRECTORY | abi::CLOEXEC, 0);
     if folder < 0 {
         // The process has no free descriptor.
-        return (0..FDS_MAX as i32).filter(|fd| !is_ours(*fd) && raw::flags(*fd) >= 0).for_each(work);
+        return (0..FDS_MAX as i32).filter(|fd| !is_reserved(*fd) && raw::flags(*fd) >= 0).for_each(work);
     }
     files::listing::each_in(folder, |_, name, _| {
         let fd = core::str::from_utf8(name).ok().and_then(|name| name.parse().ok());
-        fd.filter(|fd| *fd != folder as i32 && !is_ours(*fd)).map(&mut work);
+        fd.filter(|fd| *fd != folder as i32 && !is_reserved(*fd)).map(&mut work);
     });
 }
 
-/// Counts the descriptors of a new child. The parent does that, since it may close its own before the child runs.
+/// Adds references for a new child's descriptors. The parent does that, since it may close its own before the child runs.
 pub(crate) fn after_fork_in_parent() {
     all().for_each(|(_, description)| description.acquire());
 }
@@ -115,7 +115,7 @@ pub(crate) fn after_fork_in_child() {
 
 /// Closes the descriptors with `FD_CLOEXEC`, and saves the others. The process must keep the turn until [`after_exec`].
 pub(crate) fn before_exec() {
-    close_all(raw::closes_at_exec);
+    close_all(raw::is_cloexec);
     all().for_each(|(fd, description)| description.on_exec(fd));
     table::save();
 }
@@ -129,7 +129,7 @@ pub(crate) fn due_ns() -> Option<u64> {
     table::eventfds().filter_map(|(_, description)| description.kind.get().due_ns()).min()
 }
 
-/// Makes the descriptors readable whose event has come while this process did not have the turn.
+/// Makes those descriptors readable whose event has occurred while this process did not have the turn.
 pub(crate) fn refresh() {
     table::eventfds().for_each(|(fd, description)| description.refresh(fd));
 }

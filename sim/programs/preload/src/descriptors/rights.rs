@@ -8,11 +8,11 @@ use crate::{
     raw, sockets,
 };
 
-/// Takes note of the descriptors in a message that was sent.
+/// Records that the descriptors in a message that was just sent are in flight.
 ///
 /// # Safety
 /// The kernel has just taken the message's control data.
-pub(crate) unsafe fn sent(message: &MsgHdr) {
+pub(crate) unsafe fn on_sent(message: &MsgHdr) {
     // SAFETY: the caller guarantees the control data.
     for fd in unsafe { descriptors_in(message) } {
         let Some(id) = kernel_id(fd) else { continue };
@@ -26,11 +26,11 @@ pub(crate) unsafe fn sent(message: &MsgHdr) {
     }
 }
 
-/// Enters the descriptors of a message that was received with these flags into the table.
+/// Enters the descriptors of a message into the table. `flags` are those with which it was received.
 ///
 /// # Safety
 /// The kernel has just filled the message's control data.
-pub(crate) unsafe fn received(message: &MsgHdr, flags: i32) {
+pub(crate) unsafe fn on_received(message: &MsgHdr, flags: i32) {
     // SAFETY: the caller guarantees the control data.
     for fd in unsafe { descriptors_in(message) } {
         let found = kernel_id(fd).and_then(|id| table::in_flight().find(|sent| sent.kernel_id.get() == id));
@@ -52,7 +52,7 @@ pub(crate) unsafe fn received(message: &MsgHdr, flags: i32) {
 /// # Safety
 /// `message.control` is null or has `control_len` readable bytes.
 unsafe fn descriptors_in(message: &MsgHdr) -> impl Iterator<Item = i32> {
-    // SAFETY: the caller guarantees the same.
+    // SAFETY: the caller guarantees the control data.
     let all = unsafe { sockets::ancillary::each(message) };
     let rights = all.filter(|(level, kind, _)| (*level, *kind) == (abi::SOL_SOCKET, abi::SCM_RIGHTS));
     rights.flat_map(|(.., data)| data.as_chunks().0.iter().map(|bytes| i32::from_ne_bytes(*bytes)))
@@ -64,7 +64,7 @@ fn kernel_id(fd: i32) -> Option<u64> {
     if status.is(abi::S_IFSOCK) { Some(status.number) } else { eventfd_id(fd).map(|id| 1 << 63 | id) }
 }
 
-/// All of them have the same inode. Linux tells them apart in `fdinfo` since version 5.2.
+/// Reads the id of an `eventfd` from `fdinfo`, which has it since Linux 5.2. The inode is the same for all of them.
 fn eventfd_id(fd: i32) -> Option<u64> {
     let (mut path, mut text, digits) = ([0; 32], [0; 256], &mut [0; 20]);
     let name = b"/proc/self/fdinfo/".iter().chain(decimal(fd as u64, digits));

@@ -11,11 +11,11 @@ const DESCRIPTIONS_MAX: usize = 16 * FDS_MAX;
 
 /// An entry of the descriptor table.
 pub(crate) struct Descriptor {
-    /// The id of its description; 0 if the kernel knows all about it, as for a pipe.
+    /// The id of its description; 0 if the library has no state for it, as for a pipe.
     description: TurnCell<u32>,
-    /// What `fstat` has said.
+    /// The cached result of `fstat`.
     pub(crate) file_type: TurnCell<FileType>,
-    /// What `F_GETFL` has said, as [`blocks`](crate::waiting::blocks) encodes it; 0 until it is asked.
+    /// The cached result of `F_GETFL`, as [`blocks`](crate::waiting::blocks) encodes it; 0 if none is cached.
     pub(crate) blocks: TurnCell<u32>,
 }
 
@@ -24,7 +24,7 @@ impl Descriptor {
         Self { description: TurnCell::new(0), file_type: TurnCell::new(FileType::Unknown), blocks: TurnCell::new(0) }
     }
 
-    /// Forgets what the kernel has said.
+    /// Clears the cached results.
     pub(crate) fn invalidate(&self) {
         self.file_type.set(FileType::Unknown);
         self.blocks.set(0);
@@ -41,7 +41,7 @@ pub(crate) struct Description {
     references: TurnCell<u32>,
     /// Counts the descriptors that were sent and are not yet received.
     pub(super) in_flight: TurnCell<u32>,
-    /// Their receiver recognises it by this.
+    /// The id by which the receiver of such a descriptor finds this description.
     pub(super) kernel_id: TurnCell<u64>,
     pub(crate) kind: TurnCell<Kind>,
     /// The state of a [`Kind::File`]. Blocked threads keep references to it, so it cannot be inside the enum.
@@ -79,12 +79,12 @@ pub(crate) struct Descriptions {
     all: [Description; DESCRIPTIONS_MAX],
 }
 
-/// `fork` copies these statics.
+/// The descriptor table. It and the following statics are private to the process, and `fork` copies them.
 static TABLE: [Descriptor; FDS_MAX] = [const { Descriptor::new() }; FDS_MAX];
 /// All descriptors that have a description are below this.
 static END: TurnCell<usize> = TurnCell::new(0);
-/// Two indexes of the table, so that no turn has to search it: the count of sockets, and a bit for each of [`eventfds`] in
-/// the words that are in use.
+/// Two indexes of the table, so that no turn has to search it: the count of sockets, and a bitmap of [`eventfds`], of which
+/// `EVENTFD_WORDS` words are in use.
 static SOCKETS: TurnCell<usize> = TurnCell::new(0);
 static EVENTFDS: [TurnCell<u64>; FDS_MAX / 64] = [const { TurnCell::new(0) }; FDS_MAX / 64];
 static EVENTFD_WORDS: TurnCell<usize> = TurnCell::new(0);
@@ -111,11 +111,11 @@ pub(crate) fn all() -> impl Iterator<Item = (i32, &'static Description)> {
     (0..END.get() as i32).filter_map(|fd| Some((fd, description(fd)?)))
 }
 
-/// Returns those of them that are an `eventfd` to the kernel.
+/// Returns the descriptors with a description that are backed by a real `eventfd`.
 pub(super) fn eventfds() -> impl Iterator<Item = (i32, &'static Description)> {
     let fds = EVENTFDS[..EVENTFD_WORDS.get()].iter().enumerate().flat_map(|(word, bits)| {
-        let rests = core::iter::successors(Some(bits.get()), |rest| Some(rest & rest.wrapping_sub(1)));
-        rests.take_while(|rest| *rest != 0).map(move |rest| word as i32 * 64 + rest.trailing_zeros() as i32)
+        let remaining_bits = core::iter::successors(Some(bits.get()), |rest| Some(rest & rest.wrapping_sub(1)));
+        remaining_bits.take_while(|rest| *rest != 0).map(move |rest| word as i32 * 64 + rest.trailing_zeros() as i32)
     });
     fds.filter_map(|fd| Some((fd, description(fd)?)))
 }
@@ -125,7 +125,7 @@ pub(super) fn in_flight() -> impl Iterator<Item = &'static Description> {
     (1..=life().descriptions.used.get()).filter_map(by_id).filter(|description| description.in_flight.get() > 0)
 }
 
-/// Gives a descriptor that the kernel has just made a new description. If there is no room, the descriptor is closed.
+/// Creates a description for a descriptor that the kernel has just opened. If there is no room, the descriptor is closed.
 pub(crate) fn install(fd: i32, kind: Kind) -> Result<&'static Description, i32> {
     let Some(description) = descriptor(fd).and_then(|_| allocate()) else {
         raw::close(fd);
@@ -167,7 +167,7 @@ pub(super) fn save() {
     }
 }
 
-/// Takes over the table that the former program has saved.
+/// Takes over the table that the previous program has saved.
 pub(super) fn restore() {
     let host = &life().descriptions;
     for [fd, id] in host.saved[..host.saved_count.replace(0)].iter().map(TurnCell::get) {

@@ -18,15 +18,15 @@ use crate::{
 /// The low byte of the status of a process that is stopped.
 const STOPPED: i32 = 0x7f;
 
-const DOES_NOT_WAIT: usize = 1;
-const ALSO_STOPS: usize = 2;
-const ALSO_ENDS: usize = 4;
-const ONLY_LOOKS: usize = 0x0100_0000;
+const WNOHANG: usize = 1;
+const WSTOPPED: usize = 2;
+const WEXITED: usize = 4;
+const WNOWAIT: usize = 0x0100_0000;
 
-/// This process ends, with a status as `wait` tells it: a signal, or a code in the second byte. The life ends with its first.
+/// Ends this process with a `wait` status: a signal, or an exit code in the second byte. The host ends with its first process.
 pub(crate) fn end(status: i32) -> ! {
     life().await_run();
-    attended::ends(status);
+    attended::on_exit(status);
     let (life, member) = (life(), own());
     if member.number.get() == 1 {
         if status == 0 && life.living().filter(|it| !it.is_added.get()).count() > 1 {
@@ -36,14 +36,14 @@ pub(crate) fn end(status: i32) -> ! {
             .ended
             .store(if status as u8 == 0 { ENDED | status as u32 >> 8 } else { ABORTED | status as u32 }, SeqCst);
     } else {
-        leave(member, status);
+        clean_up(member, status);
     }
-    life.leaving.store(member.real.swap(0, Relaxed), Relaxed);
+    life.leaving.store(member.os_pid.swap(0, Relaxed), Relaxed);
     life.wake_supervisor();
     raw::exit(0)
 }
 
-fn leave(member: &Member, status: i32) {
+fn clean_up(member: &Member, status: i32) {
     if member.parent.get() == 0 {
         Message::AddedEnded(status as u32).send();
     } else if attended::is_crash(status) && !member.is_added.get() {
@@ -58,16 +58,16 @@ fn leave(member: &Member, status: i32) {
         child.parent.set(1);
         child.is_orphan.set(true);
         child.lent.is_awaited.set(false);
-        match child.bereavement.get() {
+        match child.death_signal.get() {
             _ if !child.is_alive() => child.number.set(0),
             0 => {}
             signal => signals::post(child, signal, Origin::own(0)),
         }
     }
     threads::touch_all();
-    life().spread(news::MEMORY, None);
+    life().broadcast(news::MEMORY, None);
     member.wanted_news.set(0);
-    member.change.set(status + 1);
+    member.wait_status.set(status + 1);
     match life().member(member.parent.get()).filter(|_| !member.is_orphan.get()) {
         Some(parent) if parent.ignored.get() & bit(abi::SIGCHLD) == 0 => {
             signals::post(parent, abi::SIGCHLD, origin(member));
@@ -79,18 +79,18 @@ fn leave(member: &Member, status: i32) {
     }
 }
 
-/// This process stops until it gets `SIGCONT`.
+/// Stops this process until it gets `SIGCONT`.
 pub(crate) fn stop(signal: i32) {
     own().is_stopped.set(true);
-    own().change.set((signal << 8 | STOPPED) + 1);
+    own().wait_status.set((signal << 8 | STOPPED) + 1);
     life().member(own().parent.get()).inspect(|parent| parent.notify(news::OTHER));
-    turns::rest();
-    own().change.set(0);
+    turns::await_news();
+    own().wait_status.set(0);
 }
 
-/// What has become of a child, as `SIGCHLD` and `waitid` tell it.
+/// Returns a child's change of state, as `SIGCHLD` and `waitid` report it.
 fn origin(child: &Member) -> Origin {
-    let status = child.change.get() - 1;
+    let status = child.wait_status.get() - 1;
     let (code, status) = match status & 0xff {
         0 => (1, status >> 8),
         STOPPED => (5, status >> 8),
@@ -99,33 +99,33 @@ fn origin(child: &Member) -> Origin {
     Origin { code, process: child.number.get(), user: child.users.get().user(), value: status as usize }
 }
 
-/// A child that has ended or stopped, with its status; none if there is none yet, and the caller does not wait. `whom` is a
-/// process, a group below -1, this process's group, or -1 for any.
-fn wait(me: usize, whom: i32, options: usize) -> Result<Option<(Origin, i32)>, isize> {
-    let is_meant = |child: &&Member| match whom {
+/// Returns a child that has ended or stopped, with its status. Returns `None` if there is none yet and `WNOHANG` is set.
+/// `target` is a process id, a negated group id, 0 for this process's group, or -1 for any child.
+fn wait(me: usize, target: i32, options: usize) -> Result<Option<(Origin, i32)>, isize> {
+    let is_target = |child: &&Member| match target {
         _ if child.parent.get() != own().number.get() || child.is_orphan.get() => false,
         -1 => true,
         0 => child.group.get() == own().group.get(),
-        ..-1 => child.group.get() == whom.wrapping_neg(),
-        1.. => child.number.get() == whom,
+        ..-1 => child.group.get() == target.wrapping_neg(),
+        1.. => child.number.get() == target,
     };
     let is_reported = |child: &&Member| {
-        child.change.get() != 0 && options & if child.is_alive() { ALSO_STOPS } else { ALSO_ENDS } != 0
+        child.wait_status.get() != 0 && options & if child.is_alive() { WSTOPPED } else { WEXITED } != 0
     };
     let mut woken = Woken::There;
     loop {
-        if let Some(child) = life().all().filter(is_meant).find(is_reported) {
-            let change = (origin(child), child.change.get() - 1);
-            if options & ONLY_LOOKS == 0 {
-                child.change.set(0);
+        if let Some(child) = life().all().filter(is_target).find(is_reported) {
+            let change = (origin(child), child.wait_status.get() - 1);
+            if options & WNOWAIT == 0 {
+                child.wait_status.set(0);
                 child.number.change(|number| if child.is_alive() { number } else { 0 });
             }
             return Ok(Some(change));
         }
         match woken {
-            _ if !life().all().any(|child| is_meant(&child)) => return Err(failed(errno::ECHILD)),
-            _ if options & DOES_NOT_WAIT != 0 => {
-                crate::waiting::polled_for_nothing(me);
+            _ if !life().all().any(|child| is_target(&child)) => return Err(failed(errno::ECHILD)),
+            _ if options & WNOHANG != 0 => {
+                crate::waiting::count_idle_poll(me);
                 return Ok(None);
             }
             Woken::Interrupted { restarts } => return Err(signals::interrupted(restarts)),
@@ -136,7 +136,7 @@ fn wait(me: usize, whom: i32, options: usize) -> Result<Option<(Origin, i32)>, i
 
 /// # Safety
 /// `usage` is null or points to a writable `struct rusage`.
-unsafe fn has_used_nothing(usage: usize) {
+unsafe fn write_zero_usage(usage: usize) {
     if usage != 0 {
         // SAFETY: the caller guarantees these 144 bytes.
         unsafe { (usage as *mut [i64; 18]).write_unaligned([0; 18]) };
@@ -147,8 +147,8 @@ unsafe fn has_used_nothing(usage: usize) {
 ///
 /// # Safety
 /// `out` is null or points to a writable `int`, and `usage` is null or points to a writable `struct rusage`.
-pub(crate) unsafe fn wait_for_number(me: usize, [whom, out, options, usage, ..]: Arguments) -> isize {
-    let (origin, status) = match wait(me, whom as i32, options | ALSO_ENDS) {
+pub(crate) unsafe fn wait4(me: usize, [target, out, options, usage, ..]: Arguments) -> isize {
+    let (origin, status) = match wait(me, target as i32, options | WEXITED) {
         Ok(Some(change)) => change,
         other => return other.err().unwrap_or(0),
     };
@@ -157,7 +157,7 @@ pub(crate) unsafe fn wait_for_number(me: usize, [whom, out, options, usage, ..]:
         if out != 0 {
             (out as *mut i32).write_unaligned(status);
         }
-        has_used_nothing(usage);
+        write_zero_usage(usage);
     }
     origin.process as isize
 }
@@ -166,14 +166,14 @@ pub(crate) unsafe fn wait_for_number(me: usize, [whom, out, options, usage, ..]:
 ///
 /// # Safety
 /// `out` is null or points to a writable `siginfo_t`, and `usage` is null or points to a writable `struct rusage`.
-pub(crate) unsafe fn wait_for_kind(me: usize, [kind, id, out, options, usage, _]: Arguments) -> isize {
-    let whom = match (kind as u32, id as i32) {
+pub(crate) unsafe fn waitid(me: usize, [kind, id, out, options, usage, _]: Arguments) -> isize {
+    let target = match (kind as u32, id as i32) {
         (0, _) => -1,
         (1, process @ 1..) => process,
         (2, group @ 0..) => -group,
         _ => return failed(errno::EINVAL),
     };
-    let info = match wait(me, whom, options) {
+    let info = match wait(me, target, options) {
         Ok(change) => change.map_or([0; 32], |(origin, _)| origin.info(abi::SIGCHLD)),
         Err(error) => return error,
     };
@@ -182,7 +182,7 @@ pub(crate) unsafe fn wait_for_kind(me: usize, [kind, id, out, options, usage, _]
         if out != 0 {
             (out as *mut Info).write_unaligned(info);
         }
-        has_used_nothing(usage);
+        write_zero_usage(usage);
     }
     0
 }

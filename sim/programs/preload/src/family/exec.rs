@@ -1,5 +1,5 @@
-//! `execve`. The filter outlasts it and the handler does not, so no loader could make a call. The kernel therefore executes
-//! this library, which sets the handler and then [loads](crate::loader) the program itself.
+//! `execve`. The seccomp filter outlasts it but the signal handler does not, so the new program's loader could make no call.
+//! The kernel therefore executes this library, which installs the handler and then [loads](crate::loader) the program.
 
 use core::ffi::CStr;
 
@@ -22,14 +22,14 @@ use crate::{
     threads::{self, births, turns},
 };
 
-/// Time passes, so that a script that starts a command again and again lets other hosts work.
-const TAKES_NS: u64 = 200_000;
+/// The simulated duration of an `exec`, so that a script that starts commands in a loop lets other hosts work.
+const EXEC_NS: u64 = 200_000;
 
-/// Scripts that are the interpreters of scripts, and the room for the first line of each: as in Linux.
+/// The deepest nesting of scripts as interpreters, and the longest `#!` line. Both are as in Linux.
 const SCRIPTS_MAX: usize = 5;
 const LINE_BYTES: usize = 256;
 
-/// Of one argument or variable, and of all: what Linux takes with the usual limit of the stack.
+/// The size limits of one argument or variable, and of all together. They are Linux's with the usual stack limit.
 const TEXT_BYTES_MAX: usize = 128 << 10;
 const TEXTS_BYTES_MAX: usize = (2 << 20) - PATH_MAX;
 
@@ -39,29 +39,29 @@ const TEXTS_BYTES_MAX: usize = (2 << 20) - PATH_MAX;
 /// `path` is a C string. `arguments` and `variables` are null, or arrays of C strings that end with null.
 pub(crate) unsafe fn exec(me: usize, [folder, path, arguments, variables, flags, _]: Arguments) -> Result<isize, i32> {
     // SAFETY: the caller guarantees all three.
-    let (path, given, others) = unsafe { (CStr::from_ptr(path as *const _), texts(arguments)?, texts(variables)?) };
-    if given.1 + others.1 > TEXTS_BYTES_MAX {
+    let (path, argv, envp) = unsafe { (CStr::from_ptr(path as *const _), strings(arguments)?, strings(variables)?) };
+    if argv.1 + envp.1 > TEXTS_BYTES_MAX {
         return Err(errno::E2BIG);
     }
-    let open = paths::link_of(folder as i32);
-    let path = if path.is_empty() && flags as i32 & abi::AT_EMPTY_PATH != 0 { open.as_text() } else { path };
+    let fd_path = paths::link_of(folder as i32);
+    let path = if path.is_empty() && flags as i32 & abi::AT_EMPTY_PATH != 0 { fd_path.as_text() } else { path };
     // Each script puts two words before the arguments.
-    let mut memory = Mapping::new((2 * SCRIPTS_MAX + given.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
+    let mut memory = Mapping::new((2 * SCRIPTS_MAX + argv.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
     // SAFETY: any bytes are a valid number, and `align_to_mut` sees to the alignment.
     let (_, list, _) = unsafe { memory.align_to_mut::<usize>() };
-    list[2 * SCRIPTS_MAX..][..given.0.len()].copy_from_slice(given.0);
+    list[2 * SCRIPTS_MAX..][..argv.0.len()].copy_from_slice(argv.0);
     let mut lines = [[0; LINE_BYTES]; SCRIPTS_MAX];
-    let (place, first) = program(folder as i32, path, list, &mut lines)?;
+    let (place, first) = resolve_program(folder as i32, path, list, &mut lines)?;
     own().name.set(system::last_name(path.to_bytes()));
     // SAFETY: the list has the caller's arguments and words of `path` and `lines`, and zeros behind them.
-    unsafe { replace(me, &place, &list[first..], variables) }
+    unsafe { replace_program(me, &place, &list[first..], variables) }
 }
 
-/// The addresses of some texts, and the bytes that they take.
+/// Returns a null-terminated array of C strings as a slice of addresses, and the total bytes that it takes.
 ///
 /// # Safety
 /// `list` is null, or an array of C strings that ends with null and lasts for `'a`.
-pub(super) unsafe fn texts<'a>(list: usize) -> Result<(&'a [usize], usize), i32> {
+pub(super) unsafe fn strings<'a>(list: usize) -> Result<(&'a [usize], usize), i32> {
     if list == 0 {
         return Ok((&[], 0));
     }
@@ -77,8 +77,8 @@ pub(super) unsafe fn texts<'a>(list: usize) -> Result<(&'a [usize], usize), i32>
     }
 }
 
-/// The program that runs a file, and where its arguments begin in `list`.
-fn program(
+/// Follows `#!` lines to the program that runs a file. Returns it, and the index in `list` at which its arguments begin.
+fn resolve_program(
     folder: i32,
     path: &CStr,
     list: &mut [usize],
@@ -89,7 +89,7 @@ fn program(
     for line in lines {
         let file = File::open(&place.merged())?;
         file.read_at(&mut line[..LINE_BYTES - 1], 0);
-        let Some((interpreter, argument)) = split_line(line) else {
+        let Some((interpreter, argument)) = parse_shebang(line) else {
             loader::check(&file)?;
             return Ok((place, first));
         };
@@ -103,8 +103,8 @@ fn program(
     Err(errno::ELOOP)
 }
 
-/// The interpreter and the one argument that a script names, each with a zero behind it.
-fn split_line(line: &mut [u8; LINE_BYTES]) -> Option<(&[u8], &[u8])> {
+/// Parses a `#!` line into the interpreter and its one argument, and terminates each with a zero.
+fn parse_shebang(line: &mut [u8; LINE_BYTES]) -> Option<(&[u8], &[u8])> {
     let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
     let text = line.strip_prefix(b"#!")?.split(|byte| matches!(byte, b'\n' | 0)).next()?;
     let (start, end) =
@@ -115,11 +115,11 @@ fn split_line(line: &mut [u8; LINE_BYTES]) -> Option<(&[u8], &[u8])> {
     Some((&line[start..middle], &line[argument..end]))
 }
 
-/// Where a file is that may be executed.
+/// Resolves a path, and checks that the file may be executed.
 pub(crate) fn executable(folder: i32, path: &[u8]) -> Result<Place, i32> {
     let mut place = paths::find(folder, path, Last::Followed, false)?;
     if place.is_system() {
-        // An open file, perhaps.
+        // A path in `/proc` or `/dev` may be a link to an open file.
         let mut text = [0; PATH_MAX];
         let length = done(system::read_link(&place.lower(), &mut text)).map_err(|_| errno::EACCES)? as usize;
         let length = paths::to_name(&mut text, length);
@@ -135,17 +135,17 @@ pub(crate) fn executable(folder: i32, path: &[u8]) -> Result<Place, i32> {
 
 /// # Safety
 /// `arguments` and `variables` are arrays of C strings that end with null; the latter may be null.
-unsafe fn replace(me: usize, program: &Place, arguments: &[usize], variables: usize) -> ! {
+unsafe fn replace_program(me: usize, program: &Place, arguments: &[usize], variables: usize) -> ! {
     let thread = threads::running();
     births::keep_only_running();
-    turns::delay(me, TAKES_NS);
+    turns::delay(me, EXEC_NS);
     descriptors::before_exec();
     ipc::memory::detach_all();
     fork::release_parent();
     own().mask.set(thread.mask.get());
     own().pending.set(signals::pending(thread));
     own().program.set(program.name());
-    users::execute(program);
+    users::on_exec(program);
     let call = [
         LIBRARY_FD as usize,
         c"".as_ptr() as usize,
@@ -169,7 +169,7 @@ mod tests {
         let split = |text: &str| {
             let mut line = [0; LINE_BYTES];
             line[..text.len()].copy_from_slice(text.as_bytes());
-            split_line(&mut line).map(|(first, second)| [first, second].map(|word| word.escape_ascii().to_string()))
+            parse_shebang(&mut line).map(|(first, second)| [first, second].map(|word| word.escape_ascii().to_string()))
         };
         assert_eq!(split("#!/bin/sh\necho a b").unwrap(), ["/bin/sh", ""]);
         assert_eq!(split("#! /usr/bin/env \t-S sh -e \n").unwrap(), ["/usr/bin/env", "-S sh -e"]);

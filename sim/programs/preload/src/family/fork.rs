@@ -1,7 +1,7 @@
 //! `fork`, `vfork` and `clone`.
 //!
-//! A child of `vfork` would share all memory with its parent, the library's too. Here it is forked as any other, and what it
-//! changes on its parent's stack is copied back: that is how `posix_spawn` and shells hear why an `exec` has failed.
+//! A child of `vfork` would share all memory with its parent, including the library's. Here it is forked like any other, and
+//! what it changes on its parent's stack is copied back. That is how `posix_spawn` and shells learn why an `exec` has failed.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -22,38 +22,38 @@ use crate::{
     turn_cell::{TextCopy, TurnCell},
 };
 
-/// For the parent. So the child has set itself up before the parent goes on, as it mostly has with several processors.
-const TAKES_NS: u64 = 50_000;
+/// The parent's delay. The child thus sets itself up before the parent continues, as it mostly does with several processors.
+const FORK_NS: u64 = 50_000;
 
 const LENT_BYTES: usize = 4_096;
 
-/// What a child of `vfork` has of its parent's stack.
+/// A copy of the top of the parent's stack, through which a child of `vfork` hands back its changes.
 #[repr(C)]
 pub(crate) struct LentStack {
-    /// Its parent has not taken it back yet, so its place in the life is not free.
+    /// The parent has not read the copy yet, so the child's slot in the `Life` is not free.
     pub(crate) is_awaited: TurnCell<bool>,
-    /// Where it begins; 0 once it is given back.
+    /// The address at which the copy begins; 0 once the child has handed it back.
     pub(crate) place: TurnCell<usize>,
     bytes: TurnCell<[u8; LENT_BYTES]>,
 }
 
 impl LentStack {
-    /// Fills `bytes` as far as there is memory: the kernel copies, and stops where we would fault.
-    fn read(&self) {
+    /// Copies the stack to `bytes`, as far as it is mapped. The kernel does the copying, so it stops where a read would fault.
+    fn capture(&self) {
         let offset = &raw const self.bytes as usize - core::ptr::from_ref(life()) as usize;
-        let (place, first) = (self.place.get(), LENT_BYTES - self.place.get() % LENT_BYTES);
-        // Page by page, since it refuses all of a range that ends beyond the last address.
+        let (address, first) = (self.place.get(), LENT_BYTES - self.place.get() % LENT_BYTES);
+        // Page by page, since the kernel refuses a whole range if it ends beyond the last address.
         for (at, length) in [(0, first), (first, LENT_BYTES - first)] {
-            // SAFETY: the file is that of the life, and the range within `bytes`, to which there is no reference.
-            unsafe { raw::call(nr::PWRITE64, [SHARED_PAGE_FD as usize, place + at, length, offset + at, 0, 0]) };
+            // SAFETY: the file is the one that backs the `Life`, and the range is within `bytes`, to which there is no reference.
+            unsafe { raw::call(nr::PWRITE64, [SHARED_PAGE_FD as usize, address + at, length, offset + at, 0, 0]) };
         }
     }
 }
 
-/// The process ends or becomes another program: a parent that has called `vfork` goes on.
+/// Called when the process ends or executes another program. If its parent waits in `vfork`, it can then continue.
 pub(crate) fn release_parent() {
     if own().lent.place.get() != 0 {
-        own().lent.read();
+        own().lent.capture();
         own().lent.place.set(0);
         life().member(own().parent.get()).inspect(|parent| parent.notify(news::OTHER));
     }
@@ -68,11 +68,11 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
     const WORDS: usize = abi::CLONE_PARENT_SETTID | abi::CLONE_CHILD_SETTID | abi::CLONE_CHILD_CLEARTID;
     let [flags, stack, parents_word, ..] = arguments;
     if flags & abi::CLONE_THREAD != 0 {
-        // SAFETY: the caller guarantees the same.
+        // SAFETY: the caller guarantees the trap and the words.
         return unsafe { births::create(arguments) };
     }
-    let lends = flags & abi::CLONE_VFORK != 0;
-    if flags & !(SIGNAL | WORDS | if lends { abi::CLONE_VFORK | abi::CLONE_VM } else { 0 }) != 0 {
+    let is_vfork = flags & abi::CLONE_VFORK != 0;
+    if flags & !(SIGNAL | WORDS | if is_vfork { abi::CLONE_VFORK | abi::CLONE_VM } else { 0 }) != 0 {
         message::refuse(Refusal::CloneFlags, &[process::decimal(flags as u64, &mut [0; 20])]);
         return failed(errno::EINVAL);
     }
@@ -81,7 +81,7 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
         message::refuse(Refusal::Process, &[]);
         return failed(errno::EAGAIN);
     };
-    let number = life().next_number();
+    let pid = life().next_id();
     // SAFETY: without a stack this is a `fork`, of a process that has one thread in the kernel.
     let real = unsafe { raw::call(nr::CLONE, [abi::CLONE_PARENT | abi::SIGCHLD as usize, 0, 0, 0, 0, 0]) };
     let (flag, word) = match real {
@@ -91,26 +91,26 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
     };
     if flags & flag != 0 {
         // SAFETY: the caller guarantees the word.
-        unsafe { (word as *mut i32).write(number) };
+        unsafe { (word as *mut i32).write(pid) };
     }
     if real == 0 {
-        begin(child);
+        begin_child(child);
         frame.set_stack(if stack == 0 { frame.stack() } else { stack });
         return 0;
     }
-    child.real.store(real as u32, Relaxed);
-    child.number.set(number);
+    child.os_pid.store(real as u32, Relaxed);
+    child.number.set(pid);
     descriptors::after_fork_in_parent();
-    ipc::memory::are_shared();
-    if lends {
-        lend(me, child, frame.stack());
+    ipc::memory::after_fork_in_parent();
+    if is_vfork {
+        wait_for_vfork(me, child, frame.stack());
     } else {
-        turns::delay(me, TAKES_NS);
+        turns::delay(me, FORK_NS);
     }
-    number as isize
+    pid as isize
 }
 
-/// A free place, with what a child has of this process.
+/// Returns a free slot, filled with what a child inherits from this process.
 fn new_member() -> Option<&'static Member> {
     let (parent, (_, child)) = (own(), life().free_member()?);
     child.is_added.set(parent.is_added.get());
@@ -126,25 +126,25 @@ fn new_member() -> Option<&'static Member> {
     Some(child)
 }
 
-/// In the child, which touches nothing before its first turn.
-fn begin(child: &Member) {
+/// Sets up the child, which touches no shared state before its first turn.
+fn begin_child(child: &Member) {
     const SET_SIGNAL_FOR_PARENTS_END: usize = 1;
     // SAFETY: this `prctl` takes numbers.
     unsafe { raw::call(nr::PRCTL, [SET_SIGNAL_FOR_PARENTS_END, abi::SIGKILL as usize, 0, 0, 0, 0]) };
     let news = child.await_turn();
-    births::are_forked();
-    timers::are_forked();
+    births::after_fork();
+    timers::after_fork();
     descriptors::after_fork_in_child();
-    ipc::semaphores::are_forked();
+    ipc::semaphores::after_fork();
     turns::take_news(news);
 }
 
-/// Waits until the child has ended or become another program, and takes over what it has changed above `stack`.
-fn lend(me: usize, child: &Member, stack: usize) {
+/// Waits until the child has ended or executed another program, and takes over what it has changed above `stack`.
+fn wait_for_vfork(me: usize, child: &Member, stack: usize) {
     let lent = &child.lent;
     lent.is_awaited.set(true);
     lent.place.set(stack);
-    lent.read();
+    lent.capture();
     let (before, mask) = (lent.bytes.get(), threads::running().mask.replace(!signals::bit(abi::SIGKILL)));
     while lent.place.get() != 0 {
         threads::wait(me, Wait::Anything, None);

@@ -7,15 +7,15 @@ use crate::{
 };
 
 /// `getpgid`, `getpgrp`, `getsid`, `setpgid` and `setsid`
-pub(crate) fn answer(number: usize, [whom, group, ..]: Arguments) -> isize {
-    let is_own = whom as i32 == 0 || matches!(number, nr::GETPGRP | nr::SETSID);
-    let Some(member) = (if is_own { Some(own()) } else { life().member(whom as i32) }) else {
+pub(crate) fn answer(number: usize, [pid, group, ..]: Arguments) -> isize {
+    let is_own = pid as i32 == 0 || matches!(number, nr::GETPGRP | nr::SETSID);
+    let Some(member) = (if is_own { Some(own()) } else { life().member(pid as i32) }) else {
         return failed(errno::ESRCH);
     };
     let process = member.number.get();
     match (number, group as i32) {
         (nr::GETSID, _) => member.session.get() as isize,
-        // The first process leads its session from the beginning; it may ask for that all the same.
+        // The first process leads its session from the start, but may call `setsid` nevertheless.
         (nr::SETSID, _) if member.group.get() == process && process != 1 => failed(errno::EPERM),
         (nr::SETSID, _) => {
             member.session.set(process);

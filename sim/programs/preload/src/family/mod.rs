@@ -1,5 +1,5 @@
-//! The processes of a life, as they know each other. Each is a real process, and a child of the supervisor; numbers,
-//! parents, groups and users exist only in the [`Life`](crate::life::Life).
+//! The process tree of a host. Each process is a real one, and a child of the supervisor. The ids, parents, groups and users
+//! that programs see exist only in the [`Life`](crate::life::Life).
 
 pub(crate) mod command;
 pub(crate) mod ends;

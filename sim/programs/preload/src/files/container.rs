@@ -1,4 +1,4 @@
-//! The files in `/etc` that a container gets anew at each start. They are mounted from memory, so it can add to them.
+//! The files in `/etc` that a container gets afresh at each start. They are mounted from memory, so it can add to them.
 
 use core::net::Ipv4Addr;
 
@@ -8,7 +8,7 @@ use super::{
     pending,
     system::{self, Mapping},
 };
-use crate::{abi, life::life, raw, threads::stack::with_room};
+use crate::{abi, life::life, raw, threads::stack::on_library_stack};
 
 /// Their paths. The supervisor mounts an empty file at each.
 pub const FILES: [&str; 3] = [HOSTS, "/etc/hostname", "/etc/resolv.conf"];
@@ -21,7 +21,7 @@ fn find(path: &str) -> Option<Place> {
     place?.ok().filter(|place| place.found == Found::Own)
 }
 
-/// Fills them when a life begins, but for those over which the user has mounted something.
+/// Fills the files when the host starts, except for those over which the user has mounted something.
 pub(crate) fn begin() {
     for path in FILES {
         if let Some(place) = find(path).filter(|place| inodes::is_in_tmpfs(place.name())) {
@@ -35,16 +35,16 @@ pub(crate) fn begin() {
     }
 }
 
-/// Returns whether `/etc/hosts` may differ from what the life began with. Otherwise a look-up need not read it.
-pub(crate) fn has_own_hosts() -> bool {
+/// Returns whether `/etc/hosts` may have changed since the host started. Otherwise a look-up need not read it.
+pub(crate) fn has_custom_hosts() -> bool {
     let file = life().runtime.hosts_file.get();
     file == 0 || inodes::ctime(file).is_some()
 }
 
 /// Fills in the addresses that the container's `/etc/hosts` has for a name. Returns their count.
 pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> usize {
-    // SAFETY: the work follows no pointer but those that it borrows.
-    unsafe { with_room(|| search_hosts(wanted, found)) }.ok().flatten().unwrap_or(0)
+    // SAFETY: the closure follows no pointer but those that it borrows.
+    unsafe { on_library_stack(|| search_hosts(wanted, found)) }.ok().flatten().unwrap_or(0)
 }
 
 fn search_hosts(wanted: &[u8], found: &mut [u32]) -> Option<usize> {

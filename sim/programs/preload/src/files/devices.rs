@@ -1,5 +1,5 @@
-//! On which device a container finds a file. `stat` and `fstat` must agree, since tools compare them to notice that a file was
-//! replaced. The path of an open file costs a call, so the kernel is asked for it only where nothing else tells.
+//! The device number that a container sees for a file. `stat` and `fstat` must agree, since tools compare them to notice that a
+//! file was replaced. Finding the path of an open file costs a call, so that is done only if nothing else decides the device.
 
 use super::{
     inodes,
@@ -11,9 +11,9 @@ use super::{
     system::Status,
     translation,
 };
-use crate::{abi, descriptors::kind::terminal, runtime, threads::stack::with_room};
+use crate::{abi, descriptors::kind::terminal, runtime, threads::stack::on_library_stack};
 
-/// What a program asks about.
+/// The file whose status a program asks for.
 #[derive(Clone, Copy)]
 pub(super) enum Subject<'a> {
     Path(&'a Place),
@@ -28,7 +28,7 @@ pub(super) enum Layer {
     Kernel,
 }
 
-/// Completes the status that a container is told.
+/// Adjusts the status that a container sees. Does nothing on other hosts.
 pub(super) fn adjust(subject: Subject<'_>, layer: Layer, status: &mut Status) {
     if !runtime::is_on() {
         return;
@@ -57,13 +57,13 @@ fn adjust_open(fd: i32, layer: Layer, status: &mut Status) {
         (Layer::Image, _) if !mounts::has_image_in_volume() => status.device = DEVICE,
         (Layer::Kernel, _) if terminal::is_open_as(fd) => terminal::describe(status),
         (Layer::Kernel, _) if !status.is(abi::S_IFDIR) && status.mode() != provided::REGULAR => {}
-        // SAFETY: the work follows no pointer of the program.
-        _ => _ = unsafe { with_room(|| ask_for_path(fd, status)) },
+        // SAFETY: the closure follows no pointer of the program.
+        _ => _ = unsafe { on_library_stack(|| adjust_by_path(fd, status)) },
     }
 }
 
 #[inline(never)]
-fn ask_for_path(fd: i32, status: &mut Status) {
+fn adjust_by_path(fd: i32, status: &mut Status) {
     let mut text = [0; PATH_MAX];
     let length = match fd {
         abi::AT_FDCWD => super::system::current_folder(&mut text) - 1,
@@ -73,7 +73,7 @@ fn ask_for_path(fd: i32, status: &mut Status) {
     let path = &text[..length];
     match path.strip_prefix(b"/memfd:").and_then(|rest| rest.strip_suffix(b" (deleted)")) {
         Some(name) => provided::describe(name, status),
-        // The calling process has the number 0 there.
+        // In this path, the calling process has the id 0.
         None if path == b"/proc/0/net" => provided::describe(b"/proc/net", status),
         None => adjust_path(path, status),
     }

@@ -1,4 +1,5 @@
-//! What programs ask about files: sizes, times, where links lead, how much room there is.
+//! The calls that read and change metadata: sizes, times, owners, link targets and free space. Real results are adjusted, so
+//! that they are the same in every run.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -30,10 +31,10 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
         // SAFETY: the caller guarantees a writable `Status` at `out`, which is all that `status_of` requires.
         return unsafe { status_of(folder, out) };
     }
-    let (place, mut status) = if let Some(found) = guessed(folder, path) {
+    let (place, mut status) = if let Some(found) = fast_status(folder, path) {
         found
     } else {
-        let place = existing(folder, path, flags)?;
+        let place = find_existing(folder, path, flags)?;
         let status = system::status(&place.merged(), flags & abi::AT_SYMLINK_NOFOLLOW)?;
         (place, status)
     };
@@ -60,22 +61,22 @@ pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
     Ok(0)
 }
 
-/// Makes a real status the one that programs are told. Returns whether more than owner and permissions may have changed.
-fn adjust(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
+/// Turns a real status into the one that programs see. Returns whether more than owner and permissions may have changed.
+fn adjust(status: &mut Status, subject: Subject<'_>, set_times: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
     let place = if let Subject::Path(place) = subject { Some(place) } else { None };
-    let of_socket = if status.is(abi::S_IFSOCK) { listing::listed_inode(status.number) } else { None };
-    let (owner, inode) = (owners::of(status), of_socket.or_else(|| owners::inode(status)));
+    let socket_inode = if status.is(abi::S_IFSOCK) { listing::listed_inode(status.number) } else { None };
+    let (owner, inode) = (owners::of(status), socket_inode.or_else(|| owners::inode(status)));
     let process = place.and_then(|place| processes::of(place.name())).filter(|(_, rest)| !rest.starts_with(b"/fd/"));
     status.set_mode(owner.mode);
     status.set_owner([owner.user, owner.group]);
     let layer = if place.is_some_and(|place| place.found == Found::Own) || marks::number(status).is_some() {
-        marks::told(status, set);
+        marks::told(status, set_times);
         Layer::Own
     } else if let Some((_, changed)) = lower::entry(status) {
         status.set_links(lower::links(status));
         marks::adjust_for_image(status, changed);
         Layer::Image
-    } else if lower::is_image() || process.is_some() || of_socket.is_some() {
+    } else if lower::is_image() || process.is_some() || socket_inode.is_some() {
         [status.read, status.changed, status.touched] = [made_up::CHANGED; 3];
         if status.is(abi::S_IFDIR) {
             status.size = 0;
@@ -88,7 +89,7 @@ fn adjust(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Tim
         return false;
     };
     status.number = inode.unwrap_or(status.number);
-    // As in overlayfs, this says that the folders in it are not counted.
+    // As in overlayfs, a link count of 1 says that the subfolders are not counted.
     if lower::is_image() && status.is(abi::S_IFDIR) {
         status.set_links(status.links().min(1));
     }
@@ -96,24 +97,24 @@ fn adjust(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Tim
     true
 }
 
-/// What `statx` says, as far as we change it.
+/// `struct statx`, with named fields as far as they are adjusted.
 #[repr(C)]
 pub struct Extended {
     mask: u32,
-    block: u32,
+    blksize: u32,
     attributes: u64,
     links: u32,
     owner: [u32; 2],
     mode: u32,
-    number: u64,
+    inode: u64,
     size: u64,
     blocks: u64,
-    known: u64,
-    read: Timespec,
-    born: Timespec,
-    touched: Timespec,
-    changed: Timespec,
-    itself: [u32; 2],
+    attributes_mask: u64,
+    atime: Timespec,
+    btime: Timespec,
+    ctime: Timespec,
+    mtime: Timespec,
+    rdev: [u32; 2],
     device: [u32; 2],
     mount: u64,
     rest: [u64; 13],
@@ -124,15 +125,15 @@ pub struct Extended {
 /// # Safety
 /// `out` points to an aligned, writable `struct statx` (256 bytes) that nothing else uses during the call.
 pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *mut Extended) -> Result<isize, i32> {
-    /// All that `stat` says too.
+    /// `STATX_BASIC_STATS`: everything that `stat` reports too.
     const BASIC: usize = 0x7ff;
-    let ask = |folder: i32, path: &core::ffi::CStr| {
+    let statx = |folder: i32, path: &core::ffi::CStr| {
         let arguments = [folder as usize, path.as_ptr() as usize, flags as usize, mask | BASIC, out as usize, 0];
         // SAFETY: `path` is a borrowed C string, and the caller guarantees a writable `struct statx` at `out`.
         done(unsafe { raw::call(nr::STATX, arguments) })
     };
     if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
-        ask(folder, c"")?;
+        statx(folder, c"")?;
         // SAFETY: `statx` has succeeded, so the kernel has filled all 256 bytes of an `Extended`. The caller guarantees
         // that `out` is aligned and not used by anything else.
         let out = unsafe { &mut *out };
@@ -141,8 +142,8 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
         });
         return Ok(0);
     }
-    let place = existing(folder, path, flags)?;
-    ask(abi::AT_FDCWD, &place.merged())?;
+    let place = find_existing(folder, path, flags)?;
+    statx(abi::AT_FDCWD, &place.merged())?;
     // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Extended`. The caller
     // guarantees that `out` is aligned and not used by anything else.
     let out = unsafe { &mut *out };
@@ -153,15 +154,15 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
 }
 
 impl Extended {
-    /// Changes what is said, as for `stat`.
+    /// Adjusts the result, as for `stat`.
     fn adjust(&mut self, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) {
-        // Its nanoseconds have 32 bits; what follows them is not ours.
+        // In `statx`, the nanoseconds have 32 bits, and the other 32 are reserved.
         let time = |time: Timespec| Timespec { nanoseconds: time.nanoseconds & 0xffff_ffff, ..time };
-        let mut status = Status::of(self.size, time(self.read), time(self.changed));
+        let mut status = Status::of(self.size, time(self.atime), time(self.mtime));
         status.set_mode(self.mode);
         status.set_owner(self.owner);
         status.set_links(self.links);
-        (status.number, status.blocks, status.block) = (self.number, self.blocks as i64, self.block.into());
+        (status.number, status.blocks, status.block) = (self.inode, self.blocks as i64, self.blksize.into());
         let has_changed = adjust(&mut status, subject, set);
         (self.mode, self.owner, self.links) = (status.mode(), status.owner(), status.links());
         if !has_changed {
@@ -169,39 +170,39 @@ impl Extended {
         }
         self.size = status.size as u64;
         let changed = status.changed;
-        (self.read, self.born, self.touched, self.changed) = (status.read, changed, status.touched, changed);
-        (self.number, self.blocks, self.block) = (status.number, status.blocks as u64, status.block as u32);
+        (self.atime, self.btime, self.ctime, self.mtime) = (status.read, changed, status.touched, changed);
+        (self.inode, self.blocks, self.blksize) = (status.number, status.blocks as u64, status.block as u32);
         if status.device != 0 {
             self.device = [(status.device >> 8) as u32, (status.device & 0xff) as u32];
         }
-        if status.itself() != 0 {
-            self.itself = [status.itself() >> 8, status.itself() & 0xff];
+        if status.rdev() != 0 {
+            self.rdev = [status.rdev() >> 8, status.rdev() & 0xff];
         }
         self.mount = 1;
     }
 }
 
-/// The short way, which is right for most files.
-fn guessed(folder: i32, path: &[u8]) -> Option<(Place, Status)> {
+/// The fast path, which does not walk the path. It works for most files, and returns `None` for the others.
+fn fast_status(folder: i32, path: &[u8]) -> Option<(Place, Status)> {
     let place = paths::guess(folder, path)?;
     let status = place.status().ok()?;
     // A pending folder does not have its number of links yet.
-    let is_known = !(status.is(abi::S_IFLNK) || status.is(abi::S_IFDIR) && pending::is_pending(&status));
-    is_known.then_some((place, status))
+    let is_usable = !(status.is(abi::S_IFLNK) || status.is(abi::S_IFDIR) && pending::is_pending(&status));
+    is_usable.then_some((place, status))
 }
 
-fn existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
+fn find_existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
     let last = if flags & abi::AT_SYMLINK_NOFOLLOW != 0 { Last::Kept } else { Last::Followed };
     let place = paths::find(folder, path, last, false)?;
     if place.found == Found::Nothing { Err(errno::ENOENT) } else { Ok(place) }
 }
 
-/// `faccessat`: whether something may be done. A host may write wherever it could in a container.
+/// `faccessat`. A host may write wherever it could in a container.
 pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
-    if what == 0 && guessed(folder, path).is_some() || path == made_up::PRELOAD.as_bytes() {
+    if what == 0 && fast_status(folder, path).is_some() || path == made_up::PRELOAD.as_bytes() {
         return Ok(0);
     }
-    let place = existing(folder, path, 0)?;
+    let place = find_existing(folder, path, 0)?;
     if lower::is_image() && !place.is_system() {
         let (what, status) = (what as u32, place.status()?);
         permissions::check(&place, what)?;
@@ -221,7 +222,7 @@ pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
 
 /// `readlinkat`
 pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32> {
-    let place = existing(folder, path, abi::AT_SYMLINK_NOFOLLOW)?;
+    let place = find_existing(folder, path, abi::AT_SYMLINK_NOFOLLOW)?;
     if place.found == Found::Real && !place.is_system() {
         return done(place.read_lower_link(out));
     }
@@ -247,30 +248,30 @@ pub fn current_folder(out: &mut [u8]) -> Result<isize, i32> {
     let mut text = [0; PATH_MAX];
     let length = done(system::current_folder(&mut text))? as usize;
     let length = paths::to_name(&mut text, length - 1);
-    let room = out.get_mut(..=length).ok_or(errno::ERANGE)?;
-    room[..length].copy_from_slice(&text[..length]);
-    room[length] = 0;
+    let buffer = out.get_mut(..=length).ok_or(errno::ERANGE)?;
+    buffer[..length].copy_from_slice(&text[..length]);
+    buffer[length] = 0;
     Ok(length as isize + 1)
 }
 
 /// `chdir`
 pub fn change_folder(path: &[u8]) -> Result<isize, i32> {
-    let place = existing(abi::AT_FDCWD, path, 0)?;
+    let place = find_existing(abi::AT_FDCWD, path, 0)?;
     permissions::may_search(&place)?;
     done(system::change_folder(&place.merged()))
-        .inspect(|_| crate::life::own().mount.set(mounts::place_of(place.name())))
+        .inspect(|_| crate::life::own().mount.set(mounts::index_of(place.name())))
 }
 
-/// Whether a container's `chroot` changes nothing, and is allowed. Entrypoints use that tool to become another user.
-pub(crate) fn keeps_root(path: &[u8]) -> bool {
+/// Whether a container's `chroot` is to `/`, so changes nothing, and is allowed. Entrypoints use that tool to change the user.
+pub(crate) fn is_noop_chroot(path: &[u8]) -> bool {
     lower::is_image()
         && !permissions::are_checked()
-        && existing(abi::AT_FDCWD, path, 0).is_ok_and(|it| it.name() == b"/")
+        && find_existing(abi::AT_FDCWD, path, 0).is_ok_and(|it| it.name() == b"/")
 }
 
-/// `inotify_add_watch`: a folder is watched where the host changes it.
+/// `inotify_add_watch`. A folder is watched on the host's own disk, which is where the host changes it.
 pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
-    let mut place = existing(abi::AT_FDCWD, path, 0)?;
+    let mut place = find_existing(abi::AT_FDCWD, path, 0)?;
     if !place.is_system() && system::status(&place.merged(), 0)?.is(abi::S_IFDIR) {
         open::own(&mut place)?;
     }
@@ -285,45 +286,45 @@ pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
     done(unsafe { raw::call(nr::INOTIFY_ADD_WATCH, arguments) })
 }
 
-/// `statfs`: each machine has a disk of the same size.
+/// `statfs`. Every machine has a disk of the same size.
 ///
 /// # Safety
 /// `out` points to a writable `struct statfs` (120 bytes).
 pub unsafe fn room(path: &[u8], out: *mut [u64; 15]) -> Result<isize, i32> {
-    let place = existing(abi::AT_FDCWD, path, 0)?;
-    let mut room = if paths::is_in(place.name(), cgroup::FOLDER) {
-        cgroup::ROOM
+    let place = find_existing(abi::AT_FDCWD, path, 0)?;
+    let mut statfs = if paths::is_in(place.name(), cgroup::FOLDER) {
+        cgroup::STATFS
     } else if runtime::is_on() && paths::is_in(place.name(), b"/dev") {
-        ROOM_IN_MEMORY
+        TMPFS_STATFS
     } else if place.is_system() {
         let file = place.lower();
         // SAFETY: the path is a C string inside `file`, and the caller guarantees a writable `struct statfs` at `out`.
         return done(unsafe { raw::call(nr::STATFS, [file.as_ptr() as usize, out as usize, 0, 0, 0, 0]) });
     } else if inodes::is_in_tmpfs(place.name()) {
-        ROOM_IN_MEMORY
+        TMPFS_STATFS
     } else {
         room_now()
     };
-    if permissions::is_writable(place.name()).is_err() {
+    if permissions::check_writable(place.name()).is_err() {
         // `ST_VALID` and `ST_RDONLY`
-        room[10] = 0x21;
+        statfs[10] = 0x21;
     }
     // SAFETY: the caller guarantees 120 writable bytes at `out`, the size of these 15 numbers.
-    unsafe { out.write_unaligned(room) };
+    unsafe { out.write_unaligned(statfs) };
     Ok(0)
 }
 
-/// A tmpfs with half of the machine's memory, in the form of [`room_now`].
-const ROOM_IN_MEMORY: [u64; 15] =
+/// The `statfs` of a tmpfs with half of the machine's memory. [`room_now`] lists the fields.
+const TMPFS_STATFS: [u64; 15] =
     [0x0102_1994, 4_096, 1 << 20, 1 << 20, 1 << 20, 1 << 20, 1 << 20, 2, 255, 4_096, 0, 0, 0, 0, 0];
 
 /// `fstatfs`
-pub(super) fn room_of(fd: i32) -> [u64; 15] {
-    if open::is_in_memory(fd) { ROOM_IN_MEMORY } else { room_now() }
+pub(super) fn statfs_of(fd: i32) -> [u64; 15] {
+    if open::is_in_memory(fd) { TMPFS_STATFS } else { room_now() }
 }
 
-/// `struct statfs`: type, bytes of a block, blocks, free ones, those for programs, files, free ones, a number, the
-/// longest name, bytes of a fragment, and flags.
+/// Returns the disk's `struct statfs`: type, block size, blocks, free blocks, available blocks, inodes, free inodes, id,
+/// longest name, fragment size, and flags.
 pub fn room_now() -> [u64; 15] {
     const TYPE: u64 = 0xef53;
     const BLOCK: u64 = 4_096;
@@ -333,9 +334,9 @@ pub fn room_now() -> [u64; 15] {
     [TYPE, BLOCK, BLOCKS, free, free, 4 << 20, 2 << 20, 1, 255, BLOCK, 0, 0, 0, 0, 0]
 }
 
-/// `utimensat`, and its older forms; without a path, for an open file.
+/// Sets the modification time, for `utimensat` and its older forms. Without a path, `folder` is the open file to change.
 pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, flags: i32) -> Result<isize, i32> {
-    let Some(time) = meant(changed) else { return Ok(0) };
+    let Some(time) = resolve_time(changed) else { return Ok(0) };
     let changed = Some(marks::shifted(time));
     let Some(path) = path else {
         if open::get(folder).is_none() {
@@ -345,21 +346,21 @@ pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, fl
                 None => Err(errno::EPERM),
             };
         }
-        permissions::is_open_writable(folder)?;
+        permissions::check_fd_writable(folder)?;
         open::forget_change(folder);
         return done(system::set_times_of(folder, None, changed));
     };
-    let mut place = existing(folder, path, flags)?;
+    let mut place = find_existing(folder, path, flags)?;
     if place.is_system() {
         return if lower::is_image() { Ok(0) } else { Err(errno::EPERM) };
     }
-    permissions::is_writable(place.name())?;
-    permissions::owns(&place.status()?).or_else(|_| permissions::check(&place, permissions::WRITE))?;
+    permissions::check_writable(place.name())?;
+    permissions::check_owner(&place.status()?).or_else(|_| permissions::check(&place, permissions::WRITE))?;
     open::own(&mut place)?;
     done(system::set_times(&place.upper(), None, changed))
 }
 
-/// Sets the times of the last read and of the last change.
+/// Sets the access time and the modification time.
 pub(super) fn set_both_times(
     folder: i32,
     path: Option<&[u8]>,
@@ -367,20 +368,20 @@ pub(super) fn set_both_times(
     flags: i32,
 ) -> Result<isize, i32> {
     set_times(folder, path, times.map(|[_, changed]| changed), flags)?;
-    let [read, changed] = [0, 1].map(|n| meant(times.map(|both| both[n])));
+    let [read, changed] = [0, 1].map(|n| resolve_time(times.map(|both| both[n])));
     if read.or(changed).is_some() {
         let status = match path {
-            Some(path) => system::status(&existing(folder, path, flags)?.merged(), abi::AT_SYMLINK_NOFOLLOW),
+            Some(path) => system::status(&find_existing(folder, path, flags)?.merged(), abi::AT_SYMLINK_NOFOLLOW),
             None => system::status_of(folder),
         }?;
         inodes::touch_file(&status);
-        read.inspect(|read| marks::was_read(&status, *read));
+        read.inspect(|read| marks::set_read_time(&status, *read));
     }
     Ok(0)
 }
 
-/// The time that a program means; none if it is to stay as it is.
-fn meant(time: Option<Timespec>) -> Option<Timespec> {
+/// Resolves a time that a program has passed. No time and `UTIME_NOW` mean now, and `UTIME_OMIT` gives `None`.
+fn resolve_time(time: Option<Timespec>) -> Option<Timespec> {
     const NOW: i64 = (1 << 30) - 1;
     const OMITTED: i64 = (1 << 30) - 2;
     match time {
@@ -394,29 +395,29 @@ fn meant(time: Option<Timespec>) -> Option<Timespec> {
 pub fn set_owner(fd: i32, user: usize, group: usize) -> Result<isize, i32> {
     match real::path_of(fd, &mut [0; PATH_MAX]) {
         Some(path) => change(nr::FCHOWNAT, abi::AT_FDCWD, path, [user, group, 0], 0),
-        None if owners::are_kept() => {
-            permissions::is_open_writable(fd)?;
+        None if owners::are_simulated() => {
+            permissions::check_fd_writable(fd)?;
             owners::set_owner(&system::status_of(fd)?, user as u32, group as u32)
         }
         // SAFETY: the only pointer is a C string literal, which means the open file itself.
-        None => owned(unsafe {
+        None => chown_result(unsafe {
             raw::call(nr::FCHOWNAT, [fd as usize, c"".as_ptr() as usize, user, group, abi::AT_EMPTY_PATH as usize, 0])
         })
         .inspect(|_| open::touch(fd)),
     }
 }
 
-/// A host may give its files to anybody, also where the real user may not.
-fn owned(result: isize) -> Result<isize, i32> {
+/// Ignores a refused `chown`: a host may give its files to anybody, even where the real user may not.
+fn chown_result(result: isize) -> Result<isize, i32> {
     done(result).or_else(|error| if matches!(error, errno::EPERM | errno::EINVAL) { Ok(0) } else { Err(error) })
 }
 
-/// `fchmodat` and `fchownat`: the other arguments are passed on.
+/// `fchmodat` and `fchownat`. `rest` holds the arguments after the path.
 pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: i32) -> Result<isize, i32> {
-    let mut place = existing(folder, path, flags)?;
-    // The C library goes by way of an open file's path where links are not to be followed.
+    let mut place = find_existing(folder, path, flags)?;
+    // Where links must not be followed, the C library uses an open file's path in `/proc`, so system paths get here too.
     if !place.is_system() {
-        permissions::is_writable(place.name())?;
+        permissions::check_writable(place.name())?;
         open::own(&mut place)?;
     } else if system::status(&place.lower(), 0).ok().as_ref().and_then(marks::number).is_none() {
         if !lower::is_image() {
@@ -430,7 +431,7 @@ pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: 
     }
     let ([c, d, e], file) = (rest, place.merged());
     let status = system::status(&file, flags & abi::AT_SYMLINK_NOFOLLOW)?;
-    if owners::are_kept() || owners::kept(&status).is_some() {
+    if owners::are_simulated() || owners::stored(&status).is_some() {
         let (c, d) = (c as u32, d as u32);
         return if number == nr::FCHMODAT {
             owners::set_mode(&file, &status, c)
@@ -438,13 +439,13 @@ pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: 
             owners::set_owner(&status, c, d)
         };
     }
-    // SAFETY: the path is a C string inside `file`. The only caller, `of_paths`, passes `fchmodat` or `fchownat`,
+    // SAFETY: the path is a C string inside `file`. The only caller, `path_call`, passes `fchmodat` or `fchownat`,
     // whose other arguments are numbers; the signature does not enforce that.
     let result = unsafe { raw::call(number, [abi::AT_FDCWD as usize, file.as_ptr() as usize, c, d, e, 0]) };
     if number == nr::FCHMODAT && result == 0 {
         open::has_mode(&place, c as u32 & 0o7777);
     }
-    if number == nr::FCHOWNAT { owned(result) } else { done(result) }?;
+    if number == nr::FCHOWNAT { chown_result(result) } else { done(result) }?;
     inodes::touch_file(&status);
     Ok(0)
 }

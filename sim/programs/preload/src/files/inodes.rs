@@ -1,11 +1,11 @@
-//! What a machine knows of its files and cannot keep in the real ones: `st_ctime`, and whether a file is in memory or in a volume.
+//! Metadata that cannot be stored in a machine's real files: `st_ctime`, and whether a file is in memory or in a volume.
 //!
-//! The table lies behind the machine's [`Disk`](super::machine::Disk), so it outlives the processes.
+//! The table follows the machine's [`Disk`](super::machine::Disk) in shared memory, so it outlives the processes.
 
 use super::{machine, marks, mounts, paths, system::Status};
 use crate::{abi::Timespec, linux, runtime, threads, turn_cell::TurnCell};
 
-/// A file's entry is reused after so many newer files. Only the pages that are used take room.
+/// A file's entry is reused after this many newer files. Only the pages that are used take space.
 const INODES_MAX: usize = 1 << 20;
 
 /// The folder that is a tmpfs on every host.
@@ -13,14 +13,14 @@ const TMPFS: &[u8] = b"/dev/shm";
 
 pub(super) type Inodes = [TurnCell<Inode>; INODES_MAX];
 
-/// An entry of the table. Zeros are one that is unused.
+/// An entry of the table. All zeros mean that it is unused.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub(super) struct Inode {
     file: u32,
     is_in_memory: bool,
     is_in_volume: bool,
-    /// By the wall clock; 0 if the file is as it was made.
+    /// By the wall clock; 0 if the file has not changed since it was created.
     ctime_ns: i64,
 }
 
@@ -29,21 +29,21 @@ pub(super) fn touch(file: u32) {
     set(Inode { ctime_ns: machine::wall_ns(threads::now_ns()), ..get(file) });
 }
 
-/// Does the same for the file with this status, if it is the host's own.
+/// Sets `st_ctime` of the file with this status to now, if it is the host's own.
 pub(super) fn touch_file(status: &Status) {
     marks::number(status).inspect(|file| touch(*file));
 }
 
-/// Returns `st_ctime`, unless the file is as it was made.
+/// Returns `st_ctime`, or `None` if the file has not changed since it was created.
 pub(super) fn ctime(file: u32) -> Option<Timespec> {
     Some(get(file).ctime_ns).filter(|ns| *ns != 0).map(Timespec::of_ns)
 }
 
-/// Notes at which path a program has made or found a file.
+/// Records whether a file is in memory or in a volume, from the path at which a program has created or found it.
 pub(super) fn locate(file: u32, path: &[u8]) {
     if file != 0 && is_in_tmpfs(path) {
         set(Inode { is_in_memory: true, ..get(file) });
-    } else if file != 0 && runtime::is_on() && mounts::place_of(path) != 0 {
+    } else if file != 0 && runtime::is_on() && mounts::index_of(path) != 0 {
         set(Inode { is_in_volume: true, ..get(file) });
     }
 }

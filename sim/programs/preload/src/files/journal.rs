@@ -1,6 +1,6 @@
-//! What a machine does to its files, in order, for a supervisor that may cut its power.
+//! The journal lists a machine's changes to its files, in order. From it the supervisor works out what survives a power cut.
 //!
-//! All processes of a machine add to one file. Each [`Record`] is followed by as many bytes as it says.
+//! All processes of a machine append to one file. Each [`Record`] is followed by `length` bytes.
 
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -13,7 +13,7 @@ use crate::{
 /// The file descriptor of the journal, if there is one.
 pub const JOURNAL_FD: i32 = 1_004;
 
-/// What a record tells.
+/// The kind of a record. `file`, `at` and `mode` are the record's fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum What {
@@ -23,10 +23,9 @@ pub enum What {
     Resize = 2,
     /// `file` is synced, as it was when sync `at` began; if it is a folder, the names in it.
     Sync = 3,
-    /// It was to be, and that failed.
+    /// A sync of `file` has failed.
     SyncFailed = 4,
-    /// The path after it now means `file`, or nothing if that is 0. Its type and permissions are `mode`, unless that is
-    /// 0.
+    /// The path after it now refers to `file`, or to nothing if that is 0. Its type and permissions are `mode`, unless that is 0.
     Name = 5,
     /// The permissions of `file` became `mode`.
     Mode = 6,
@@ -50,17 +49,17 @@ impl What {
     }
 }
 
-/// In the place of a [`What`]: `file` can be written through memory from now on, of which no record tells.
+/// Written instead of a [`What`]: from here on `file` can be changed through a memory mapping, for which there are no records.
 pub const MAPPED: u32 = 0x100;
 
-/// In the place of a file that is synced: the whole disk.
+/// The `file` of a sync of the whole disk.
 pub const EVERYTHING: u32 = u32::MAX;
 
-/// Of a name: it was on the disk before, as far as the run is concerned.
+/// Flag of a `Name` record: the name was on the disk before, as far as the run is concerned.
 pub const DURABLE: u64 = 1;
-/// Of a name: it reaches the disk with the one before it, or neither does.
+/// Flag of a `Name` record: it reaches the disk together with the previous one, or neither does.
 pub const TOGETHER: u64 = 2;
-/// Of a name: a rename has taken it from another file.
+/// Flag of a `Name` record: a rename has taken the name from another file.
 pub const REPLACES: u64 = 4;
 
 /// One change.
@@ -69,13 +68,13 @@ pub const REPLACES: u64 = 4;
 pub struct Record {
     /// See [`What`].
     pub what: u32,
-    /// A file by its number.
+    /// The file's simulated inode number.
     pub file: u32,
     /// Type and permissions.
     pub mode: u32,
-    /// The bytes that follow.
+    /// The number of bytes that follow.
     pub length: u32,
-    /// A place, a size, or flags of a name.
+    /// An offset, a size, the number of a sync, or the flags of a name.
     pub at: u64,
 }
 
@@ -85,13 +84,13 @@ impl Record {
         Self { what: what as u32, file, mode: 0, length: 0, at }
     }
 
-    /// As it is written.
+    /// Returns the bytes that are written to the journal.
     pub const fn as_bytes(&self) -> &[u8] {
         // SAFETY: `Record` is `repr(C)` with four `u32` and a `u64`, so it has no padding. The slice borrows `self`.
         unsafe { core::slice::from_raw_parts(core::ptr::from_ref(self).cast(), size_of::<Self>()) }
     }
 
-    /// A buffer for one that is read.
+    /// Returns the bytes as a buffer to read into.
     pub const fn as_bytes_mut(&mut self) -> &mut [u8] {
         // SAFETY: `Record` has no padding and only integer fields, so any bytes are a valid value. The slice borrows
         // `self` exclusively.

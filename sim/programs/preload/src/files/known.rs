@@ -1,6 +1,6 @@
-//! Folders that were found without following links: what is in them need not be looked for from the top again.
+//! A cache of folders that were found without following links, so that paths in them need not be resolved from the root again.
 //!
-//! A folder stays known until any process of the machine changes a folder, which [`forget`] says to all of them.
+//! An entry stays valid until any process of the machine changes a folder, and calls [`forget`].
 
 use core::{
     cell::UnsafeCell,
@@ -9,7 +9,7 @@ use core::{
 
 use super::machine::disk;
 
-/// Folders that are known at once, and the longest path of one.
+/// The number of cached folders, and the longest path of one.
 const FOLDERS: usize = 64;
 const LENGTH_MAX: usize = 240;
 
@@ -17,39 +17,39 @@ const LENGTH_MAX: usize = 240;
 struct Folder {
     path: [u8; LENGTH_MAX],
     length: usize,
-    /// The count of changes when it was found.
+    /// The machine's count of folder changes when this folder was found.
     changes: u32,
     is_own: bool,
 }
 
 struct FolderCache {
     folders: UnsafeCell<[Folder; FOLDERS]>,
-    /// A signal's handler may come in between; it then goes without.
-    is_used: AtomicBool,
+    /// Guards against reentry from a signal handler, which then does without the cache.
+    is_in_use: AtomicBool,
 }
 
-// SAFETY: only `with` touches `folders`. Only simulated threads call it, one runs at a time, and passing the turn
-// orders their accesses; `is_used` keeps out a signal handler on the same thread.
+// SAFETY: only `with_slot` touches `folders`. Only simulated threads call it, one runs at a time, and passing the turn
+// orders their accesses; `is_in_use` keeps out a signal handler on the same thread.
 unsafe impl Sync for FolderCache {}
 
 static CACHE: FolderCache = FolderCache {
     folders: UnsafeCell::new([Folder { path: [0; LENGTH_MAX], length: 0, changes: 0, is_own: false }; FOLDERS]),
-    is_used: AtomicBool::new(false),
+    is_in_use: AtomicBool::new(false),
 };
 
-/// Whether a folder is on the host's own disk, if it is known.
+/// Returns whether a folder is on the host's own disk, or `None` if it is not cached.
 pub fn is_own(path: &[u8]) -> Option<bool> {
     let changes = disk()?.folder_changes.load(Relaxed);
-    with(path, |folder| {
+    with_slot(path, |folder| {
         let is_same = folder.changes == changes && folder.path.get(..folder.length) == Some(path);
         is_same.then_some(folder.is_own)
     })
 }
 
-/// A folder was found.
+/// Caches a folder that was found.
 pub fn remember(path: &[u8], is_own: bool) {
     let Some(disk) = disk().filter(|_| path.len() <= LENGTH_MAX) else { return };
-    with(path, |folder| {
+    with_slot(path, |folder| {
         folder.path[..path.len()].copy_from_slice(path);
         (folder.length, folder.is_own) = (path.len(), is_own);
         folder.changes = disk.folder_changes.load(Relaxed);
@@ -57,21 +57,21 @@ pub fn remember(path: &[u8], is_own: bool) {
     });
 }
 
-/// Some folder was made, removed or renamed.
+/// Invalidates the caches of all processes, after a folder was created, removed or renamed.
 pub fn forget() {
     if let Some(disk) = disk() {
         disk.folder_changes.fetch_add(1, Relaxed);
     }
 }
 
-fn with<T>(path: &[u8], work: impl FnOnce(&mut Folder) -> Option<T>) -> Option<T> {
-    if path.is_empty() || CACHE.is_used.swap(true, Relaxed) {
+fn with_slot<T>(path: &[u8], work: impl FnOnce(&mut Folder) -> Option<T>) -> Option<T> {
+    if path.is_empty() || CACHE.is_in_use.swap(true, Relaxed) {
         return None;
     }
-    let place = path.iter().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(usize::from(*byte))) % FOLDERS;
-    // SAFETY: this call has set `is_used`, so no other reference into `folders` is made until it clears the flag. The
+    let slot = path.iter().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(usize::from(*byte))) % FOLDERS;
+    // SAFETY: this call has set `is_in_use`, so no other reference into `folders` is made until it clears the flag. The
     // reference does not outlive `work`, which never gives the turn away.
-    let result = work(unsafe { &mut (*CACHE.folders.get())[place] });
-    CACHE.is_used.store(false, Relaxed);
+    let result = work(unsafe { &mut (*CACHE.folders.get())[slot] });
+    CACHE.is_in_use.store(false, Relaxed);
     result
 }

@@ -1,11 +1,11 @@
 //! The read-only layer below a host's own files: the real machine's root, or the folder of an unpacked image.
 //!
-//! The real time of modification of each file of an image is its number in the image's index, which has what programs are
-//! told. So nothing depends on who has unpacked the image, or on which file system.
+//! The real modification time of each file of an image encodes its number in the image's *index*. The index has the metadata
+//! that programs see. So nothing depends on who has unpacked the image, or on which file system.
 //!
-//! Images with a common layer share its real files, though each numbers them in its own way. The time of such a file is its place
-//! in a second table, which has its number and how many names it has in this image. The third word of the index says at which
-//! entry that table begins.
+//! Images with a common layer share its real files, though each numbers them in its own way. The time of a shared file encodes
+//! its position in a second table, which holds its number and its count of hard links in this image. The third word of the
+//! index says at which entry that table begins.
 
 use super::{
     owners::Owner,
@@ -20,22 +20,22 @@ use crate::{
     turn_cell::{TurnCell, TurnText},
 };
 
-/// The real time of the file with the number 0, in seconds. No file that the kernel makes is as old.
+/// The real modification time of file number 0, in seconds. No file that the kernel creates is as old.
 pub const FIRST_SECOND: i64 = 1 << 28;
 
-/// The first shared file has the time of this number. No image has as many files.
+/// The number that the time of the first shared file encodes. No image has as many files.
 #[doc(hidden)]
 pub const FIRST_SHARED: u32 = 1 << 24;
 
-/// An entry of the index: user, group, type with permissions, and the time of modification in seconds. The first is no file's.
+/// An entry of the index: user, group, mode, and modification time in seconds. The first entry belongs to no file.
 pub type Entry = [u32; 4];
 
 #[repr(C)]
 pub(crate) struct Lower {
     folder: TurnText<PATH_MAX>,
     index: TurnText<PATH_MAX>,
-    /// Hashes of paths that have no link in the image, by their low bits.
-    plain: [TurnCell<u64>; 1_024],
+    /// A cache of hashes of paths that are no links in the image, indexed by their low bits.
+    link_free: [TurnCell<u64>; 1_024],
 }
 
 static INDEX: TurnCell<&[Entry]> = TurnCell::new(&[]);
@@ -53,9 +53,9 @@ pub(crate) fn is_image() -> bool {
     !root().is_empty()
 }
 
-/// Returns the real folder, without a slash at its end.
+/// Returns the image's real folder, without a final slash. It is empty if the host has no image.
 pub(super) fn root() -> &'static [u8] {
-    // SAFETY: the supervisor sets it only before the life's first process starts.
+    // SAFETY: the supervisor sets it only before the host's first process starts.
     life::current().map_or(&[], |life| unsafe { life.lower.folder.as_bytes() })
 }
 
@@ -86,37 +86,37 @@ pub(super) fn open() {
 
 /// Returns the owner and the time of the file with this real status, if it is the image's.
 pub(super) fn entry(status: &Status) -> Option<(Owner, abi::Timespec)> {
-    let origin = match shared(status) {
+    let origin = match shared_entry(status) {
         Some([number, ..]) => number,
-        None => mark(status)?,
+        None => encoded_number(status)?,
     };
     let [user, group, mode, seconds] = *INDEX.get().get(origin as usize)?;
     Some((Owner { user, group, mode, origin }, abi::Timespec { seconds: seconds.into(), nanoseconds: 0 }))
 }
 
-/// Returns how many names the file with this real status has. Those in other images do not count.
+/// Returns the count of hard links of the file with this real status. Links in other images do not count.
 pub(super) fn links(status: &Status) -> u32 {
-    shared(status).map_or(status.links(), |[_, names, ..]| names)
+    shared_entry(status).map_or(status.links(), |[_, names, ..]| names)
 }
 
-fn shared(status: &Status) -> Option<Entry> {
-    let (index, place) = (INDEX.get(), mark(status)?.checked_sub(FIRST_SHARED)?);
-    let [_, _, first_place, _] = *index.first()?;
-    index.get(first_place as usize + place as usize).copied()
+fn shared_entry(status: &Status) -> Option<Entry> {
+    let (index, position) = (INDEX.get(), encoded_number(status)?.checked_sub(FIRST_SHARED)?);
+    let [_, _, table_start, _] = *index.first()?;
+    index.get(table_start as usize + position as usize).copied()
 }
 
-fn mark(status: &Status) -> Option<u32> {
+fn encoded_number(status: &Status) -> Option<u32> {
     u32::try_from(status.changed.seconds.checked_sub(FIRST_SECOND)?).ok()
 }
 
-/// Whether no part of a path is a link in the image. A host may have put a folder in the place of one, and the kernel would
-/// follow it out of the image.
+/// Whether no component of a path is a link in the image. A host may have replaced such a link by a folder, and the kernel
+/// would follow the link out of the image.
 #[inline(never)]
-pub(super) fn is_plain(folder: &[u8]) -> bool {
+pub(super) fn has_no_links(folder: &[u8]) -> bool {
     let slot = |path: &[u8]| {
         let hash =
             threads::mix(path.iter().fold(1, |sum: u64, byte| sum.wrapping_mul(0x100_0000_01b3) ^ u64::from(*byte)));
-        (&life().lower.plain[hash as usize % life().lower.plain.len()], hash)
+        (&life().lower.link_free[hash as usize % life().lower.link_free.len()], hash)
     };
     let (whole, hash) = slot(folder);
     let mut ends = (1..=folder.len()).filter(|end| matches!(folder.get(*end), None | Some(b'/')));

@@ -1,7 +1,7 @@
-//! `flock` on the files of an image. Other hosts and other runs have the same real files, and must not meet these locks.
+//! `flock` on the files of an image. Other hosts and other runs share the same real files, and must not see these locks.
 //!
-//! So a holder leaves a mark: a read lock of its open file on a byte that stands for its host, one byte for shared locks and
-//! the next for exclusive ones. The host's copy of such a file has ordinary locks, and each side looks at the other.
+//! So a holder only leaves a *mark*: an OFD read lock on a byte that stands for its host, one byte for shared locks and the next
+//! for exclusive ones. The host's own copy of such a file has ordinary locks, and each layer checks the other.
 
 use super::{
     lower, owners,
@@ -13,7 +13,7 @@ use crate::{
     abi::{self, errno, nr},
     raw,
     shared_page::SHARED_PAGE_FD,
-    threads::stack::with_room,
+    threads::stack::on_library_stack,
 };
 
 const SHARED: usize = 1;
@@ -24,18 +24,18 @@ const F_RDLCK: u64 = 0;
 const F_WRLCK: u64 = 1;
 const F_UNLCK: u64 = 2;
 
-/// `flock` that does not wait.
-pub(super) fn attempt(fd: i32, operation: usize) -> isize {
+/// `flock` without blocking.
+pub(super) fn try_lock(fd: i32, operation: usize) -> isize {
     let status = lower::is_image().then(|| system::status_of(fd).ok()).flatten();
-    let Some(status) = status.filter(|status| owners::kept(status).is_some_and(|owner| owner.origin != 0)) else {
+    let Some(status) = status.filter(|status| owners::stored(status).is_some_and(|owner| owner.origin != 0)) else {
         return if super::real::is_real(fd) { 0 } else { flock(fd, operation) };
     };
     let (is_lower, kind) = (lower::entry(&status).is_some(), operation & (SHARED | EXCLUSIVE));
     if is_lower {
         mark(fd, abi::F_OFD_SETLK, F_UNLCK, 0..2);
     }
-    // SAFETY: the work follows no pointer of the program.
-    let is_taken = || unsafe { with_room(|| is_taken_in_other_layer(fd, is_lower, kind)) } == Ok(true);
+    // SAFETY: the closure follows no pointer of the program.
+    let is_taken = || unsafe { on_library_stack(|| is_taken_in_other_layer(fd, is_lower, kind)) } == Ok(true);
     if kind != 0 && (is_lower && is_marked(fd, kind) || is_taken()) {
         return raw::failed(errno::EAGAIN);
     }
@@ -65,9 +65,9 @@ fn is_marked(fd: i32, kind: usize) -> bool {
     mark(fd, F_OFD_GETLK, F_WRLCK, if kind == SHARED { 1..2 } else { 0..2 }) == F_RDLCK
 }
 
-/// Returns the kind of lock that the kernel has left in the request.
+/// Sets, clears or tests this host's marks with `fcntl`. Returns the lock type that the kernel has left in the request.
 fn mark(fd: i32, command: i32, kind: u64, bytes: core::ops::Range<u64>) -> u64 {
-    // No other life on this machine has the same file of shared memory, in whichever namespace it runs.
+    // The inode of the shared page's file identifies the host on the real machine, in whichever namespace it runs.
     let host = 2 * system::status_of(SHARED_PAGE_FD).map_or(0, |status| status.number);
     let mut request = [kind, host + bytes.start, bytes.end - bytes.start, 0];
     // SAFETY: the kernel reads and writes the local array, which is laid out as a `struct flock`.

@@ -1,5 +1,5 @@
-//! What the processes of a machine share about its disk with each other and with the supervisor: one page in a file
-//! beside the machine's folder. Who has the turn may write it.
+//! The state of a machine's disk, which its processes share with each other and with the supervisor. It is mapped from a file
+//! beside the machine's folder. Only the holder of the turn may write it.
 
 use core::{
     ffi::CStr,
@@ -18,12 +18,12 @@ use super::{
 };
 use crate::{abi, life::life, raw, threads, threads::turns, time};
 
-/// The page's file is called like the folder, with this at the end.
+/// The state's file has the name of the folder, with this suffix.
 pub const STATE: &str = ".disk";
-/// So is the journal.
+/// The journal has the name of the folder, with this suffix.
 pub const JOURNAL: &str = ".journal";
 
-/// See the module. Shares are in thousandths.
+/// The disk's counters, and its faults and delays. Shares are in thousandths.
 #[repr(C)]
 #[derive(Debug, Default)]
 pub struct Disk {
@@ -31,27 +31,27 @@ pub struct Disk {
     pub files: AtomicU32,
     /// Counts folders that were made, removed or renamed.
     pub folder_changes: AtomicU32,
-    /// 1 if changes are noted in the journal, so that a power cut can undo them.
+    /// 1 if changes are recorded in the journal, so that a power cut can undo them.
     pub is_journaled: AtomicU32,
-    /// Reads that fail.
+    /// The share of reads that fail.
     pub reads_fail_permille: AtomicU32,
-    /// Syncs that fail: what they should have written may be lost for good.
+    /// The share of syncs that fail. What they should have written may be lost for good.
     pub syncs_fail_permille: AtomicU32,
-    /// Syncs that do nothing and say that they have.
+    /// The share of syncs that do nothing, but report success.
     pub syncs_lie_permille: AtomicU32,
-    /// Syncs that take `stall_ns` longer.
+    /// The share of syncs that take `stall_ns` longer.
     pub syncs_stall_permille: AtomicU32,
-    /// How long that is.
+    /// The extra time of a sync that stalls.
     pub stall_ns: AtomicU64,
     /// How long a write takes.
     pub write_ns: AtomicU64,
     /// How long a sync takes.
     pub sync_ns: AtomicU64,
-    /// Bytes by which files may still grow; the greatest number: there is room enough.
+    /// The bytes by which files may still grow; `u64::MAX` means unlimited.
     pub room_bytes: AtomicU64,
 }
 
-/// All that is in the file. The supervisor knows its beginning, the owners, and what is pending.
+/// The layout of the file. The supervisor accesses `disk`, `owners` and `pending`.
 #[repr(C)]
 struct State {
     disk: Disk,
@@ -63,7 +63,7 @@ struct State {
 /// Where the table of [owners](super::owners) begins in the file.
 pub const OWNERS_AT: usize = core::mem::offset_of!(State, owners);
 
-/// Where the table of pending files begins: a byte for each number.
+/// Where the table of pending files begins. It has a byte for each file number.
 pub const PENDING_AT: usize = core::mem::offset_of!(State, pending);
 
 static MAPPED: AtomicPtr<State> = AtomicPtr::new(null_mut());
@@ -91,46 +91,46 @@ fn state() -> Option<&'static State> {
     unsafe { MAPPED.load(Relaxed).as_ref() }
 }
 
-/// Whether changes are noted in the journal.
+/// Whether changes are recorded in the journal.
 pub fn is_journaled() -> bool {
     disk().is_some_and(|disk| disk.is_journaled.load(Relaxed) != 0)
 }
 
-/// The disk, if its room is counted.
-fn filling() -> Option<&'static Disk> {
+/// Returns the disk, if its free space is limited.
+fn limited_disk() -> Option<&'static Disk> {
     disk().filter(|disk| disk.room_bytes.load(Relaxed) != u64::MAX)
 }
 
-/// The room that an own file takes, while that is counted.
-pub(super) fn room_of(status: impl FnOnce() -> Result<system::Status, i32>) -> u64 {
-    let status = filling().and_then(|_| status().ok());
+/// Returns the space that one of the host's own files takes, or 0 if the free space is unlimited.
+pub(super) fn space_of(status: impl FnOnce() -> Result<system::Status, i32>) -> u64 {
+    let status = limited_disk().and_then(|_| status().ok());
     let is_on_disk = |status: &system::Status| marks::number(status).is_some_and(|file| !inodes::is_in_memory(file));
     status.filter(is_on_disk).filter(|status| status.is(abi::S_IFREG)).map_or(0, |status| status.size as u64)
 }
 
-/// So many bytes are no longer needed.
-pub(super) fn frees(bytes: u64) {
-    filling().map(|disk| disk.room_bytes.fetch_add(bytes, Relaxed));
+/// Adds bytes that are no longer used to the free space.
+pub(super) fn free_space(bytes: u64) {
+    limited_disk().map(|disk| disk.room_bytes.fetch_add(bytes, Relaxed));
 }
 
-/// A life begins on the machine's disk.
+/// Sets up the machine's disk for a process that the supervisor has started.
 pub fn begin() {
     if paths::root().is_empty() {
         return;
     }
     paths::begin();
-    // As in a container, whatever the user who starts the run has.
+    // The umask is as in a container, whatever that of the real user is.
     system::set_mask(0o022);
     open();
     if is_journaled() {
         let Ok(fd) = open_beside(JOURNAL, abi::O_WRONLY | abi::O_APPEND) else { raw::exit(77) };
         system::move_to(fd, JOURNAL_FD);
     }
-    // An earlier life may have removed it. The process then starts at the root.
+    // An earlier incarnation may have removed the working directory. The process then starts at the root.
     let _ = super::facts::change_folder(&life().directory.get());
 }
 
-/// Finds the machine's disk, where the shared page says that it is.
+/// Maps the state of the machine's disk, whose folder the shared page names.
 pub(crate) fn open() {
     if paths::root().is_empty() {
         return;
@@ -140,14 +140,14 @@ pub(crate) fn open() {
         raw::exit(76);
     }
     // SAFETY: the kernel chooses the address, so no mapping is replaced. The file is as large as a `State`.
-    let place = unsafe {
+    let address = unsafe {
         crate::layout::map([0, size_of::<State>(), abi::READ_AND_WRITE, abi::MAP_SHARED as usize, fd as usize, 0])
     };
     raw::close(fd);
-    if place < 0 {
+    if address < 0 {
         raw::exit(76);
     }
-    MAPPED.store(place as *mut State, Relaxed);
+    MAPPED.store(address as *mut State, Relaxed);
     lower::open();
 }
 
@@ -161,7 +161,7 @@ fn open_beside(name: &str, flags: i32) -> Result<i32, isize> {
     }
 }
 
-/// What can go wrong with a call; each is drawn by itself.
+/// The kinds of disk fault. Each is drawn independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u64)]
 pub enum Concern {
@@ -175,24 +175,24 @@ pub enum Concern {
     SyncStalls,
 }
 
-/// The number of the next read. Reads and syncs have numbers of their own, so that faults of one do not change the other's.
+/// Numbers a read. Reads and syncs are counted separately, so that faults of one kind do not change those of the other.
 pub fn next_read() -> u64 {
     life().counters.reads.change(|reads| reads + 1)
 }
 
-/// The number of the next sync.
+/// Numbers a sync.
 pub fn next_sync() -> u64 {
     life().counters.syncs.change(|syncs| syncs + 1)
 }
 
-/// Whether something happens to a call.
+/// Draws whether a fault hits the call with this number.
 pub fn happens(concern: Concern, call: u64, permille: &AtomicU32) -> bool {
     let permille = permille.load(Relaxed);
     let seed = threads::shared_page().map_or(0, |page| page.seed.load(Relaxed));
     permille > 0 && threads::draw(threads::mix(seed ^ concern as u64), 2, call) % 1_000 < u64::from(permille)
 }
 
-/// Time passes for the caller.
+/// Delays the calling thread by `ns` of simulated time.
 pub fn takes(me: usize, ns: u64) {
     if ns > 0 {
         turns::delay(me, ns);

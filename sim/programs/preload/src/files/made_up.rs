@@ -1,4 +1,4 @@
-//! Files whose content is the run's, whatever the real machine has: random numbers, and what says how large it is.
+//! System files whose content the simulation generates, whatever the real machine has: random numbers, and the machine's data.
 
 use core::{
     ffi::CStr,
@@ -17,7 +17,7 @@ use crate::{
     raw, threads, time,
 };
 
-/// When these files were last changed: a year before every run.
+/// The modification time of these files: a year before every run.
 pub(super) const CHANGED: Timespec = Timespec { seconds: 1_735_689_600, nanoseconds: 0 };
 
 /// The libraries that glibc's loader brings into every program.
@@ -31,7 +31,7 @@ const MOUNTS: Content = Content::Written(mounts::write);
 #[derive(Clone, Copy)]
 pub(super) enum Content {
     Text(&'static str),
-    /// What this writes to a file.
+    /// A function that writes the content to a file descriptor.
     Written(fn(i32)),
 }
 
@@ -50,7 +50,7 @@ macro_rules! put {
 }
 pub(crate) use put;
 
-/// A machine with two processors and 8 GiB, on which the process takes 64 MiB.
+/// The generated files. They describe a machine with two processors and 8 GiB, on which the process takes 64 MiB.
 const FILES: &[(&str, Content)] = &[
     ("/etc/hostname", Content::Written(host_name)),
     // For resolvers that are not the C library's.
@@ -58,7 +58,7 @@ const FILES: &[(&str, Content)] = &[
     (PRELOAD, Content::Text("/proc/self/fd/1003\n")),
     ("/etc/machine-id", Content::Written(|fd| write(fd, &[without_dashes(id(0, &mut [0; 128]))]))),
     ("/etc/resolv.conf", Content::Written(names::write_resolver)),
-    ("/proc/cpuinfo", Content::Written(processors)),
+    ("/proc/cpuinfo", Content::Written(cpuinfo)),
     ("/proc/filesystems", Content::Text("nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\n")),
     ("/proc/loadavg", Content::Text("0.00 0.00 0.00 1/100 1\n")),
     (
@@ -69,16 +69,16 @@ const FILES: &[(&str, Content)] = &[
              SwapFree:              0 kB\n",
         ),
     ),
-    ("/proc/self/auxv", Content::Written(|fd| write(fd, &[loader::facts()]))),
-    ("/proc/self/comm", Content::Written(|fd| processes::name(fd, own()))),
+    ("/proc/self/auxv", Content::Written(|fd| write(fd, &[loader::auxv()]))),
+    ("/proc/self/comm", Content::Written(|fd| processes::write_comm(fd, own()))),
     ("/proc/self/limits", Content::Written(limits::write)),
     ("/proc/self/maps", Content::Written(mappings)),
     ("/proc/self/mounts", MOUNTS),
     ("/proc/mounts", MOUNTS),
-    ("/proc/self/stat", Content::Written(|fd| processes::figures(fd, own()))),
-    ("/proc/self/statm", Content::Written(|fd| processes::memory(fd, own()))),
-    ("/proc/self/status", Content::Written(|fd| processes::status(fd, own()))),
-    ("/proc/stat", Content::Written(work)),
+    ("/proc/self/stat", Content::Written(|fd| processes::write_stat(fd, own()))),
+    ("/proc/self/statm", Content::Written(|fd| processes::write_statm(fd, own()))),
+    ("/proc/self/status", Content::Written(|fd| processes::write_status(fd, own()))),
+    ("/proc/stat", Content::Written(proc_stat)),
     ("/proc/sys/fs/file-max", Content::Text("1048576\n")),
     ("/proc/sys/kernel/cap_last_cap", Content::Text("40\n")),
     ("/proc/sys/kernel/hostname", Content::Written(host_name)),
@@ -101,7 +101,7 @@ const FILES: &[(&str, Content)] = &[
     ("/sys/devices/system/cpu/present", PROCESSORS),
 ];
 
-/// The paths of all of them.
+/// Returns the paths of all generated files.
 pub fn paths() -> impl Iterator<Item = &'static [u8]> {
     FILES.iter().map(|(path, _)| path.as_bytes())
 }
@@ -111,7 +111,7 @@ pub fn is_random(path: &[u8]) -> bool {
     matches!(path, b"/dev/urandom" | b"/dev/random")
 }
 
-/// Opens such a file; none if the path is that of another one.
+/// Opens a generated file. Returns `None` if the path is not one.
 pub fn open(path: &[u8], flags: i32) -> Option<isize> {
     if is_random(path) {
         return Some(system::open(c"/dev/urandom", flags, 0));
@@ -119,21 +119,21 @@ pub fn open(path: &[u8], flags: i32) -> Option<isize> {
     if path == output::ASSERTIONS.as_bytes() {
         return Some(output::open(flags));
     }
-    // The real one may leave out the name server.
+    // The real file may leave out the name server.
     if path == b"/etc/nsswitch.conf" && linux::rules().has_name_server {
-        return Some(with(|fd| {
+        return Some(memory_file(|fd| {
             write(fd, &[b"passwd: files\ngroup: files\nshadow: files\nhosts: files dns\nservices: files\n"]);
         }));
     }
     if let Some((process, rest)) = processes::of(path)
         && let Some(content) = processes::made_up(rest)
     {
-        return Some(with(|fd| content(fd, process)));
+        return Some(memory_file(|fd| content(fd, process)));
     }
-    paths().any(|known| known == path).then(|| with(|fd| fill(path, fd)))
+    paths().any(|known| known == path).then(|| memory_file(|fd| fill(path, fd)))
 }
 
-/// Writes the content of one of them to a file.
+/// Writes the content of the generated file at `path` to `fd`.
 pub(super) fn fill(path: &[u8], fd: i32) {
     if let Some((_, content)) = FILES.iter().find(|(known, _)| known.as_bytes() == path) {
         content.write(fd);
@@ -159,29 +159,29 @@ fn version(fd: i32) {
 }
 
 fn host_name(fd: i32) {
-    write(fd, &[name(&mut [0; 128])]);
+    write(fd, &[host_name_line(&mut [0; 128])]);
 }
 
-/// Of the machine, after so many reboots.
+/// Formats the machine's UUID after this many reboots.
 fn id(reboots: u64, text: &mut [u8; 128]) -> &mut [u8] {
     let address = threads::shared_page().map_or(0, |page| u64::from(page.address.load(Relaxed)));
     let boot = reboots << 32 | address;
     uuid(threads::mix(boot), threads::mix(!boot), text)
 }
 
-fn processors(fd: i32) {
-    // Entrypoints look for what their programs need.
-    let more =
+fn cpuinfo(fd: i32) {
+    // Entrypoints check for the processor flags that their programs need.
+    let more_flags =
         if lower::is_image() && cfg!(target_arch = "x86_64") { " sse sse2 ssse3 sse4_1 sse4_2 popcnt avx" } else { "" };
     for n in [b"0", b"1"] {
         let kind =
             b"\nvendor_id\t: Dacapo\nmodel name\t: simulated\ncpu MHz\t\t: 1000.000\nphysical id\t: 0\ncore id\t\t: ";
-        write(fd, &[b"processor\t: ", n, kind, n, b"\ncpu cores\t: 2\nflags\t\t: fpu", more.as_bytes(), b"\n\n"]);
+        write(fd, &[b"processor\t: ", n, kind, n, b"\ncpu cores\t: 2\nflags\t\t: fpu", more_flags.as_bytes(), b"\n\n"]);
     }
 }
 
-/// The real list, in which the C library finds the first thread's stack; without what differs from run to run: the numbers of
-/// files, and the host's folder.
+/// Writes `/proc/self/maps`, in which the C library finds the first thread's stack. It is the real list, without what differs
+/// from run to run: inode numbers, and the host's folder.
 fn mappings(fd: i32) {
     let Some(mut text) = system::Mapping::new(64 << 20) else { return };
     let (real, mut length) = (system::open(c"/proc/self/maps", abi::CLOEXEC, 0) as i32, 0);
@@ -190,7 +190,7 @@ fn mappings(fd: i32) {
     }
     raw::close(real);
     for line in text[..length].split_inclusive(|byte| *byte == b'\n').filter(|line| !crate::layout::hides(line)) {
-        let kept = line.split_inclusive(|byte| *byte == b' ').take(3).map(<[u8]>::len).sum();
+        let prefix_length = line.split_inclusive(|byte| *byte == b' ').take(3).map(<[u8]>::len).sum();
         let path = &line[line.iter().position(|byte| matches!(byte, b'/' | b'[' | b'\n')).unwrap_or(0)..];
         let file = if path.starts_with(b"/") { b"08:01 1 " } else { b"00:00 0 " };
         let path = path.trim_ascii_end();
@@ -199,22 +199,22 @@ fn mappings(fd: i32) {
             None if lower::is_image() && path == lower::index_path() => (&b".index"[..], &[][..]),
             None => (&[][..], path.strip_prefix(super::paths::root()).unwrap_or(path)),
         };
-        write(fd, &[&line[..kept], file, start, rest, b"\n"]);
+        write(fd, &[&line[..prefix_length], file, start, rest, b"\n"]);
     }
 }
 
-/// The name of a thread, which the C library reads and writes there; what is written is not kept.
+/// Opens `/proc/self/task/TID/comm`, where the C library reads and writes a thread's name. What is written is not stored.
 pub(super) fn open_thread_name(path: &[u8]) -> Option<isize> {
     let number = path.strip_prefix(b"/proc/self/task/")?.strip_suffix(b"/comm")?;
     let name = threads::get(threads::known_as(core::str::from_utf8(number).ok()?.parse().ok()?)?).name.get();
-    Some(with(|fd| write(fd, &[name.split(|byte| *byte == 0).next().unwrap_or_default(), b"\n"])))
+    Some(memory_file(|fd| write(fd, &[name.split(|byte| *byte == 0).next().unwrap_or_default(), b"\n"])))
 }
 
 fn shown_ns(clock: i32) -> u64 {
     time::shows(clock, threads::now_ns()).max(0) as u64
 }
 
-fn work(fd: i32) {
+fn proc_stat(fd: i32) {
     for processor in [&b"cpu "[..], b"cpu0", b"cpu1"] {
         write(fd, &[processor, b" 0 0 0 0 0 0 0 0 0 0\n"]);
     }
@@ -235,13 +235,13 @@ fn uptime(fd: i32) {
     write(fd, &[decimal(hundredths / 100, whole), b".", &decimal(100 + hundredths % 100, part)[1..], b" 0.00\n"]);
 }
 
-/// A new file with what `write` writes to it.
-fn with(write: impl FnOnce(i32)) -> isize {
-    named(c"made up", write)
+/// Returns a new file in memory, which `write` fills.
+fn memory_file(write: impl FnOnce(i32)) -> isize {
+    named_file(c"made up", write)
 }
 
-/// Makes such a file under a name, which the kernel shows in its path.
-pub(super) fn named(name: &CStr, write: impl FnOnce(i32)) -> isize {
+/// Creates a file in memory with a name, which the kernel shows in its path, and lets `write` fill it.
+pub(super) fn named_file(name: &CStr, write: impl FnOnce(i32)) -> isize {
     // SAFETY: the only pointer of `memfd_create` is the name, a borrowed C string. The flag 1 is `MFD_CLOEXEC`.
     let fd = unsafe { raw::call(nr::MEMFD_CREATE, [name.as_ptr() as usize, 1, 0, 0, 0, 0]) };
     if fd >= 0 {
@@ -253,16 +253,16 @@ pub(super) fn named(name: &CStr, write: impl FnOnce(i32)) -> isize {
 }
 
 fn uuid(high: u64, low: u64, text: &mut [u8; 128]) -> &mut [u8] {
-    let (mut at, mut left) = (0, u128::from(high) << 64 | u128::from(low));
-    // The version and the variant of a random one.
-    left = left & !(0xf << 76) & !(0x3 << 62) | 0x4 << 76 | 0x2 << 62;
+    let (mut at, mut bits) = (0, u128::from(high) << 64 | u128::from(low));
+    // Sets the version and the variant of a random UUID.
+    bits = bits & !(0xf << 76) & !(0x3 << 62) | 0x4 << 76 | 0x2 << 62;
     for digit in 0..32 {
         if matches!(digit, 8 | 12 | 16 | 20) {
             text[at] = b'-';
             at += 1;
         }
-        text[at] = DIGITS[(left >> 124) as usize];
-        left <<= 4;
+        text[at] = DIGITS[(bits >> 124) as usize];
+        bits <<= 4;
         at += 1;
     }
     text[at] = b'\n';
@@ -280,7 +280,7 @@ fn without_dashes(text: &mut [u8]) -> &mut [u8] {
     &mut text[..length]
 }
 
-fn name(text: &mut [u8; 128]) -> &[u8] {
+fn host_name_line(text: &mut [u8; 128]) -> &[u8] {
     let page = threads::shared_page();
     let name = page.and_then(|page| names::of(page, page.address.load(Relaxed)));
     let mut length = 0;

@@ -1,8 +1,8 @@
-//! What programs are told about the host's own files: numbers and times that depend on the run alone.
+//! The inode numbers and times that programs see for the host's own files. They depend only on the run.
 //!
-//! Both are kept where the system keeps times. The time of the last read holds the file's number, and lies so far
-//! ahead that reading does not change it; one that a program sets is kept in memory. The time of the last change is the run's, moved ahead by
-//! `SHIFT`; one that is not was set by the system, because the file has changed since.
+//! Both are stored in the real file's times. The real `atime` holds the file's number, and lies so far in the future that
+//! reading does not update it. An `atime` that a program sets is stored in memory. The real `mtime` is the simulated one plus
+//! `SHIFT`. If it is not shifted, the kernel has set it, because the file has changed since.
 
 use core::{ffi::CStr, sync::atomic::Ordering::Relaxed};
 
@@ -14,45 +14,45 @@ use super::{
 };
 use crate::{abi::Timespec, life::life, threads, turn_cell::TurnCell};
 
-/// The seconds of a time that is a file's number. File systems can keep it.
-const NUMBER: i64 = 0x3_0000_0000;
-/// By so many seconds the run's times lie ahead.
+/// The seconds of an `atime` whose nanoseconds are a file's number. File systems can store this value.
+const MARK_SECONDS: i64 = 0x3_0000_0000;
+/// The seconds that are added to a simulated `mtime` when it is stored.
 const SHIFT: i64 = 0x1_0000_0000;
 
-/// Each machine has one disk.
+/// The device number of a machine's one disk.
 pub(super) const DEVICE: u64 = 0x801;
 pub(super) const TMPFS_DEVICE: u64 = 0x1a;
-/// To a container, its volumes and binds seem to be on another.
+/// To a container, its volumes and binds seem to be on this other device.
 pub(super) const VOLUME_DEVICE: u64 = 0x811;
 
-/// The times of last reads that programs have set, each with its file, by the low bits of that.
+/// The access times that programs have set, each with its file's number. The index is the low bits of that number.
 pub(crate) type ReadTimes = [TurnCell<(u32, Timespec)>; 1_024];
 
 fn read_time(file: u32) -> &'static TurnCell<(u32, Timespec)> {
     &life().read_times[file as usize % life().read_times.len()]
 }
 
-/// A program has set when this file was last read.
-pub(super) fn was_read(status: &Status, time: Timespec) {
+/// Stores an access time that a program has set.
+pub(super) fn set_read_time(status: &Status, time: Timespec) {
     number(status).inspect(|file| read_time(*file).set((*file, time)));
 }
 
 /// The file's number, if it is one of the host's own.
 pub fn number(status: &Status) -> Option<u32> {
-    (status.read.seconds == NUMBER).then_some(status.read.nanoseconds as u32)
+    (status.read.seconds == MARK_SECONDS).then_some(status.read.nanoseconds as u32)
 }
 
-/// A file's number, as the time of its last read.
+/// Encodes a file's number as a real `atime`.
 pub const fn of_number(number: u32) -> Timespec {
-    Timespec { seconds: NUMBER, nanoseconds: number as i64 }
+    Timespec { seconds: MARK_SECONDS, nanoseconds: number as i64 }
 }
 
-/// A time as it is kept.
+/// Encodes a simulated `mtime` as a real one.
 pub const fn shifted(time: Timespec) -> Timespec {
     Timespec { seconds: time.seconds + SHIFT, nanoseconds: time.nanoseconds }
 }
 
-/// The number of a file that is about to be made.
+/// Allocates the number of a file that is about to be created.
 pub fn next() -> u32 {
     disk().map_or(0, |disk| disk.files.fetch_add(1, Relaxed) + 1)
 }
@@ -61,7 +61,7 @@ fn now() -> Timespec {
     shifted(wall(threads::now_ns()))
 }
 
-/// Marks a new file as the host's own; its number.
+/// Marks a new file as the host's own, and returns its number.
 pub fn mark(path: &CStr) -> u32 {
     let number = next();
     system::set_times(path, Some(of_number(number)), Some(now()));
@@ -75,8 +75,8 @@ pub fn mark_open(fd: i32) -> u32 {
     number
 }
 
-/// An own file as programs are to see it. What somebody else has changed since it was looked
-/// at has changed now, as far as they know; `set` keeps that.
+/// Turns the real status of one of the host's own files into what programs see. If the kernel has set the `mtime`, it becomes
+/// the time of the last known write, or else now, and `set` stores that in the real file.
 pub fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Timespec)) {
     let known = number(status);
     let number = known.unwrap_or_else(next);
@@ -97,7 +97,7 @@ pub fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Timespec)) {
     adjust_size(status);
 }
 
-/// A file of the image as programs are to see it.
+/// Turns the real status of a file of the image into what programs see.
 pub(super) fn adjust_for_image(status: &mut Status, changed: Timespec) {
     (status.device, status.read, status.changed, status.touched) = (DEVICE, changed, changed, changed);
     adjust_size(status);
@@ -105,7 +105,7 @@ pub(super) fn adjust_for_image(status: &mut Status, changed: Timespec) {
 
 fn adjust_size(status: &mut Status) {
     status.block = 4_096;
-    // Each real file system has its own idea of a folder's size.
+    // The size of a folder differs between real file systems.
     if status.is(crate::abi::S_IFDIR) {
         status.size = 4_096;
     }

@@ -1,29 +1,29 @@
-//! Files of a host. What it creates or changes is in a folder of its own; what it only reads may be the real machine's.
+//! A host's files. What it creates or changes is in a folder of its own. What it only reads may be the real machine's.
 //!
 //! | module | content |
 //! |---|---|
 //! | [`paths`], [`known`], `translation` | where a path leads |
 //! | [`lower`], `lower_locks`, [`mounts`], [`container`] | an image below the host's files; its mount table; its files in `/etc` |
-//! | [`owners`], `permissions` | whose a file is, and who may do what |
-//! | `pending` | copies that are made when a program touches them |
+//! | [`owners`], `permissions` | who owns a file, and who may do what |
+//! | `pending` | copies that are made when a program first touches them |
 //! | `processes` | `/proc/PID` |
-//! | `provided`, `cgroup` | the files of the system that only a container has; its control group |
+//! | `provided`, `cgroup` | the system files that only a container has; its control group |
 //! | `mount_lists`, `devices` | how a container learns of its mounts |
 //! | [`open`] | open files |
-//! | [`transfer`] | reading, writing, syncing, and what goes wrong with it |
-//! | `mapped` | writing through memory |
+//! | [`transfer`] | reading, writing, syncing, and their faults |
+//! | `mapped` | writing through memory mappings |
 //! | [`tree`] | folders, links, names |
 //! | [`listing`] | what is in a folder |
 //! | [`local`] | sockets with a path |
-//! | [`facts`] | sizes, times, room |
-//! | [`marks`], `inodes` | where a file's number and times are kept |
+//! | [`facts`] | metadata: sizes, times, free space |
+//! | [`marks`], `inodes` | where a file's simulated inode number and times are stored |
 //! | [`machine`] | what the processes of a machine share |
 //! | [`journal`] | what a power cut needs to know |
-//! | [`made_up`], [`random`] | files and numbers that the run gives |
-//! | [`real`], [`visible`] | the real machine's files that are open, and those of its system that a host sees |
+//! | [`made_up`], [`random`] | system files and random numbers that the simulation generates |
+//! | [`real`], [`visible`] | the real machine's files that are open, and those of its system files that a host sees |
 //! | `room` | a real file system that is full |
 //! | `zero` | reads of `/dev/zero`, which a real signal would cut short |
-//! | [`system`] | the system's own calls |
+//! | [`system`] | wrappers of the real system calls |
 
 mod cgroup;
 pub mod container;
@@ -64,12 +64,12 @@ use core::{ffi::CStr, slice};
 use crate::{
     abi::{self, Timespec, errno, nr},
     raw::{self, Arguments, failed},
-    threads::stack::with_room,
+    threads::stack::on_library_stack,
 };
 
-const HERE: usize = abi::AT_FDCWD as usize;
+const CWD: usize = abi::AT_FDCWD as usize;
 
-/// Answers a call about files. What else comes here is harmless, and the system's.
+/// Handles a call about files. Any other call that gets here is harmless, and goes to the kernel.
 ///
 /// # Safety
 /// Every path among `arguments` is null or a C string. Every other pointer is valid and aligned for what system call
@@ -79,12 +79,11 @@ pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
         // SAFETY: the kernel gets the call unchanged, with the pointers that the caller guarantees for it.
         return unsafe { raw::call(number, arguments) };
     }
-    // SAFETY: both functions get `number` and `arguments` unchanged, so the caller's guarantee for paths and buffers is
-    // theirs.
+    // SAFETY: both functions get `number` and `arguments` unchanged, with the paths and buffers that the caller guarantees.
     match unsafe {
-        with_room(|| of_paths(number, arguments))
+        on_library_stack(|| path_call(number, arguments))
             .unwrap_or_else(|error| Some(Err(error)))
-            .or_else(|| of_open(me, number, arguments))
+            .or_else(|| fd_call(me, number, arguments))
     } {
         Some(Ok(result)) => result,
         Some(Err(error)) if error != errno::ENOSYS || !paths::root().is_empty() => failed(error),
@@ -97,7 +96,7 @@ pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
     }
 }
 
-/// A text of the program; an empty one where there is none.
+/// Borrows a program's C string. A null pointer gives an empty one.
 ///
 /// # Safety
 /// `text` is null or points to a C string that stays unchanged for `'a`.
@@ -106,14 +105,14 @@ pub(crate) unsafe fn text<'a>(text: usize) -> &'a CStr {
     if text == 0 { c"" } else { unsafe { CStr::from_ptr(text as *const _) } }
 }
 
-/// Calls that work with paths. Older ones are newer ones that begin at the current folder.
+/// Handles the calls that take paths, or returns `None`. Older calls become their `*at` forms, relative to the current folder.
 ///
 /// # Safety
 /// Every path among the arguments is null or a C string. Every buffer is not null, is aligned, overlaps no path, and is
 /// as large as system call `number` or its length argument says.
-unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<Result<isize, i32>> {
+unsafe fn path_call(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<Result<isize, i32>> {
     const CREATES: usize = (abi::O_CREAT | abi::O_WRONLY | abi::O_TRUNC) as usize;
-    const KEPT: usize = abi::AT_SYMLINK_NOFOLLOW as usize;
+    const NOFOLLOW: usize = abi::AT_SYMLINK_NOFOLLOW as usize;
     // SAFETY: each arm takes paths and buffers from the positions that Linux gives them for `number`, where the caller
     // guarantees them, and no reference outlives the arm.
     unsafe {
@@ -148,10 +147,10 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
             nr::RENAME => tree::rename(abi::AT_FDCWD, path(a), abi::AT_FDCWD, path(b), 0),
             nr::RENAMEAT => tree::rename(a as i32, path(b), c as i32, path(d), 0),
             nr::RENAMEAT2 => tree::rename(a as i32, path(b), c as i32, path(d), fifth as i32),
-            nr::CHMOD => facts::change(nr::FCHMODAT, HERE as i32, path(a), [b, 0, 0], 0),
+            nr::CHMOD => facts::change(nr::FCHMODAT, CWD as i32, path(a), [b, 0, 0], 0),
             nr::FCHMODAT => facts::change(nr::FCHMODAT, a as i32, path(b), [c, 0, 0], 0),
-            nr::CHOWN => facts::change(nr::FCHOWNAT, HERE as i32, path(a), [b, c, 0], 0),
-            nr::LCHOWN => facts::change(nr::FCHOWNAT, HERE as i32, path(a), [b, c, KEPT], KEPT as i32),
+            nr::CHOWN => facts::change(nr::FCHOWNAT, CWD as i32, path(a), [b, c, 0], 0),
+            nr::LCHOWN => facts::change(nr::FCHOWNAT, CWD as i32, path(a), [b, c, NOFOLLOW], NOFOLLOW as i32),
             nr::FCHOWN => facts::set_owner(a as i32, b, c),
             nr::FCHOWNAT
                 if fifth as i32 & abi::AT_EMPTY_PATH != 0 && path(b).is_empty() && a as i32 != abi::AT_FDCWD =>
@@ -166,9 +165,9 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
                 facts::set_both_times(abi::AT_FDCWD, Some(path(a)), times, 0)
             }
             nr::UTIMES | nr::FUTIMESAT => {
-                let [folder, name, times] = if number == nr::UTIMES { [HERE, a, b] } else { [a, b, c] };
-                let exact = |[seconds, us]: [i64; 2]| Timespec { seconds, nanoseconds: us.saturating_mul(1_000) };
-                let times = (times as *const [[i64; 2]; 2]).as_ref().map(|both| both.map(exact));
+                let [folder, name, times] = if number == nr::UTIMES { [CWD, a, b] } else { [a, b, c] };
+                let to_timespec = |[seconds, us]: [i64; 2]| Timespec { seconds, nanoseconds: us.saturating_mul(1_000) };
+                let times = (times as *const [[i64; 2]; 2]).as_ref().map(|both| both.map(to_timespec));
                 facts::set_both_times(folder as i32, (name != 0).then(|| path(name)), times, 0)
             }
             nr::UTIMENSAT => {
@@ -177,7 +176,7 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
             }
             nr::INOTIFY_ADD_WATCH => facts::watch(a, path(b), c),
             nr::TRUNCATE => transfer::resize_path(path(a), b),
-            // No file has any, on any machine.
+            // No file has extended attributes, whatever the real machine supports.
             nr::SETXATTR
             | nr::LSETXATTR
             | nr::GETXATTR
@@ -195,13 +194,13 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
     }
 }
 
-/// Calls with an open file.
+/// Handles the calls that take an open file, or returns `None`.
 ///
 /// # Safety
 /// Every buffer among `arguments` is not null, and is as large as system call `number` or its length argument says. The
 /// offsets of `sendfile` and `copy_file_range` are null or point to aligned, writable `i64`s. What `mmap` replaces is the
 /// program's.
-unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Result<isize, i32>> {
+unsafe fn fd_call(me: usize, number: usize, arguments: Arguments) -> Option<Result<isize, i32>> {
     let [a, b, c, d, fifth, _] = arguments;
     let fd = a as i32;
     // SAFETY: the caller guarantees a `struct stat` or `struct statfs` at `b`, and the offsets for `copy`. One case is
@@ -210,11 +209,11 @@ unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Resu
         Some(match number {
             nr::FSTAT => facts::status_of(fd, b as *mut _),
             nr::FSTATFS if raw::flags(fd) >= 0 => {
-                (b as *mut [u64; 15]).write_unaligned(facts::room_of(fd));
+                (b as *mut [u64; 15]).write_unaligned(facts::statfs_of(fd));
                 Ok(0)
             }
             nr::SYNC | nr::SYNCFS => Ok(transfer::sync_all(me)),
-            // It promises nothing about a power cut.
+            // This call promises nothing about a power cut, so it need not sync.
             nr::SYNC_FILE_RANGE => system::status_of(fd).map(|_| 0),
             nr::FSYNC | nr::FDATASYNC => transfer::sync(me, fd),
             nr::FCHMOD => open::set_mode(fd, b as u32),

@@ -14,7 +14,7 @@ use crate::raw;
 #[derive(Clone, Copy)]
 struct Entry {
     target: &'static [u8],
-    /// The folder of the file system that is seen there.
+    /// The folder of the file system that is mounted at `target`.
     root: &'static [u8],
     device: u64,
     source: &'static str,
@@ -22,7 +22,7 @@ struct Entry {
     access: &'static str,
 }
 
-const OF_KERNEL: [Entry; 4] = [
+const KERNEL_MOUNTS: [Entry; 4] = [
     Entry::whole(b"/proc", 0x15, "proc", "rw"),
     Entry::whole(b"/dev", 0x16, "tmpfs", "rw"),
     Entry::whole(b"/sys", 0x17, "sysfs", "ro"),
@@ -50,7 +50,7 @@ impl Entry {
 /// Returns the device of the mount that a program's path is in.
 pub(super) fn device_at(name: &[u8]) -> u64 {
     let entry = if is_system(name) {
-        OF_KERNEL.into_iter().rfind(|entry| is_in(name, entry.target))
+        KERNEL_MOUNTS.into_iter().rfind(|entry| is_in(name, entry.target))
     } else {
         mounts::at(name).map(Entry::of)
     };
@@ -58,7 +58,7 @@ pub(super) fn device_at(name: &[u8]) -> u64 {
 }
 
 /// Writes `mounts`.
-pub(super) fn write_short(fd: i32) {
+pub(super) fn write_mounts(fd: i32) {
     for Entry { target, source, kind, access, .. } in entries() {
         put!(fd, "{source}");
         write_path(fd, target);
@@ -67,11 +67,11 @@ pub(super) fn write_short(fd: i32) {
 }
 
 /// Writes `mountinfo`. Ids count from 1, which is the root's.
-pub(super) fn write_long(fd: i32) {
-    for (place, Entry { target, root, device, source, kind, access }) in entries().enumerate() {
-        let around = entries().take(place).zip(1..).filter(|(outer, _)| is_in(target, outer.target));
-        let parent = around.last().map_or(place.min(1), |(_, id)| id);
-        put!(fd, "{} {parent} {}:{}", place + 1, device >> 8, device & 0xff);
+pub(super) fn write_mountinfo(fd: i32) {
+    for (index, Entry { target, root, device, source, kind, access }) in entries().enumerate() {
+        let enclosing = entries().take(index).zip(1..).filter(|(outer, _)| is_in(target, outer.target));
+        let parent = enclosing.last().map_or(index.min(1), |(_, id)| id);
+        put!(fd, "{} {parent} {}:{}", index + 1, device >> 8, device & 0xff);
         write_path(fd, root);
         write_path(fd, target);
         put!(fd, " {access},relatime - {kind} {source} rw\n");
@@ -81,10 +81,10 @@ pub(super) fn write_long(fd: i32) {
 fn entries() -> impl Iterator<Item = Entry> {
     let mut own = mounts::all().iter().map(Entry::of);
     let root = own.next();
-    root.into_iter().chain(OF_KERNEL).chain(own)
+    root.into_iter().chain(KERNEL_MOUNTS).chain(own)
 }
 
-/// Writes a space and a path, in which what would divide fields is escaped.
+/// Writes a space and a path, and escapes the characters that would separate fields.
 fn write_path(fd: i32, mut path: &[u8]) {
     raw::write(fd, b" ");
     while let Some(at) = path.iter().position(|byte| b" \t\n\\".contains(byte)) {

@@ -14,7 +14,7 @@ pub const MOUNTS_MAX: usize = 128;
 /// The longest target, and the longest path on the disk.
 pub const PATH_BYTES_MAX: usize = 512;
 
-/// How something is mounted.
+/// The options of a mount.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct Options {
@@ -36,7 +36,7 @@ pub(super) struct Mount {
 impl Mount {
     /// Returns the path at which programs see it; the empty one for the root.
     pub(super) fn target(&self) -> &[u8] {
-        // SAFETY: the supervisor sets it only before the life's first process starts.
+        // SAFETY: the supervisor sets it only before the host's first process starts.
         unsafe { self.target.as_bytes() }
     }
 
@@ -77,15 +77,15 @@ pub(super) fn options_at(name: &[u8]) -> Options {
     at(name).map_or(Options { shows_lower: true, ..Options::default() }, |mount| mount.options.get())
 }
 
-/// Returns the mount through which a path of the disk is seen. Of several, it is the one at the place `likely`, or else the
-/// outermost.
+/// Returns the mount through which a path of the disk is visible. Of several, it prefers the one at the index `likely`, and
+/// otherwise the outermost.
 pub(super) fn showing(path: &[u8], likely: usize) -> Option<&'static Mount> {
     let shows = |mount: &&Mount| is_in(path, mount.source());
     all().get(likely).filter(shows).or_else(|| all().iter().filter(shows).min_by_key(|mount| mount.source().len()))
 }
 
-/// Returns the place in the table of the mount that a program's path is in.
-pub(super) fn place_of(name: &[u8]) -> usize {
+/// Returns the index of the mount that a program's path is in.
+pub(super) fn index_of(name: &[u8]) -> usize {
     all().iter().rposition(|mount| is_in(name, mount.target())).unwrap_or(0)
 }
 
@@ -102,7 +102,7 @@ pub(super) fn has_image_in_volume() -> bool {
 /// Writes `/proc/mounts`.
 pub(super) fn write(fd: i32) {
     if runtime::is_on() {
-        return super::mount_lists::write_short(fd);
+        return super::mount_lists::write_mounts(fd);
     }
     let line = |target: &[u8]| {
         let options = options_at(target);

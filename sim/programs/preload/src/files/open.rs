@@ -1,4 +1,4 @@
-//! Open files of a host: which of them are its own, and how they come to be open.
+//! Opens files, and tracks the open ones. A host's *own* files are on its disk. Any other file is copied there before it is changed.
 
 use core::{
     ffi::CStr,
@@ -30,32 +30,32 @@ use crate::{
     waiting,
 };
 
-/// On the host's own disk.
+/// Flag: the file is on the host's own disk.
 pub const OWN: u32 = 1;
-/// Random numbers.
+/// Flag: the file is the random device.
 pub const RANDOM: u32 = 2;
 /// What is written goes to the end.
 #[deprecated = "`fcntl` changes that for all descriptors of an open file; ask the system"]
 pub const APPENDS: u32 = 4;
-/// It has changed since its time was set.
+/// Flag: the file was written since its stored `mtime` was last set.
 pub const CHANGED: u32 = 8;
-/// The journal says that it is written through memory.
+/// Flag: a writable mapping of the file has already been handled for the journal.
 pub const SAID: u32 = 16;
-/// What is written is on the disk when the call returns.
+/// Flag: what is written is on the disk when the call returns.
 pub(crate) const SYNCS: u32 = 32;
-/// It is the host's own, and on no disk.
+/// Flag: the file is the host's own, and in a tmpfs.
 const IN_MEMORY: u32 = 64;
-/// From this bit on, the flags have the place of the mount through which it was opened.
+/// From this bit on, the flags hold the index of the mount through which the file was opened.
 const MOUNT_SHIFT: u32 = 16;
 
-/// Python takes about half a second to compile so many modules. A life that finds no bytecode for them says so.
+/// Python takes about half a second to compile this many modules. A host that finds no bytecode for so many reports that.
 const UNCOMPILED_MAX: u32 = 100;
 
-/// An open file that is more to us than to the system.
+/// The simulation's state of an open file that is the host's own, or the random device.
 pub struct Open {
-    /// What it is; 0: nothing special.
+    /// The flags above.
     pub flags: AtomicU32,
-    /// Its number, if it is the host's own.
+    /// Its simulated inode number, if it is the host's own.
     pub file: AtomicU32,
     /// When it was last written to.
     pub changed_ns: AtomicU64,
@@ -79,7 +79,7 @@ impl Open {
         self.flags.load(Relaxed) & (OWN | IN_MEMORY) == OWN
     }
 
-    /// Notes that its content has changed just now.
+    /// Records that the content has just changed.
     pub(super) fn was_written(&self) {
         self.changed_ns.store(threads::now_ns(), Relaxed);
         self.flags.fetch_or(CHANGED, Relaxed);
@@ -87,7 +87,7 @@ impl Open {
     }
 }
 
-/// An open file, if it is special.
+/// Returns the simulation's state of an open file, if it has any.
 pub fn get(fd: i32) -> Option<&'static Open> {
     let description = descriptors::description(fd)?;
     matches!(description.kind.get(), Kind::File).then_some(&description.file)
@@ -111,7 +111,7 @@ pub(super) fn touch(fd: i32) {
     }
 }
 
-/// Makes a new descriptor such a file. One beyond the table is left to the kernel.
+/// Creates the simulation's state for a new descriptor. A descriptor beyond the table is left to the kernel.
 fn install(fd: i32, flags: u32, file: u32) -> Result<(), i32> {
     if (fd as usize) < FDS_MAX {
         let open = &descriptors::install(fd, Kind::File)?.file;
@@ -121,14 +121,14 @@ fn install(fd: i32, flags: u32, file: u32) -> Result<(), i32> {
     Ok(())
 }
 
-/// Gives a file the time at which it was last written to through this file descriptor.
-pub(crate) fn keep_time(fd: i32, open: &Open) {
+/// Stores the time of the last write through this descriptor as the file's `mtime`.
+pub(crate) fn flush_mtime(fd: i32, open: &Open) {
     if open.flags.fetch_and(!CHANGED, Relaxed) & CHANGED != 0 {
         system::set_times_of(fd, None, Some(marks::shifted(wall(open.changed_ns.load(Relaxed)))));
     }
 }
 
-/// When a file was last written to, if anything was since this was last asked.
+/// Returns when this process last wrote to a file, if it has since the last call.
 pub fn changed_ns(file: u32) -> Option<u64> {
     let files = descriptors::all().filter_map(|(fd, _)| get(fd));
     let changed = files.filter(|open| open.is(CHANGED) && open.file.load(Relaxed) == file);
@@ -141,11 +141,11 @@ pub fn changed_ns(file: u32) -> Option<u64> {
 /// `openat`
 pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
     crate::musl::restore_variable();
-    // An image need not have the folder.
+    // An image need not have the folder of the file of assertions.
     if path == crate::output::ASSERTIONS.as_bytes() && lower::is_image() {
         return done(crate::output::open(flags));
     }
-    let opened = made_up::open_thread_name(path).map_or_else(|| open_seen(folder, path, flags, mode), done);
+    let opened = made_up::open_thread_name(path).map_or_else(|| open_visible(folder, path, flags, mode), done);
     if opened == Err(errno::ENOENT)
         && let Some(name) = super::visible::withheld(path)
     {
@@ -161,7 +161,7 @@ pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i3
     opened
 }
 
-fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
+fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
     if paths::root().is_empty() && !made_up::is_random(path) {
         return Err(errno::ENOSYS);
     }
@@ -169,7 +169,7 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
     let is_exclusive = has(abi::O_CREAT) && has(abi::O_EXCL);
     if !is_exclusive
         && !has(abi::O_PATH | abi::O_TMPFILE)
-        && let Some(fd) = open_guessed(folder, path, flags)
+        && let Some(fd) = open_fast(folder, path, flags)
     {
         return Ok(fd);
     }
@@ -222,48 +222,48 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
             }
             result => return result,
         }
-        if let Woken::Interrupted { restarts } = threads::wait(threads::running_place(), Wait::Anything, None) {
+        if let Woken::Interrupted { restarts } = threads::wait(threads::running_index(), Wait::Anything, None) {
             return Ok(signals::interrupted(restarts));
         }
     }
 }
 
-/// Opens an own file that is there. The kernel must not wait for the other end of a named pipe: its reader does when it reads.
+/// Opens an existing own file. The kernel must not wait for the other end of a named pipe, so the reader waits when it reads.
 fn open_own(place: &Place, flags: i32, mode: u32) -> Result<isize, i32> {
     let path = &place.upper();
     pending::fill(path);
-    let freed = if flags & abi::O_TRUNC == 0 { 0 } else { machine::room_of(|| system::status(path, 0)) };
+    let freed = if flags & abi::O_TRUNC == 0 { 0 } else { machine::space_of(|| system::status(path, 0)) };
     let fd = done(system::open(path, flags | abi::O_NOATIME | abi::NONBLOCK, mode))?;
-    machine::frees(freed);
+    machine::free_space(freed);
     raw::set_flags(fd as i32, flags | abi::O_NOATIME);
-    opened(fd as i32, place.name(), flags)?;
+    register(fd as i32, place.name(), flags)?;
     Ok(fd)
 }
 
-/// This process has got a file descriptor in a message.
+/// Sets up the state of a file descriptor that this process has received in a message.
 pub(crate) fn adopt(fd: i32) {
     /// `/dev/urandom`
     const RANDOM_DEVICE: u32 = 0x109;
     let Ok(status) = system::status_of(fd) else { return };
     let (flags, file) = match marks::number(&status) {
         Some(file) if status.is(abi::S_IFREG) || status.is(abi::S_IFDIR) => (flags_of(raw::flags(fd) as i32), file),
-        _ if status.is(abi::S_IFCHR) && status.itself() == RANDOM_DEVICE => (RANDOM, 0),
+        _ if status.is(abi::S_IFCHR) && status.rdev() == RANDOM_DEVICE => (RANDOM, 0),
         _ => return,
     };
-    // Without room the descriptor is dropped, as by Linux, and the trace names the limit.
+    // If the table is full, the descriptor is dropped, as by Linux, and the trace names the limit.
     let _ = install(fd, flags, file);
 }
 
-/// The short way, which is right for most files that are there.
-fn open_guessed(folder: i32, path: &[u8], flags: i32) -> Option<isize> {
+/// The fast path, which does not walk the path. It works for most existing files, and returns `None` for the others.
+fn open_fast(folder: i32, path: &[u8], flags: i32) -> Option<isize> {
     let place = paths::guess(folder, path)?;
     permissions::may_open(&place, flags).ok()?;
     open_own(&place, flags & !abi::O_CREAT | abi::O_NOFOLLOW, 0).ok()
 }
 
-/// An own file was opened that was there.
-fn opened(fd: i32, path: &[u8], flags: i32) -> Result<(), i32> {
-    // Pipes and sockets are no files.
+/// Sets up the state of an existing own file that was just opened.
+fn register(fd: i32, path: &[u8], flags: i32) -> Result<(), i32> {
+    // Pipes and sockets get no state.
     let is_file = |status: &Status| status.is(abi::S_IFREG) || status.is(abi::S_IFDIR);
     let Some(status) = system::status_of(fd).ok().filter(is_file) else {
         crate::life::life().neighbours.has_named_pipe.set(true);
@@ -272,7 +272,7 @@ fn opened(fd: i32, path: &[u8], flags: i32) -> Result<(), i32> {
     };
     let file = marks::number(&status).unwrap_or_else(|| marks::mark_open(fd));
     inodes::locate(file, path);
-    install(fd, flags_of(flags) | (mounts::place_of(path) as u32) << MOUNT_SHIFT, file)?;
+    install(fd, flags_of(flags) | (mounts::index_of(path) as u32) << MOUNT_SHIFT, file)?;
     if status.is(abi::S_IFREG) {
         waiting::is_file(fd);
         if flags & abi::O_TRUNC != 0 {
@@ -290,18 +290,18 @@ const fn flags_of(flags: i32) -> u32 {
 
 fn create(place: &mut Place, flags: i32, mode: u32) -> Result<isize, i32> {
     let flags = flags | abi::O_NOATIME;
-    permissions::may_name(place)?;
+    permissions::may_change_name(place)?;
     prepare(place);
     let fd = done(system::open(&place.upper(), flags, mode))? as i32;
     let file = marks::mark_open(fd);
-    created(place, file, abi::S_IFREG, mode);
-    crate::observed::creates(file);
+    record_creation(place, file, abi::S_IFREG, mode);
+    crate::observed::on_create(file);
     install(fd, flags_of(flags), file)?;
     waiting::is_file(fd);
     Ok(fd as isize)
 }
 
-/// A change of an open file: it has a new time, and the journal knows.
+/// Records a change of an open file: updates its time, and appends the record to the journal.
 pub fn changes(fd: i32, record: Record, bytes: &[u8]) {
     if let Some(open) = get(fd) {
         open.was_written();
@@ -311,9 +311,9 @@ pub fn changes(fd: i32, record: Record, bytes: &[u8]) {
     }
 }
 
-/// The permissions that a new file gets.
+/// Applies the umask to the permissions of a new file, if the journal or the table of owners needs the result.
 pub fn masked(mode: u32) -> u32 {
-    if !is_journaled() && !owners::are_kept() {
+    if !is_journaled() && !owners::are_simulated() {
         return mode;
     }
     let mask = system::set_mask(0);
@@ -321,14 +321,14 @@ pub fn masked(mode: u32) -> u32 {
     mode & 0o7777 & !mask
 }
 
-/// The calling process has made a file of this type, and has asked for these permissions.
-pub(super) fn created(place: &Place, file: u32, kind: u32, mode: u32) {
-    let real = if owners::are_kept() { owners::real_mode(kind | masked(mode)) } else { masked(mode) };
+/// Records that the calling process has created a file of this type, and has asked for these permissions.
+pub(super) fn record_creation(place: &Place, file: u32, kind: u32, mode: u32) {
+    let real = if owners::are_simulated() { owners::real_mode(kind | masked(mode)) } else { masked(mode) };
     named(place, file, kind | real, 0);
     owners::create(file, &place.upper(), folder_of(place.name()), kind | mode & 0o7777);
 }
 
-/// A name means this file now.
+/// Records that the path of `place` now refers to this file.
 pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
     inodes::locate(file, place.name());
     inodes::touch(file);
@@ -339,7 +339,7 @@ pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
     }
 }
 
-/// What belongs to the system is opened there. Only what concerns this process alone can be written to.
+/// Opens a path in `/proc`, `/sys` or `/dev`. Only what concerns this process alone can be written to.
 fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isize, i32> {
     let path = place.name();
     if let Some(file) = provided::File::at(path) {
@@ -354,7 +354,7 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
     {
         return open(abi::AT_FDCWD, real, flags, mode);
     }
-    // These lead on to an open file, which may be a real one.
+    // These are links to an open file, which may be a real one.
     if let Some(fd) = [&b"/dev/stdin"[..], b"/dev/stdout", b"/dev/stderr"].iter().position(|known| *known == path) {
         return open(abi::AT_FDCWD, paths::link_of(fd as i32).as_text().to_bytes(), flags, mode);
     }
@@ -371,28 +371,28 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
     // It may be one of the host's own files, open a second time.
     let status = system::status_of(fd as i32).unwrap_or_default();
     if marks::number(&status).is_some() {
-        opened(fd as i32, path, flags)?;
+        register(fd as i32, path, flags)?;
     }
     Ok(fd)
 }
 
-/// A new name is about to be made: its folder is there, and no mark of a deleted file.
+/// Prepares for a new name: creates its folders on the host's disk, and removes a whiteout, the mark of a deleted file.
 pub fn prepare(place: &mut Place) {
     make_folders(place);
     if place.found == Found::Nothing {
-        // Only such a mark can be there.
+        // Only a whiteout can be there.
         system::remove(&place.upper(), 0);
     }
 }
 
-/// Makes the folders that a path is in, on the host's own disk. A container's image would have them.
+/// Creates the folders above a path on the host's own disk. A container's image would have them.
 fn make_folders(place: &mut Place) {
-    let is_there = |folder: &Place| system::status(&folder.upper(), abi::AT_SYMLINK_NOFOLLOW).is_ok();
-    if place.folder(is_there) {
+    let exists = |folder: &Place| system::status(&folder.upper(), abi::AT_SYMLINK_NOFOLLOW).is_ok();
+    if place.folder(exists) {
         return;
     }
     place.folders(|folder| {
-        if is_there(folder) {
+        if exists(folder) {
             return;
         }
         make_folder(folder, system::status(&folder.lower(), 0).ok().as_ref());
@@ -410,7 +410,7 @@ fn make_folder(folder: &Place, lower: Option<&Status>) {
     }
 }
 
-/// Makes sure that the host has a file of its own, with the content of the real one.
+/// Copies a file, folder or link from the lower layer to the host's own disk, unless it is there already.
 pub fn own(place: &mut Place) -> Result<(), i32> {
     match place.found {
         Found::Own => return Ok(()),
@@ -421,7 +421,7 @@ pub fn own(place: &mut Place) -> Result<(), i32> {
     make_folders(place);
     match status.mode() & abi::S_IFMT {
         abi::S_IFDIR => make_folder(place, Some(&status)),
-        abi::S_IFREG => copy(place, &status)?,
+        abi::S_IFREG => copy_up(place, &status)?,
         abi::S_IFLNK => {
             let mut text = [0; paths::PATH_MAX];
             system::read_link(&place.lower(), &mut text[..paths::PATH_MAX - 1]);
@@ -433,7 +433,7 @@ pub fn own(place: &mut Place) -> Result<(), i32> {
     Ok(())
 }
 
-/// Makes a symbolic link.
+/// Creates a symbolic link.
 pub fn link(place: &Place, text: &CStr, flags: u64) -> Result<isize, i32> {
     owners::create(new_link(place, text, flags)?, c"", folder_of(place.name()), abi::S_IFLNK | 0o777);
     Ok(0)
@@ -450,7 +450,7 @@ fn new_link(place: &Place, text: &CStr, flags: u64) -> Result<u32, i32> {
     Ok(file)
 }
 
-fn copy(place: &Place, status: &Status) -> Result<(), i32> {
+fn copy_up(place: &Place, status: &Status) -> Result<(), i32> {
     let from = done(system::open(&place.lower(), abi::CLOEXEC, 0))? as i32;
     let flags = abi::O_WRONLY | abi::O_CREAT | abi::O_TRUNC | abi::CLOEXEC;
     let mode = status.mode() & 0o777 | 0o600;
@@ -488,12 +488,12 @@ fn copy(place: &Place, status: &Status) -> Result<(), i32> {
     done(result).map(drop)
 }
 
-/// An own file has other permissions now.
+/// Records in the journal that an own file's permissions have changed.
 pub fn has_mode(place: &Place, mode: u32) {
-    note_mode(&system::status(&place.merged(), 0).unwrap_or_default(), mode);
+    record_mode(&system::status(&place.merged(), 0).unwrap_or_default(), mode);
 }
 
-pub(super) fn note_mode(status: &Status, mode: u32) {
+pub(super) fn record_mode(status: &Status, mode: u32) {
     if let Some(file) = marks::number(status).filter(|_| is_journaled()) {
         journal::note(Record { mode, ..Record::of(What::Mode, file, 0) }, &[]);
     }
@@ -505,8 +505,8 @@ pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
         return super::facts::change(nr::FCHMODAT, abi::AT_FDCWD, path, [mode as usize, 0, 0], 0);
     }
     let status = system::status_of(fd)?;
-    if owners::are_kept() && marks::number(&status).is_some() || owners::kept(&status).is_some() {
-        permissions::is_open_writable(fd)?;
+    if owners::are_simulated() && marks::number(&status).is_some() || owners::stored(&status).is_some() {
+        permissions::check_fd_writable(fd)?;
         return owners::set_mode(paths::link_of(fd).as_text(), &status, mode);
     }
     // SAFETY: `fchmod` takes a file descriptor and a mode, and no pointer.
@@ -519,7 +519,7 @@ pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
     Ok(0)
 }
 
-/// The program has set a time itself.
+/// Drops the pending `mtime` of an open file, because the program has set a time itself.
 pub fn forget_change(fd: i32) {
     if let Some(open) = get(fd) {
         open.flags.fetch_and(!CHANGED, Relaxed);

@@ -1,8 +1,7 @@
-//! Owners and permissions as data, for containers and for hosts that are told to start as root. The real files belong to
-//! whoever runs the test, and always stay accessible to them.
+//! Simulated owners and permissions, for containers and for hosts that are told to start as root. The real files belong to
+//! whoever runs the test, and always stay accessible to that user.
 //!
-//! The table lies behind the machine's [`Disk`](super::machine::Disk), by the numbers of files. So it outlives processes and
-//! power cuts.
+//! The table follows the machine's [`Disk`](super::machine::Disk), indexed by file number. It outlives processes and power cuts.
 
 use core::ffi::CStr;
 
@@ -18,17 +17,17 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// Later files of a run belong to [`ANYBODY`]. Only the pages that are used take room.
+/// The size of the table. Later files of a run belong to [`ANYBODY`]. Only the pages that are used take space.
 pub const FILES_MAX: usize = 1 << 21;
 
-/// As a user or a group: that of whoever asks. To `chown` it means no change.
+/// As a user or group id, it stands for that of whoever asks. To `chown` it means no change.
 pub const ANYBODY: u32 = u32::MAX;
 
 pub(crate) const SET_USER: u32 = 0o4_000;
 pub(crate) const SET_GROUP: u32 = 0o2_000;
 
-/// The inode numbers of an image begin here, behind those of the disk.
-const FIRST_OF_IMAGE: u64 = 1 << 30;
+/// The inode numbers of an image begin here, after those of the disk.
+const FIRST_IMAGE_INODE: u64 = 1 << 30;
 
 pub(super) type Owners = [TurnCell<Owner>; FILES_MAX];
 
@@ -49,7 +48,7 @@ pub const fn real_mode(mode: u32) -> u32 {
     mode & 0o777 | if mode & abi::S_IFMT == abi::S_IFDIR { 0o700 } else { 0o600 }
 }
 
-pub(super) fn are_kept() -> bool {
+pub(super) fn are_simulated() -> bool {
     lower::is_image() || matches!(linux::rules().user, Some([0, _]))
 }
 
@@ -57,41 +56,41 @@ fn entry(file: u32) -> Option<&'static TurnCell<Owner>> {
     machine::owners()?.get(file as usize)
 }
 
-/// Returns what is kept of the file with this real status.
-pub(super) fn kept(status: &Status) -> Option<Owner> {
+/// Returns the stored owner and mode of the file with this real status.
+pub(super) fn stored(status: &Status) -> Option<Owner> {
     match marks::number(status) {
         Some(file) => entry(file).map(TurnCell::get).filter(|owner| owner.mode != 0),
         None => lower::entry(status).map(|(owner, _)| owner),
     }
 }
 
-/// Returns the owner that the calling process is told for the file with this real status.
+/// Returns the owner that the calling process sees for the file with this real status.
 pub(crate) fn of(status: &Status) -> Owner {
-    let (asking, kept) = (own().users.get(), kept(status));
-    let [user, group] = match kept {
+    let (caller, record) = (own().users.get(), stored(status));
+    let [user, group] = match record {
         // To an installed program that is not root, all files of its host seem to be its own.
-        Some(owner) if lower::is_image() || asking.user() == 0 => [owner.user, owner.group],
+        Some(owner) if lower::is_image() || caller.user() == 0 => [owner.user, owner.group],
         None if !lower::is_image() => users::owner(status.owner()),
         _ => [ANYBODY; 2],
     };
-    let (mode, origin) = kept.map_or((status.mode(), 0), |owner| (owner.mode, owner.origin));
-    Owner { user: or(user, asking.user()), group: or(group, asking.group()), mode, origin }
+    let (mode, origin) = record.map_or((status.mode(), 0), |owner| (owner.mode, owner.origin));
+    Owner { user: or(user, caller.user()), group: or(group, caller.group()), mode, origin }
 }
 
 const fn or(id: u32, other: u32) -> u32 {
     if id == ANYBODY { other } else { id }
 }
 
-/// Returns the inode number that programs are told, if the file is the host's own or the image's.
+/// Returns the inode number that programs see, if the file is the host's own or the image's.
 pub(super) fn inode(status: &Status) -> Option<u64> {
-    let origin = kept(status).map(|owner| owner.origin).filter(|origin| *origin != 0);
-    origin.map(|origin| FIRST_OF_IMAGE + u64::from(origin)).or(marks::number(status).map(u64::from))
+    let origin = stored(status).map(|owner| owner.origin).filter(|origin| *origin != 0);
+    origin.map(|origin| FIRST_IMAGE_INODE + u64::from(origin)).or(marks::number(status).map(u64::from))
 }
 
-/// The calling process has made a file in a folder, and has asked for this type and these permissions.
+/// Records the owner of a file that the calling process has created in `folder`, with this type and these permissions.
 #[inline(never)]
 pub(super) fn create(file: u32, real: &CStr, folder: &[u8], mode: u32) {
-    if !are_kept() {
+    if !are_simulated() {
         return;
     }
     let (users, kind) = (own().users.get(), mode & abi::S_IFMT);
@@ -107,12 +106,12 @@ pub(super) fn create(file: u32, real: &CStr, folder: &[u8], mode: u32) {
     entry(file).inspect(|entry| entry.set(owner));
 }
 
-/// A file is the host's copy of the lower one with this status.
+/// Records that `file` is the host's copy of the lower file with this status.
 pub(super) fn copy(file: u32, status: &Status) {
     if let Some(((owner, _), entry)) = lower::entry(status).zip(entry(file)) {
-        // The other names of a file still lead to the image's.
-        let is_same = status.is(abi::S_IFDIR) || lower::links(status) == 1;
-        entry.set(Owner { origin: if is_same { owner.origin } else { 0 }, ..owner });
+        // Other hard links still lead to the image's file, so the copy then gets an inode number of its own.
+        let keeps_inode = status.is(abi::S_IFDIR) || lower::links(status) == 1;
+        entry.set(Owner { origin: if keeps_inode { owner.origin } else { 0 }, ..owner });
     }
 }
 
@@ -121,30 +120,31 @@ pub(super) fn set_mode(real: &CStr, status: &Status, mode: u32) -> Result<isize,
     if status.is(abi::S_IFLNK) {
         return Err(errno::EOPNOTSUPP);
     }
-    permissions::owns(status)?;
+    permissions::check_owner(status)?;
     let mode = status.mode() & abi::S_IFMT | mode & 0o7777;
     system::set_mode(real, real_mode(mode));
-    open::note_mode(status, real_mode(mode));
+    open::record_mode(status, real_mode(mode));
     change(status, |owner| Owner { mode, ..owner });
     Ok(0)
 }
 
 /// `chown` of an own file.
 pub(super) fn set_owner(status: &Status, user: u32, group: u32) -> Result<isize, i32> {
-    let (old, asking) = (of(status), own().users.get());
-    let is_allowed = old.user == asking.user()
+    let (old, caller) = (of(status), own().users.get());
+    let is_allowed = old.user == caller.user()
         && or(user, old.user) == old.user
-        && (or(group, old.group) == old.group || asking.is_in(group));
+        && (or(group, old.group) == old.group || caller.is_in(group));
     if permissions::are_checked() && !is_allowed && [user, group] != [ANYBODY; 2] {
         return Err(errno::EPERM);
     }
+    // The set-id bits that `chown` clears, as in Linux.
     let lost = if status.is(abi::S_IFDIR) { 0 } else { SET_USER | if old.mode & 0o010 == 0 { 0 } else { SET_GROUP } };
     change(status, |it| Owner { user: or(user, it.user), group: or(group, it.group), mode: it.mode & !lost, ..it });
     Ok(0)
 }
 
 fn change(status: &Status, change: impl FnOnce(Owner) -> Owner) {
-    let old = kept(status).unwrap_or(Owner { user: ANYBODY, group: ANYBODY, mode: status.mode(), origin: 0 });
+    let old = stored(status).unwrap_or(Owner { user: ANYBODY, group: ANYBODY, mode: status.mode(), origin: 0 });
     marks::number(status).and_then(entry).inspect(|entry| entry.set(change(old)));
     inodes::touch_file(status);
 }

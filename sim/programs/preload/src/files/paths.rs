@@ -1,8 +1,8 @@
-//! Where a program's path leads: into the folder that is the host's own disk, or to the file of the real machine or
-//! of its image where the host has none of its own.
+//! Resolves a program's path in two layers. The *upper* one is the folder that is the host's own disk. Where that has no
+//! file, the *lower* one shows through: the real machine, or the host's image.
 //!
-//! Symbolic links are followed here, name by name, since each may lead from one of the two to the other. A real file
-//! that the host has deleted has a mark in its place: a symbolic link to [`DELETED`].
+//! Symbolic links are followed here, name by name, since each may lead from one layer to the other. A lower file that the
+//! host has deleted is hidden by a *whiteout*: a symbolic link to [`DELETED`].
 
 use core::{ffi::CStr, sync::atomic::Ordering::Relaxed};
 
@@ -21,31 +21,31 @@ use crate::{
 /// The longest path, with the zero at its end.
 pub const PATH_MAX: usize = 4_096;
 
-/// Where the mark of a deleted file leads.
+/// The target of a whiteout.
 pub const DELETED: &CStr = c"\x1edeleted";
 
-/// Symbolic links that are followed for one path.
+/// The most symbolic links that are followed for one path.
 const LINKS_MAX: usize = 40;
 
 /// Folders whose real content a host does not see: whatever others have left there is no part of a run.
 const OWN_ONLY: [&[u8]; 4] = [b"/tmp", b"/var/tmp", b"/dev/shm", b"/run"];
 
-/// It would say what the real machine is.
-const ABSENT: &[u8] = b"/.dockerenv";
+/// This file is hidden, since it would reveal that the real machine is a container.
+const DOCKER_MARKER: &[u8] = b"/.dockerenv";
 
-/// The link to the real machine's time zone, where it leads for a host, and the file that would contradict that.
+/// The link to the real machine's time zone, its target as a host sees it, and the file that would contradict that.
 const LOCAL_TIME: &[u8] = b"/etc/localtime";
 const UTC: &[u8] = b"/usr/share/zoneinfo/Etc/UTC";
-const NAME_OF_TIME_ZONE: &[u8] = b"/etc/timezone";
+const TIME_ZONE_FILE: &[u8] = b"/etc/timezone";
 
-/// The first program of the life is being loaded: it and its libraries may be in any folder.
+/// The host's first program is being loaded. It and its libraries may be in any folder, even one of `OWN_ONLY`.
 static IS_LOADING: TurnCell<bool> = TurnCell::new(false);
 
 pub(crate) fn set_loading(is_loading: bool) {
     IS_LOADING.set(is_loading);
 }
 
-/// A text with a zero at its end.
+/// A path buffer that always ends with a zero.
 pub struct Text {
     bytes: [u8; PATH_MAX],
     length: usize,
@@ -59,13 +59,13 @@ impl Text {
     fn push(&mut self, part: &[u8]) -> Result<(), i32> {
         let end = self.length + part.len();
         // The last byte stays zero.
-        let room = self.bytes[..PATH_MAX - 1].get_mut(self.length..end).ok_or(errno::ENAMETOOLONG)?;
-        room.copy_from_slice(part);
+        let space = self.bytes[..PATH_MAX - 1].get_mut(self.length..end).ok_or(errno::ENAMETOOLONG)?;
+        space.copy_from_slice(part);
         self.length = end;
         Ok(())
     }
 
-    fn cut(&mut self, length: usize) {
+    fn truncate(&mut self, length: usize) {
         self.bytes[length..self.length].fill(0);
         self.length = length;
     }
@@ -75,28 +75,29 @@ impl Text {
     }
 }
 
-/// What there is at a path.
+/// What exists at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Found {
     /// A file on the host's own disk.
     Own,
-    /// The real machine's, or the image's.
+    /// A file of the real machine, or of the image.
     Real,
     /// Nothing.
     Nothing,
 }
 
-/// Where a path leads.
+/// A resolved path.
 pub struct Place {
-    /// The host's folder, and the path below it.
+    /// The host's folder, followed by the path below it.
     path: Text,
+    /// The length of the host's folder in `path`.
     root: usize,
-    /// What there is.
+    /// What exists at the path.
     pub found: Found,
 }
 
 impl Place {
-    /// As the host's own file.
+    /// Returns the path of the host's own file.
     #[deprecated(note = "this names the real file only while nothing is mounted")]
     pub fn own(&self) -> &CStr {
         self.path.from(0)
@@ -140,18 +141,18 @@ impl Place {
         system::status(&self.merged(), abi::AT_SYMLINK_NOFOLLOW)
     }
 
-    /// Reads the lower link. Those that name a process, its program or the time zone say what the simulation does.
+    /// Reads the lower link. Links that name a process, its program or the time zone get their simulated targets.
     pub(super) fn read_lower_link(&self, text: &mut [u8]) -> isize {
-        let room = &mut [0; 20];
-        let known = match processes::of(self.name()) {
+        let digits = &mut [0; 20];
+        let simulated = match processes::of(self.name()) {
             // SAFETY: the path is copied below, before anything else runs.
             Some((process, b"/exe")) => unsafe { process.program.as_bytes() },
-            _ if self.name() == b"/proc/self" => decimal(own().number.get() as u64, room),
+            _ if self.name() == b"/proc/self" => decimal(own().number.get() as u64, digits),
             _ if self.name() == LOCAL_TIME && linux::rules().hides_time_zone => UTC,
             _ => &[],
         };
-        if !known.is_empty() {
-            return text.iter_mut().zip(known).map(|(to, from)| *to = *from).count() as isize;
+        if !simulated.is_empty() {
+            return text.iter_mut().zip(simulated).map(|(to, from)| *to = *from).count() as isize;
         }
         match system::read_link(&self.lower(), text) {
             length @ 0.. if self.is_system() => to_name(text, length as usize) as isize,
@@ -171,7 +172,7 @@ impl Place {
         self.path.from(if self.found == Found::Own { 0 } else { self.root })
     }
 
-    /// Whether it belongs to the system: processes, devices.
+    /// Whether the path is in `/proc`, `/sys` or `/dev`, except for `/dev/shm`.
     pub fn is_system(&self) -> bool {
         is_system(self.name())
     }
@@ -183,7 +184,7 @@ impl Place {
 
     /// Whether the host sees the real machine's file there, as long as it has none of its own.
     pub fn shows_real(&self) -> bool {
-        !is_own_only(self.name())
+        !hides_lower(self.name())
     }
 
     /// Calls `work` with the folder that this is in and each one above it, from the top.
@@ -208,7 +209,7 @@ impl Place {
         result
     }
 
-    /// Calls `work` with something that is in this folder.
+    /// Calls `work` with the entry `name` of this folder.
     pub fn inside<T: Default>(&mut self, name: &[u8], work: impl FnOnce(&Self) -> T) -> T {
         self.descend(name, |inside| work(inside))
     }
@@ -216,14 +217,14 @@ impl Place {
     /// As [`inside`](Self::inside), for work that goes further down.
     pub(super) fn descend<T: Default>(&mut self, name: &[u8], work: impl FnOnce(&mut Self) -> T) -> T {
         let length = self.path.length;
-        let is_there = self.path.push(b"/").and_then(|()| self.path.push(name)).is_ok();
-        let result = if is_there { work(self) } else { T::default() };
-        self.path.cut(length);
+        let fits = self.path.push(b"/").and_then(|()| self.path.push(name)).is_ok();
+        let result = if fits { work(self) } else { T::default() };
+        self.path.truncate(length);
         result
     }
 
-    /// Goes to the folder that a path names, if that is known: whether it is the host's own.
-    fn enter_known(&mut self, path: &[u8]) -> Option<bool> {
+    /// If the folder of `path` is cached, moves there, and returns whether it is the host's own.
+    fn enter_cached(&mut self, path: &[u8]) -> Option<bool> {
         let length = self.path.length;
         let (folder, name) = path.split_at(path.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
         if matches!(name, b"/" | b"/." | b"/.." | b"." | b"..") {
@@ -233,7 +234,7 @@ impl Place {
         let entered = if is_below { self.path.push(b"/") } else { Ok(()) }.and_then(|()| self.path.push(folder));
         let is_own = entered.ok().and_then(|()| known::is_own(self.name()));
         if is_own.is_none() {
-            self.path.cut(length);
+            self.path.truncate(length);
         }
         is_own
     }
@@ -241,11 +242,11 @@ impl Place {
     fn up(&mut self) {
         let path = &self.path.bytes[self.root..self.path.length];
         let end = path.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
-        self.path.cut(self.root + end);
+        self.path.truncate(self.root + end);
     }
 
-    /// What there is now, and where it leads if it is a link: so many bytes of `text`.
-    fn look(&self, may_be_own: bool, text: &mut [u8]) -> Result<(Found, Option<usize>), i32> {
+    /// Returns what exists at this path. For a link, also reads its target into `text`, and returns the target's length.
+    fn inspect(&self, may_be_own: bool, text: &mut [u8]) -> Result<(Found, Option<usize>), i32> {
         let path = self.name();
         if may_be_own && !is_system(path) {
             let upper = self.upper();
@@ -262,7 +263,7 @@ impl Place {
                 },
             }
         }
-        if is_own_only(path) || path == ABSENT || path == NAME_OF_TIME_ZONE && linux::rules().hides_time_zone {
+        if hides_lower(path) || path == DOCKER_MARKER || path == TIME_ZONE_FILE && linux::rules().hides_time_zone {
             return Ok((Found::Nothing, None));
         }
         match self.read_lower_link(text) {
@@ -278,7 +279,7 @@ impl Place {
     }
 }
 
-/// The path's names that are still to be gone through: at the end of the buffer, so that links can be put before them.
+/// The part of a path that is still to be walked. It is at the end of the buffer, so that a link's target can be prepended.
 struct Rest {
     bytes: [u8; PATH_MAX],
     at: usize,
@@ -292,7 +293,7 @@ impl Rest {
         Ok(rest)
     }
 
-    /// The next name, and whether anything comes after it.
+    /// Returns the next name, and what follows it.
     fn next(&mut self) -> Option<(&[u8], Ahead)> {
         while self.bytes.get(self.at) == Some(&b'/') {
             self.at += 1;
@@ -312,7 +313,7 @@ impl Rest {
         Some((&self.bytes[start..start + length], ahead))
     }
 
-    /// The link that was read into the beginning comes next.
+    /// Prepends the link target that was read into the first `length` bytes of the buffer.
     fn follow(&mut self, length: usize) -> Result<(), i32> {
         // What comes after it, if anything does, begins with a slash.
         let at = self.at.checked_sub(length).ok_or(errno::ENAMETOOLONG)?;
@@ -333,26 +334,26 @@ enum Ahead {
 /// What to do with a symbolic link at the end of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Last {
-    /// Where it leads is meant.
+    /// The link is followed.
     Followed,
-    /// The link itself is.
+    /// The link itself is meant.
     Kept,
 }
 
-/// Where a path leads, from an open folder or the current one if it does not say.
+/// Resolves a path. A relative one starts at the open folder `folder`, or at the current one.
 ///
-/// With `makes`, missing folders do not matter where a container's image would have them.
+/// With `makes`, the caller creates a file, and missing folders are allowed where a container's image would have them.
 pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, i32> {
     walk(folder, path, last, makes.then_some(true))
 }
 
-/// Finds a new folder's place. Nothing is said of those that are missing above it: libraries try the last one first, and make
+/// Resolves the path of a new folder. Missing folders above it are not reported: libraries try the last one first, and create
 /// the others if that fails.
 pub(super) fn find_for_folder(folder: i32, path: &[u8]) -> Result<Place, i32> {
     walk(folder, path, Last::Kept, Some(false))
 }
 
-/// `makes` says whether missing folders may appear, and whether the trace is to know.
+/// If `makes` is `Some`, missing folders may appear, and its value says whether that is reported.
 fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Place, i32> {
     if path.is_empty() {
         return Err(errno::ENOENT);
@@ -367,10 +368,10 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         place.path.push(process)?;
         place.path.push(here)?;
     }
-    let (mut may_be_own, mut links, mut is_missing, mut is_known) = (true, 0, false, false);
-    // A path without detours is as long as what comes out.
-    let straight = place.path.length + path.len() + usize::from(path[0] != b'/');
-    if let Some(is_own) = place.enter_known(path) {
+    let (mut may_be_own, mut links, mut is_missing, mut is_inspected) = (true, 0, false, false);
+    // The length of the result if the path has no detours, such as `..` or doubled slashes. Only then is its folder cached.
+    let direct_length = place.path.length + path.len() + usize::from(path[0] != b'/');
+    if let Some(is_own) = place.enter_cached(path) {
         may_be_own = is_own;
         rest.at = PATH_MAX - path.iter().rev().take_while(|byte| **byte != b'/').count();
     }
@@ -380,29 +381,29 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
             b"." => continue,
             b".." => {
                 place.up();
-                (may_be_own, is_missing, is_known) = (true, false, false);
+                (may_be_own, is_missing, is_inspected) = (true, false, false);
                 continue;
             }
             _ => {}
         }
         place.path.push(b"/")?;
-        let is_process = place.name() == b"/proc/"
+        let is_own_process = place.name() == b"/proc/"
             && (matches!(name, b"0" | b"thread-self") || name == decimal(own().number.get() as u64, &mut [0; 20]));
-        place.path.push(if is_process { b"self" } else { name })?;
+        place.path.push(if is_own_process { b"self" } else { name })?;
         if is_missing {
             continue;
         }
         let at = rest.at;
         folder_is_own = may_be_own;
-        let (found, link) = place.look(may_be_own, &mut rest.bytes[..at])?;
-        (place.found, is_known) = (found, true);
+        let (found, link) = place.inspect(may_be_own, &mut rest.bytes[..at])?;
+        (place.found, is_inspected) = (found, true);
         // `/dev` is the system's, and `/dev/shm` in it the host's.
         may_be_own = found == Found::Own || place.name() == b"/dev";
-        // What the system has at the end of a link, such as a pipe, may have no path.
+        // The target of a system link, such as a pipe, may have no path.
         let has_path =
             !place.is_system() || matches!(processes::of(place.name()), Some((_, b"/exe" | b"/cwd" | b"/root")));
-        let is_kept = ahead == Ahead::Nothing && (last == Last::Kept || !has_path) || place.name() == b"/proc/self";
-        if life().audit.notes_inputs.get()
+        let keeps_link = ahead == Ahead::Nothing && (last == Last::Kept || !has_path) || place.name() == b"/proc/self";
+        if life().audit.reports_inputs.get()
             && found != Found::Own
             && !lower::is_image()
             && !place.is_system()
@@ -410,20 +411,20 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         {
             Message::Input(place.name()).send_quietly();
         }
-        if let Some(length) = link.filter(|_| !is_kept) {
+        if let Some(length) = link.filter(|_| !keeps_link) {
             links += 1;
             if links > LINKS_MAX {
                 return Err(errno::ELOOP);
             }
             if rest.bytes[0] == b'/' && length > 0 {
-                place.path.cut(place.root);
+                place.path.truncate(place.root);
             } else {
                 place.up();
             }
-            (may_be_own, is_known) = (true, false);
+            (may_be_own, is_inspected) = (true, false);
             rest.follow(length)?;
         } else if found == Found::Nothing && ahead == Ahead::Names {
-            if !(makes.is_some_and(|is_said| may_appear(place.name(), is_said))) {
+            if !(makes.is_some_and(|reports| may_appear(place.name(), reports))) {
                 return Err(errno::ENOENT);
             }
             is_missing = true;
@@ -436,8 +437,8 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         if lower::is_image() {
             place.found = Found::Own;
         }
-    } else if !is_known {
-        place.found = place.look(true, &mut [0; 1])?.0;
+    } else if !is_inspected {
+        place.found = place.inspect(true, &mut [0; 1])?.0;
     } else if path.ends_with(b"/")
         && place.found != Found::Nothing
         && !system::status(&place.merged(), 0)?.is(abi::S_IFDIR)
@@ -446,16 +447,16 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
     }
     if last == Last::Kept && place.name() == b"/proc/self" && !path.ends_with(b"self") {
         // The process's folder is meant, and not the link to it.
-        place.path.cut(place.root + "/proc/".len());
+        place.path.truncate(place.root + "/proc/".len());
         place.path.push(decimal(own().number.get() as u64, &mut [0; 20]))?;
     }
-    if links == 0 && is_known && !is_missing && place.path.length == straight {
+    if links == 0 && is_inspected && !is_missing && place.path.length == direct_length {
         place.folder(|folder| known::remember(folder.name(), folder_is_own));
     }
     Ok(place)
 }
 
-/// Where a path leads if its folder is known to be the host's own, and nothing at its end is a link. Nobody has looked.
+/// Resolves a path without a system call, if its folder is cached as the host's own. It assumes that the last name is no link.
 pub fn guess(folder: i32, path: &[u8]) -> Option<Place> {
     let mut place = Place { path: Text::new(), root: root().len(), found: Found::Own };
     place.path.push(root()).ok()?;
@@ -463,13 +464,13 @@ pub fn guess(folder: i32, path: &[u8]) -> Option<Place> {
         let mut text = [0; PATH_MAX];
         place.path.push(folder_path(folder, &mut text).ok()?).ok()?;
     }
-    let is_own = place.enter_known(path)?;
+    let is_own = place.enter_cached(path)?;
     place.path.push(b"/").ok()?;
     place.path.push(path.rsplit(|byte| *byte == b'/').next()?).ok()?;
     is_own.then_some(place)
 }
 
-/// The path of an open folder as the program knows it, or of the current one; nothing for the top.
+/// Returns the path of an open folder, or of the current one, as the program knows it. The root gives an empty path.
 fn folder_path(folder: i32, text: &mut [u8]) -> Result<&[u8], i32> {
     let result = if folder == abi::AT_FDCWD { system::current_folder(text) - 1 } else { path_of(folder, text) };
     if result < 0 {
@@ -479,12 +480,12 @@ fn folder_path(folder: i32, text: &mut [u8]) -> Result<&[u8], i32> {
     Ok(if length == 1 { &[] } else { &text[..length] })
 }
 
-/// The real path of an open file; its length, or an error.
+/// Writes the real path of an open file to `text`. Returns its length, or a negated `errno`.
 pub fn path_of(fd: i32, text: &mut [u8]) -> isize {
     system::read_link(link_of(fd).as_text(), text)
 }
 
-/// The link by which the system knows an open file.
+/// The path `/proc/self/fd/N` of an open file.
 pub struct LinkOf([u8; 32]);
 
 impl LinkOf {
@@ -506,8 +507,8 @@ pub fn link_of(fd: i32) -> LinkOf {
     LinkOf(name)
 }
 
-/// Takes the host's folder or the lower root off the beginning of a real path, or makes the kernel's number in that of the
-/// process 0; what is left of its length.
+/// Strips the host's folder or the lower root from a real path, or replaces the real process id in it by 0. Returns the new
+/// length.
 #[deprecated(note = "the path below a mount may need more room than the real one")]
 pub fn without_root(path: &mut [u8]) -> usize {
     to_name(path, path.len())
@@ -527,13 +528,13 @@ pub fn begin() {
     let mut text = [0; PATH_MAX];
     let length = system::current_folder(&mut text) - 1;
     if length > 1 {
-        life().start.set(work_of(&text[..length as usize]));
+        life().start.set(workspace_of(&text[..length as usize]));
     }
     system::change_folder(c"/");
 }
 
-/// Of a path below a temporary folder, what lies right in that folder: a program is often built beside its sources.
-fn work_of(path: &[u8]) -> &[u8] {
+/// Cuts a path below a temporary folder to its first component there, since a program is often built beside its sources.
+fn workspace_of(path: &[u8]) -> &[u8] {
     let below = OWN_ONLY.iter().find(|folder| is_in(path, folder) && path.len() > folder.len());
     let Some(name) = below.map(|folder| folder.len() + 1) else { return path };
     path[name..].iter().position(|byte| *byte == b'/').map_or(path, |end| &path[..name + end])
@@ -544,7 +545,7 @@ pub fn is_in(path: &[u8], folder: &[u8]) -> bool {
     path.strip_prefix(folder).is_some_and(|rest| matches!(rest, [] | [b'/', ..]))
 }
 
-/// Whether a path belongs to the system: processes, devices.
+/// Whether a path is in `/proc`, `/sys` or `/dev`, except for `/dev/shm`.
 pub fn is_system(path: &[u8]) -> bool {
     is_in(path, b"/proc") || is_in(path, b"/sys") || (is_in(path, b"/dev") && !is_in(path, b"/dev/shm"))
 }
@@ -556,7 +557,7 @@ fn leads_to_start(path: &[u8]) -> bool {
     !start.is_empty() && (is_in(path, start) || is_in(start, path))
 }
 
-fn is_own_only(path: &[u8]) -> bool {
+fn hides_lower(path: &[u8]) -> bool {
     let is_below = |folder: &&[u8]| path.strip_prefix(*folder).is_some_and(|rest| matches!(rest, [b'/', _, ..]));
     if is_system(path) {
         return !is_visible(path);
@@ -569,14 +570,14 @@ fn is_own_only(path: &[u8]) -> bool {
     OWN_ONLY.iter().any(is_below) && !leads_to_start(path) && !is_in(program, path) && !IS_LOADING.get()
 }
 
-/// Whether a folder appears that the real machine does not have: a container's image might have it.
-fn may_appear(path: &[u8], is_said: bool) -> bool {
+/// Whether a folder that the real machine lacks may appear, since a container's image might have it.
+fn may_appear(path: &[u8], reports: bool) -> bool {
     if lower::is_image() || is_system(path) || OWN_ONLY.iter().any(|folder| is_in(path, folder)) || leads_to_start(path)
     {
         return false;
     }
     let rules = linux::rules();
-    match (is_said && rules.is_on, rules.has_strict_folders) {
+    match (reports && rules.is_on, rules.has_strict_folders) {
         (true, true) => Message::Refused(Refusal::Folder, path).send(),
         (true, false) => Message::Appeared(path).send(),
         (false, _) => {}

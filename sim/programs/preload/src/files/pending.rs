@@ -1,6 +1,6 @@
-//! Files and folders of a disk that the supervisor has not filled yet, since no program has touched them.
+//! *Pending* files and folders of a disk: the supervisor has not filled them yet, since no program has touched them.
 //!
-//! Such a file has its name, size, permissions and times, and only holes. Such a folder is empty. The supervisor fills a file
+//! A pending file has its name, size, permissions and times, but only holes. A pending folder is empty. The supervisor fills a file
 //! before it is opened, and a folder before a path leads to it or through it. That takes no simulated time.
 
 use core::{
@@ -21,10 +21,10 @@ use crate::{
     turn_cell::{TurnCell, TurnText},
 };
 
-/// A byte for each file's number, which the supervisor sets to 1 while the file is pending. The first byte is 1 if any has been.
+/// A byte for each file number, which the supervisor sets to 1 while the file is pending. Byte 0 is 1 if any file has been.
 pub(super) type Pending = [TurnCell<u8>; FILES_MAX];
 
-/// What the process with the turn waits for.
+/// The request of the running process to fill a pending file.
 #[repr(C)]
 pub(crate) struct FillRequest {
     is_waiting: AtomicU32,
@@ -32,7 +32,7 @@ pub(crate) struct FillRequest {
 }
 
 impl Life {
-    /// If a process waits for a pending file, calls `fill` with its real path. The process goes on if that returns true.
+    /// If a process waits for a pending file, calls `fill` with its real path. The process continues if that returns true.
     pub fn serve_pending(&self, fill: impl FnOnce(&[u8]) -> bool) -> Option<bool> {
         let is_filled =
             (self.fill_request.is_waiting.load(SeqCst) != 0).then(|| fill(&self.fill_request.path.get()))?;
@@ -44,17 +44,17 @@ impl Life {
     }
 }
 
-/// Has the file or folder at a real path filled, if it is pending.
+/// Makes the supervisor fill the file or folder at a real path, if it is pending.
 pub(crate) fn fill(path: &CStr) {
     fill_if(path, |_| true);
 }
 
-/// Has the folder at a real path filled, if it is pending.
+/// Makes the supervisor fill the folder at a real path, if it is pending.
 pub(super) fn fill_folder(path: &CStr) {
     fill_if(path, |status| status.is(abi::S_IFDIR));
 }
 
-/// Has all filled that is pending right in a folder.
+/// Makes the supervisor fill every pending entry directly in a folder.
 pub(super) fn fill_inside(place: &mut Place) {
     listing::each_own(place, |inside| fill(&inside.upper()));
 }
@@ -69,15 +69,15 @@ fn is_set(file: u32) -> bool {
 }
 
 #[inline(never)]
-fn fill_if(path: &CStr, is_due: fn(&Status) -> bool) {
-    if !is_set(0) || !system::status(path, abi::AT_SYMLINK_NOFOLLOW).is_ok_and(|it| is_due(&it) && is_pending(&it)) {
+fn fill_if(path: &CStr, applies: fn(&Status) -> bool) {
+    if !is_set(0) || !system::status(path, abi::AT_SYMLINK_NOFOLLOW).is_ok_and(|it| applies(&it) && is_pending(&it)) {
         return;
     }
-    let (request, rests) = (&life().fill_request, &life().page.rests);
+    let (request, supervisor_futex) = (&life().fill_request, &life().page.rests);
     request.path.set(path.to_bytes());
     request.is_waiting.store(1, SeqCst);
-    rests.store(1, SeqCst);
-    raw::futex_wake(rests);
+    supervisor_futex.store(1, SeqCst);
+    raw::futex_wake(supervisor_futex);
     while request.is_waiting.load(SeqCst) != 0 {
         raw::futex_wait(&request.is_waiting, 1, None);
     }

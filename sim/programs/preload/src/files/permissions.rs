@@ -31,8 +31,8 @@ pub(super) fn owner_at(name: &[u8]) -> Option<Owner> {
 }
 
 fn allows(owner: Owner, wanted: u32) -> Result<(), i32> {
-    let asking = own().users.get();
-    let shift = if owner.user == asking.user() { 6 } else { 3 * u32::from(asking.is_in(owner.group)) };
+    let caller = own().users.get();
+    let shift = if owner.user == caller.user() { 6 } else { 3 * u32::from(caller.is_in(owner.group)) };
     if wanted & !(owner.mode >> shift) == 0 { Ok(()) } else { Err(errno::EACCES) }
 }
 
@@ -42,32 +42,32 @@ pub(crate) fn check(place: &Place, wanted: u32) -> Result<(), i32> {
         return Ok(());
     }
     if wanted & WRITE != 0 {
-        is_writable(place.name())
+        check_writable(place.name())
             .or_else(|error| if place.status()?.is(abi::S_IFIFO) { Ok(()) } else { Err(error) })?;
     }
     if are_checked() { allows(owners::of(&place.status()?), wanted) } else { Ok(()) }
 }
 
-/// Checks that a path may lead through a place. That it is no folder is another error.
+/// Checks that a path may lead through a place. A place that is no folder passes, since that causes another error later.
 pub(super) fn may_search(place: &Place) -> Result<(), i32> {
     check(place, EXECUTE).or_else(|error| if place.status()?.is(abi::S_IFDIR) { Err(error) } else { Ok(()) })
 }
 
-/// Checks the flags of an `open` of what exists.
+/// Checks that an existing file may be opened with these flags.
 pub(super) fn may_open(place: &Place, flags: i32) -> Result<(), i32> {
     let wanted = [READ, WRITE, READ | WRITE, READ | WRITE][flags as usize & 3];
     let wanted = if flags & abi::O_TRUNC == 0 { wanted } else { wanted | WRITE };
     if flags & abi::O_PATH == 0 { check(place, wanted) } else { Ok(()) }
 }
 
-/// Checks that a name may be made, or taken from the file that has it.
-pub(super) fn may_name(place: &Place) -> Result<(), i32> {
+/// Checks that a name may be created, or removed from the file that has it.
+pub(super) fn may_change_name(place: &Place) -> Result<(), i32> {
     let (folder, exists) = (folder_of(place.name()), place.found != Found::Nothing);
-    is_writable(folder)?;
+    check_writable(folder)?;
     if let Some(folder) = are_checked().then(|| owner_at(folder)).flatten() {
         allows(folder, WRITE | EXECUTE)?;
         if exists && folder.mode & STICKY != 0 && folder.user != own().users.get().user() {
-            owns(&place.status()?)?;
+            check_owner(&place.status()?)?;
         }
     }
     if exists && mounts::at(place.name()).is_some_and(|mount| mount.target() == place.name()) {
@@ -78,22 +78,22 @@ pub(super) fn may_name(place: &Place) -> Result<(), i32> {
 }
 
 /// Checks that the calling process may do what only the owner of a file may.
-pub(super) fn owns(status: &Status) -> Result<(), i32> {
+pub(super) fn check_owner(status: &Status) -> Result<(), i32> {
     if are_checked() && owners::of(status).user != own().users.get().user() { Err(errno::EPERM) } else { Ok(()) }
 }
 
-pub(super) fn is_writable(name: &[u8]) -> Result<(), i32> {
+pub(super) fn check_writable(name: &[u8]) -> Result<(), i32> {
     if mounts::options_at(name).is_read_only { Err(errno::EROFS) } else { Ok(()) }
 }
 
 /// Fails if an open file of the host is on a read-only mount.
 #[inline(never)]
-pub(super) fn is_open_writable(fd: i32) -> Result<(), i32> {
+pub(super) fn check_fd_writable(fd: i32) -> Result<(), i32> {
     if mounts::all().iter().all(|mount| !mount.options.get().is_read_only) || crate::raw::flags(fd) & 3 != 0 {
         return Ok(());
     }
     let mut path = [0; PATH_MAX];
     let length = paths::path_of(fd, &mut path).max(0) as usize;
     let length = to_name_of(fd, &mut path, length);
-    is_writable(&path[..length])
+    check_writable(&path[..length])
 }

@@ -12,10 +12,10 @@ use crate::{
     turn_cell::TextCopy,
 };
 
-/// What the kernel tells of another process, each with all that is in it.
-const REAL: [&[u8]; 6] = [b"/cmdline", b"/cwd", b"/environ", b"/exe", b"/fd", b"/root"];
+/// The entries of another process's folder that come from the kernel, including everything below them.
+const KERNEL_ENTRIES: [&[u8]; 6] = [b"/cmdline", b"/cwd", b"/environ", b"/exe", b"/fd", b"/root"];
 
-/// Splits a path such as `/proc/7/fd` into the number and the rest.
+/// Splits a path such as `/proc/7/fd` into the process id and the rest.
 pub(super) fn split(path: &[u8]) -> Option<(i32, &[u8])> {
     let path = path.strip_prefix(b"/proc/").filter(|rest| rest.first().is_some_and(u8::is_ascii_digit))?;
     let (number, rest) = path.split_at(path.iter().position(|byte| *byte == b'/').unwrap_or(path.len()));
@@ -41,32 +41,32 @@ pub(super) fn own_descriptor(path: &[u8]) -> Option<i32> {
     }
 }
 
-/// Whether the folder of another process has this.
+/// Whether the folder of another process has this entry.
 pub(super) fn has(rest: &[u8]) -> bool {
-    rest.is_empty() || made_up(rest).is_some() || REAL.iter().any(|real| is_in(rest, real))
+    rest.is_empty() || made_up(rest).is_some() || KERNEL_ENTRIES.iter().any(|real| is_in(rest, real))
 }
 
 /// Returns the function that writes a file of a process's folder.
 pub(super) fn made_up(rest: &[u8]) -> Option<fn(i32, &Member)> {
     Some(match rest {
         b"/cgroup" if lower::is_image() => |fd, _| write(fd, &[b"0::/\n"]),
-        b"/comm" => name,
-        b"/stat" => figures,
-        b"/statm" => memory,
-        b"/status" => status,
+        b"/comm" => write_comm,
+        b"/stat" => write_stat,
+        b"/statm" => write_statm,
+        b"/status" => write_status,
         _ => return None,
     })
 }
 
-pub(super) fn name(fd: i32, process: &Member) {
+pub(super) fn write_comm(fd: i32, process: &Member) {
     write(fd, &[&name_of(process), b"\n"]);
 }
 
-pub(super) fn memory(fd: i32, _: &Member) {
+pub(super) fn write_statm(fd: i32, _: &Member) {
     write(fd, &[b"65536 16384 4096 1024 0 12288 0\n"]);
 }
 
-pub(super) fn figures(fd: i32, process: &Member) {
+pub(super) fn write_stat(fd: i32, process: &Member) {
     write(
         fd,
         &[decimal(process.number.get() as u64, &mut [0; 20]), b" (", &name_of(process), b") ", &state(process)[..1]],
@@ -79,7 +79,7 @@ pub(super) fn figures(fd: i32, process: &Member) {
     write(fd, &[b" 0 0 268435456 16384 18446744073709551615 0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n"]);
 }
 
-pub(super) fn status(fd: i32, process: &Member) {
+pub(super) fn write_status(fd: i32, process: &Member) {
     let users = process.users.get();
     write(fd, &[b"Name:\t", &name_of(process), b"\nState:\t", state(process)]);
     for (label, number) in
@@ -89,8 +89,8 @@ pub(super) fn status(fd: i32, process: &Member) {
     }
     write(fd, &[b"\nTracerPid:\t0"]);
     for (label, number) in [(b"\nUid:", users.user()), (b"\nGid:", users.group())] {
-        let mut room = [0; 20];
-        let id = decimal(number.into(), &mut room);
+        let mut digits = [0; 20];
+        let id = decimal(number.into(), &mut digits);
         write(fd, &[label, b"\t", id, b"\t", id, b"\t", id, b"\t", id]);
     }
     write(fd, &[b"\nVmPeak:\t262144 kB\nVmSize:\t262144 kB\nVmHWM:\t65536 kB\nVmRSS:\t65536 kB\nThreads:\t1\n"]);

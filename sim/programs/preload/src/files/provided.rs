@@ -1,7 +1,7 @@
-//! The files in `/proc`, `/sys` and `/dev` that a container has. Of them, an installed program has the tables of sockets.
+//! The generated files in `/proc`, `/sys` and `/dev` that a container has. An installed program has only the socket tables.
 //!
-//! Every Linux has their folders, but not the files: it may lack IPv6, or have control groups of version 1. So the kernel is
-//! never asked about them. Where it needs a path, it gets [`STAND_IN`].
+//! Every Linux has their folders, but not always the files: it may lack IPv6, or have control groups of version 1. So the
+//! kernel is never asked about them. Where it needs a path, it gets [`PLACEHOLDER`].
 
 use super::{
     cgroup,
@@ -23,28 +23,28 @@ use crate::{
     threads,
 };
 
-/// A regular file without a size, which every Linux has.
-pub(super) const STAND_IN: &[u8] = b"/proc/version";
+/// A regular file of size 0, which every Linux has.
+pub(super) const PLACEHOLDER: &[u8] = b"/proc/version";
 
-/// The type and the permissions of all but the terminal.
+/// The type and permissions of all these files except the terminal.
 pub(super) const REGULAR: u32 = abi::S_IFREG | 0o444;
 
-const OF_PROC: &[(&str, Content)] = &[("cgroups", Text(cgroup::CONTROLLERS))];
+const PROC_FILES: &[(&str, Content)] = &[("cgroups", Text(cgroup::CONTROLLERS))];
 
-const OF_PROCESS: &[(&str, Content)] = &[
+const PROCESS_FILES: &[(&str, Content)] = &[
     ("cpuset", Text("/\n")),
-    ("mountinfo", Written(mount_lists::write_long)),
-    ("mounts", Written(mount_lists::write_short)),
+    ("mountinfo", Written(mount_lists::write_mountinfo)),
+    ("mounts", Written(mount_lists::write_mounts)),
 ];
 
-const OF_NETWORK: &[(&str, Content)] = &[
+const NETWORK_FILES: &[(&str, Content)] = &[
     ("dev", Text(TRAFFIC)),
-    // With any address here, Java would take IPv6 for usable between hosts.
+    // With any address here, Java would assume that IPv6 works between hosts.
     ("if_inet6", Text("")),
     ("route", Written(routes::write)),
 ];
 
-const OF_SOCKETS: &[(&str, Content)] = &[
+const SOCKET_TABLES: &[(&str, Content)] = &[
     ("tcp", Written(|fd| listing::write(fd, AF_INET, SOCK_STREAM))),
     ("tcp6", Written(|fd| listing::write(fd, AF_INET6, SOCK_STREAM))),
     ("udp", Written(|fd| listing::write(fd, AF_INET, SOCK_DGRAM))),
@@ -60,7 +60,7 @@ Inter-|   Receive                                                |  Transmit
 
 const TERMINALS: [&[u8]; 2] = [terminal::PATH.as_bytes(), b"/dev/tty"];
 
-/// One of these files.
+/// A generated file.
 #[derive(Clone, Copy)]
 pub(super) enum File {
     Regular(Content),
@@ -80,7 +80,7 @@ impl File {
             Self::Regular(_) if flags & (abi::O_WRONLY | abi::O_RDWR) != 0 => Err(errno::EROFS),
             Self::Regular(content) => {
                 // `fstat` recognises it by its mode, and finds its path in its name.
-                let fd = done(made_up::named(&KernelPath::of(&[path]), |fd| content.write(fd)))?;
+                let fd = done(made_up::named_file(&KernelPath::of(&[path]), |fd| content.write(fd)))?;
                 system::set_mode(link_of(fd as i32).as_text(), REGULAR);
                 Ok(fd)
             }
@@ -101,23 +101,23 @@ impl File {
     }
 }
 
-/// Returns those in a folder, with their names.
+/// Returns the generated files in a folder, with their names.
 pub(super) fn files_in(folder: &[u8]) -> impl Iterator<Item = (&'static [u8], File)> {
     let regular = match folder {
         _ if !runtime::is_on() => &[],
-        b"/proc" => OF_PROC,
+        b"/proc" => PROC_FILES,
         cgroup::FOLDER => cgroup::FILES,
-        _ if is_of_network(folder) => OF_NETWORK,
-        _ if matches!(processes::of(folder), Some((_, b""))) => OF_PROCESS,
+        _ if is_net_folder(folder) => NETWORK_FILES,
+        _ if matches!(processes::of(folder), Some((_, b""))) => PROCESS_FILES,
         _ => &[],
     };
-    let of_sockets = if has_sockets(folder) { OF_SOCKETS } else { &[] };
-    let regular = regular.iter().chain(of_sockets).map(|(name, content)| (name.as_bytes(), File::Regular(*content)));
+    let tables = if has_sockets(folder) { SOCKET_TABLES } else { &[] };
+    let regular = regular.iter().chain(tables).map(|(name, content)| (name.as_bytes(), File::Regular(*content)));
     let terminals = TERMINALS.into_iter().filter(move |path| terminal::exists() && folder_of(path) == folder);
     regular.chain(terminals.map(|path| (last_name(path), File::Terminal)))
 }
 
-/// Returns whether a folder is visible only since it leads to such files.
+/// Returns whether a folder is visible only because it leads to generated files.
 pub(super) fn is_folder(path: &[u8]) -> bool {
     match path {
         b"/dev/pts" => terminal::exists(),
@@ -126,7 +126,7 @@ pub(super) fn is_folder(path: &[u8]) -> bool {
     }
 }
 
-/// Takes all that is the real machine's out of the status of such a file or folder. Any other stays as it is.
+/// Replaces the real machine's values in the status of a generated file or its folder. Any other status stays as it is.
 pub(super) fn describe(path: &[u8], status: &mut Status) {
     match File::at(path) {
         Some(File::Terminal) => return terminal::describe(status),
@@ -134,7 +134,7 @@ pub(super) fn describe(path: &[u8], status: &mut Status) {
         None if is_folder(path) && status.is(abi::S_IFDIR) => status.set_mode(abi::S_IFDIR | 0o555),
         None => return,
     }
-    // The folder of a process has several paths.
+    // The folder of a process has several paths, so there only the last name determines the inode number.
     let name = if is_in(path, b"/proc") { last_name(path) } else { path };
     status.number = name.iter().fold(0, |hash, byte| threads::mix(hash ^ u64::from(*byte))) >> 33;
     (status.device, status.size, status.blocks, status.block) = (mount_lists::device_at(path), 0, 0, 1_024);
@@ -143,9 +143,9 @@ pub(super) fn describe(path: &[u8], status: &mut Status) {
 }
 
 fn has_sockets(folder: &[u8]) -> bool {
-    folder.ends_with(b"/net") && (runtime::is_on() || listing::is_on()) && is_of_network(folder)
+    folder.ends_with(b"/net") && (runtime::is_on() || listing::is_on()) && is_net_folder(folder)
 }
 
-fn is_of_network(folder: &[u8]) -> bool {
+fn is_net_folder(folder: &[u8]) -> bool {
     folder == b"/proc/net" || matches!(processes::of(folder), Some((_, b"/net")))
 }

@@ -4,12 +4,12 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use crate::{life::life, threads};
 
-/// The next number.
+/// Returns the next random number.
 pub fn number() -> u64 {
-    threads::draw(life().page.seed.load(Relaxed), 1, life().counters.drawn.change(|drawn| drawn + 1))
+    threads::draw(life().page.seed.load(Relaxed), 1, life().counters.random_draws.change(|drawn| drawn + 1))
 }
 
-/// Fills memory.
+/// Fills `out` with random bytes.
 pub fn fill(out: &mut [u8]) {
     for chunk in out.chunks_mut(8) {
         chunk.copy_from_slice(&number().to_le_bytes()[..chunk.len()]);

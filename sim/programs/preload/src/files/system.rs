@@ -1,4 +1,4 @@
-//! The system's own calls about files, as safe functions: a result, or an error number below zero.
+//! Safe wrappers of the real system calls on files. Those that return an `isize` return a result, or a negated `errno`.
 
 use core::{
     ffi::CStr,
@@ -12,31 +12,31 @@ use crate::{
 };
 
 /// The current folder, for calls that take a folder.
-const HERE: usize = abi::AT_FDCWD as usize;
+const CWD: usize = abi::AT_FDCWD as usize;
 
 /// A time that `utimensat` does not change.
 const OMITTED: Timespec = Timespec { seconds: 0, nanoseconds: (1 << 30) - 2 };
 
-/// What the system says about a file: `struct stat`, whose fields differ between processors in the middle only.
+/// `struct stat`. Its layout differs between processors only in the middle and in the padding at the end.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Status {
     /// The device that the file is on.
     pub device: u64,
-    /// Its number there.
+    /// The inode number.
     pub number: u64,
     middle: [u32; 8],
-    /// Bytes.
+    /// The size in bytes.
     pub size: i64,
-    /// Bytes that are best written at once.
+    /// `st_blksize`: the preferred size of a write.
     pub block: u64,
-    /// Half kilobytes in use.
+    /// The 512-byte blocks in use.
     pub blocks: i64,
-    /// When it was read.
+    /// `st_atime`: when the file was last read.
     pub read: Timespec,
-    /// When its bytes changed.
+    /// `st_mtime`: when its content last changed.
     pub changed: Timespec,
-    /// When anything about it changed.
+    /// `st_ctime`: when anything about it last changed.
     pub touched: Timespec,
     rest: [u64; if cfg!(target_arch = "x86_64") { 3 } else { 1 }],
 }
@@ -44,7 +44,7 @@ pub struct Status {
 const USER_AT: usize = if cfg!(target_arch = "x86_64") { 3 } else { 2 };
 
 impl Status {
-    /// As much as `statx` and `stat` have in common.
+    /// Builds a status from a size, an `atime` and an `mtime`.
     pub fn of(size: u64, read: Timespec, changed: Timespec) -> Self {
         Self { size: size as i64, read, changed, ..Self::default() }
     }
@@ -54,12 +54,12 @@ impl Status {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }]
     }
 
-    /// It is said to be of this type (`S_IF…`).
+    /// Sets the type (`S_IF…`), and keeps the permissions.
     pub(crate) const fn set_kind(&mut self, kind: u32) {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }] = self.mode() & !abi::S_IFMT | kind;
     }
 
-    /// How many names it has.
+    /// Returns the count of hard links.
     pub(crate) const fn links(&self) -> u32 {
         self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }]
     }
@@ -81,12 +81,12 @@ impl Status {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }] = mode;
     }
 
-    /// Which device it is, if it is one.
-    pub(crate) const fn itself(&self) -> u32 {
+    /// Returns `st_rdev`: which device the file is, if it is one.
+    pub(crate) const fn rdev(&self) -> u32 {
         self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }]
     }
 
-    pub(crate) const fn set_itself(&mut self, device: u32) {
+    pub(crate) const fn set_rdev(&mut self, device: u32) {
         self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }] = device;
     }
 
@@ -96,21 +96,21 @@ impl Status {
     }
 }
 
-/// A call with a path, in which all the other arguments are numbers, or pointers that the caller answers for.
-fn with(number: usize, folder: usize, path: &CStr, [c, d, e]: [usize; 3]) -> isize {
+/// Makes a call with a folder and a path. The other arguments are numbers, or pointers that the caller guarantees.
+fn path_call(number: usize, folder: usize, path: &CStr, [c, d, e]: [usize; 3]) -> isize {
     // SAFETY: `path` is a borrowed C string. The callers, all in this module, pass only numbers and pointers to their
     // own locals or borrowed slices, of the size that the call uses.
     unsafe { raw::call(number, [folder, path.as_ptr() as usize, c, d, e, 0]) }
 }
 
 /// A call that takes numbers only.
-fn numbers(number: usize, arguments: raw::Arguments) -> isize {
+fn plain_call(number: usize, arguments: raw::Arguments) -> isize {
     // SAFETY: the callers, all in this module, pass calls through which the kernel reads and writes no memory. `mmap`
     // gets no fixed address.
     unsafe { raw::call(number, arguments) }
 }
 
-/// A result as the functions of this module's neighbours have it.
+/// Converts a raw result to a `Result` whose error is the `errno`.
 pub const fn done(result: isize) -> Result<isize, i32> {
     if result < 0 { Err(-result as i32) } else { Ok(result) }
 }
@@ -122,30 +122,30 @@ pub(crate) fn last_name(path: &[u8]) -> &[u8] {
 
 /// Opens a file.
 pub fn open(path: &CStr, flags: i32, mode: u32) -> isize {
-    with(nr::OPENAT, HERE, path, [flags as usize, mode as usize, 0])
+    path_call(nr::OPENAT, CWD, path, [flags as usize, mode as usize, 0])
 }
 
-/// Where a symbolic link leads; the bytes that were written.
+/// Writes the target of a symbolic link to `text`, and returns its length.
 pub fn read_link(path: &CStr, text: &mut [u8]) -> isize {
-    with(nr::READLINKAT, HERE, path, [text.as_mut_ptr() as usize, text.len(), 0])
+    path_call(nr::READLINKAT, CWD, path, [text.as_mut_ptr() as usize, text.len(), 0])
 }
 
-/// What there is to say about a path.
+/// `fstatat` of a path.
 pub fn status(path: &CStr, flags: i32) -> Result<Status, i32> {
     let mut status = Status::default();
-    let result = with(nr::NEWFSTATAT, HERE, path, [&raw mut status as usize, flags as usize, 0]);
+    let result = path_call(nr::NEWFSTATAT, CWD, path, [&raw mut status as usize, flags as usize, 0]);
     if result < 0 { Err(-result as i32) } else { Ok(status) }
 }
 
-/// What there is to say about something in an open folder; a link is not followed.
+/// `fstatat` of an entry of an open folder. A link is not followed.
 pub fn status_at(folder: i32, name: &CStr) -> Result<Status, i32> {
     let mut status = Status::default();
     let rest = [&raw mut status as usize, abi::AT_SYMLINK_NOFOLLOW as usize, 0];
-    let result = with(nr::NEWFSTATAT, folder as usize, name, rest);
+    let result = path_call(nr::NEWFSTATAT, folder as usize, name, rest);
     if result < 0 { Err(-result as i32) } else { Ok(status) }
 }
 
-/// What there is to say about an open file.
+/// `fstat`
 pub fn status_of(fd: i32) -> Result<Status, i32> {
     let mut status = Status::default();
     // SAFETY: `fstat` writes a `struct stat` to the local `status`, which is at least as large on both processors.
@@ -153,10 +153,10 @@ pub fn status_of(fd: i32) -> Result<Status, i32> {
     if result < 0 { Err(-result as i32) } else { Ok(status) }
 }
 
-/// Sets the times of a path, which is not followed; none: it stays.
+/// Sets the `atime` and `mtime` of a path, without following a link. A time that is `None` stays unchanged.
 pub fn set_times(path: &CStr, read: Option<Timespec>, changed: Option<Timespec>) -> isize {
     let times = [read.unwrap_or(OMITTED), changed.unwrap_or(OMITTED)];
-    with(nr::UTIMENSAT, HERE, path, [&raw const times as usize, abi::AT_SYMLINK_NOFOLLOW as usize, 0])
+    path_call(nr::UTIMENSAT, CWD, path, [&raw const times as usize, abi::AT_SYMLINK_NOFOLLOW as usize, 0])
 }
 
 /// Sets the times of an open file.
@@ -168,87 +168,87 @@ pub fn set_times_of(fd: i32, read: Option<Timespec>, changed: Option<Timespec>) 
 
 /// Makes a folder.
 pub fn make_folder(path: &CStr, mode: u32) -> isize {
-    with(nr::MKDIRAT, HERE, path, [mode as usize, 0, 0])
+    path_call(nr::MKDIRAT, CWD, path, [mode as usize, 0, 0])
 }
 
 /// Sets permissions.
 pub fn set_mode(path: &CStr, mode: u32) {
-    with(nr::FCHMODAT, HERE, path, [mode as usize, 0, 0]);
+    path_call(nr::FCHMODAT, CWD, path, [mode as usize, 0, 0]);
 }
 
-/// The permissions that new files do not get, and sets them.
+/// Sets the umask, and returns the previous one.
 pub fn set_mask(mask: u32) -> u32 {
-    numbers(nr::UMASK, [mask as usize, 0, 0, 0, 0, 0]) as u32
+    plain_call(nr::UMASK, [mask as usize, 0, 0, 0, 0, 0]) as u32
 }
 
 /// Removes a name; with `AT_REMOVEDIR`, that of a folder.
 pub fn remove(path: &CStr, flags: i32) -> isize {
-    with(nr::UNLINKAT, HERE, path, [flags as usize, 0, 0])
+    path_call(nr::UNLINKAT, CWD, path, [flags as usize, 0, 0])
 }
 
 /// Makes a symbolic link.
 pub fn make_link(text: &CStr, path: &CStr) -> isize {
     // SAFETY: both pointers of `symlinkat` are C strings that are borrowed for the call.
-    unsafe { raw::call(nr::SYMLINKAT, [text.as_ptr() as usize, HERE, path.as_ptr() as usize, 0, 0, 0]) }
+    unsafe { raw::call(nr::SYMLINKAT, [text.as_ptr() as usize, CWD, path.as_ptr() as usize, 0, 0, 0]) }
 }
 
-/// Gives a file another name besides (`linkat`), or instead (`renameat2`).
+/// Gives a file an additional name (`linkat`), or a new one (`renameat2`).
 pub fn name_also(number: usize, old: &CStr, new: &CStr, flags: i32) -> isize {
     let (old, new) = (old.as_ptr() as usize, new.as_ptr() as usize);
     // SAFETY: both paths are C strings that are borrowed for the call. The callers in `tree` pass `linkat` or
     // `renameat2`, which take no other pointer; the signature does not enforce that.
-    unsafe { raw::call(number, [HERE, old, HERE, new, flags as usize, 0]) }
+    unsafe { raw::call(number, [CWD, old, CWD, new, flags as usize, 0]) }
 }
 
-/// The current folder, with a zero at its end; the bytes with it.
+/// Writes the current folder to `text`. Returns its length, including the final zero.
 pub fn current_folder(text: &mut [u8]) -> isize {
     // SAFETY: `getcwd` writes at most `text.len()` bytes to the exclusively borrowed `text`.
     unsafe { raw::call(nr::GETCWD, [text.as_mut_ptr() as usize, text.len(), 0, 0, 0, 0]) }
 }
 
-/// Goes to another folder.
+/// `chdir`
 pub fn change_folder(path: &CStr) -> isize {
     // SAFETY: the only pointer of `chdir` is the path, a C string that is borrowed for the call.
     unsafe { raw::call(nr::CHDIR, [path.as_ptr() as usize, 0, 0, 0, 0, 0]) }
 }
 
-/// Entries of an open folder.
+/// `getdents64`
 pub fn entries(fd: i32, out: &mut [u8]) -> isize {
     // SAFETY: `getdents64` writes at most `out.len()` bytes to the exclusively borrowed `out`.
     unsafe { raw::call(nr::GETDENTS64, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
-/// Moves to a place in an open file: 0 from the beginning, 1 from here, 2 from the end.
+/// `lseek`. `from` is 0 for the beginning, 1 for the current position, and 2 for the end.
 pub fn seek(fd: i32, offset: i64, from: i32) -> isize {
-    numbers(nr::LSEEK, [fd as usize, offset as usize, from as usize, 0, 0, 0])
+    plain_call(nr::LSEEK, [fd as usize, offset as usize, from as usize, 0, 0, 0])
 }
 
 /// Sets the size of an open file.
 pub fn resize(fd: i32, size: usize) -> isize {
-    numbers(nr::FTRUNCATE, [fd as usize, size, 0, 0, 0, 0])
+    plain_call(nr::FTRUNCATE, [fd as usize, size, 0, 0, 0, 0])
 }
 
-/// Gives an open file this very descriptor, which outlasts `exec`.
+/// Moves an open file to the descriptor `new`, which outlasts `exec`.
 pub fn move_to(fd: i32, new: i32) {
-    numbers(nr::DUP3, [fd as usize, new as usize, 0, 0, 0, 0]);
+    plain_call(nr::DUP3, [fd as usize, new as usize, 0, 0, 0, 0]);
     raw::close(fd);
 }
 
-/// Reads.
+/// `read`
 pub fn read(fd: i32, out: &mut [u8]) -> isize {
     // SAFETY: `read` writes at most `out.len()` bytes to the exclusively borrowed `out`.
     unsafe { raw::call(nr::READ, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
-/// Maps zeroed memory for the rest of the process; nothing if there is no more.
+/// Maps zeroed memory for the rest of the process's life. Returns `None` if there is no memory.
 pub fn memory(size: usize) -> Option<&'static mut [u8]> {
     const READ_AND_WRITE: usize = 3;
-    // No room is set aside for what is never touched.
+    // `MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE`: no space is reserved for what is never touched.
     const PRIVATE_WITHOUT_FILE: usize = 0x4022;
-    let place = numbers(nr::MMAP, [0, size, READ_AND_WRITE, PRIVATE_WITHOUT_FILE, usize::MAX, 0]);
-    // SAFETY: `mmap` has succeeded, so `place` is a new private mapping of `size` zeroed bytes with no other reference
+    let address = plain_call(nr::MMAP, [0, size, READ_AND_WRITE, PRIVATE_WITHOUT_FILE, usize::MAX, 0]);
+    // SAFETY: `mmap` has succeeded, so `address` is a new private mapping of `size` zeroed bytes with no other reference
     // to it. Only a `Mapping` that has taken this slice unmaps it.
-    (place > 0).then(|| unsafe { core::slice::from_raw_parts_mut(place as *mut u8, size) })
+    (address > 0).then(|| unsafe { core::slice::from_raw_parts_mut(address as *mut u8, size) })
 }
 
 /// Does nothing: a slice does not prove that it is a whole mapping.
@@ -263,15 +263,15 @@ impl Mapping {
         memory(size).map(|bytes| Self(bytes.into()))
     }
 
-    /// Gives back the addresses that the first `length` bytes do not need.
+    /// Unmaps the pages that the first `length` bytes do not need.
     pub(crate) fn shorten(&mut self, length: usize) {
         /// The largest page of any system.
         const PAGE_MAX: usize = 64 << 10;
-        let kept = length.max(1).next_multiple_of(PAGE_MAX);
-        if kept < self.0.len() {
+        let new_length = length.max(1).next_multiple_of(PAGE_MAX);
+        if new_length < self.0.len() {
             // SAFETY: this is the end of the mapping, which is borrowed exclusively and no longer includes it afterwards.
-            unsafe { raw::call(nr::MUNMAP, [self.0.addr().get() + kept, self.0.len() - kept, 0, 0, 0, 0]) };
-            self.0 = NonNull::slice_from_raw_parts(self.0.cast(), kept);
+            unsafe { raw::call(nr::MUNMAP, [self.0.addr().get() + new_length, self.0.len() - new_length, 0, 0, 0, 0]) };
+            self.0 = NonNull::slice_from_raw_parts(self.0.cast(), new_length);
         }
     }
 }

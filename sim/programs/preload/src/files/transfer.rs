@@ -1,4 +1,4 @@
-//! Reading, writing and syncing open files of a host's own, with the faults that its disk has.
+//! Reads, writes and syncs a host's own open files, with the faults and delays of its disk.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -25,12 +25,12 @@ use crate::{
     waiting,
 };
 
-/// The largest file on a disk whose power can be cut: all its bytes are kept a second time.
+/// The largest file on a disk whose power can be cut, since the journal stores all its bytes a second time.
 const SIZE_MAX: u64 = 1 << 30;
 
 const READS: [usize; 5] = [nr::READ, nr::PREAD64, nr::READV, nr::PREADV, nr::PREADV2];
 
-/// Reads or writes, if the file is special; else it is not answered here.
+/// Reads or writes one of the host's own files, or the random device. Returns `None` for any other descriptor.
 ///
 /// # Safety
 /// `number` is `read`, `write` or one of their forms with an offset or a vector. Its buffer, or its aligned array of
@@ -89,8 +89,8 @@ pub(crate) unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
     if count == 0 { &[] } else { unsafe { core::slice::from_raw_parts(base as *const IoVec, count) } }
 }
 
-/// The first of these parts, with at most `most` bytes and at least one. They have more. `cut` is room for a part that is cut.
-pub(crate) fn beginning<'a>(parts: &'a [IoVec], most: usize, cut: &'a mut IoVec) -> &'a [IoVec] {
+/// Returns a non-empty prefix of `parts` with at most `most` bytes. `parts` must have more. `cut` stores a truncated part.
+pub(crate) fn prefix_of<'a>(parts: &'a [IoVec], most: usize, cut: &'a mut IoVec) -> &'a [IoVec] {
     let parts = &parts[parts.iter().take_while(|part| part.len == 0).count()..];
     let mut left = most;
     match parts.iter().take_while(|part| left.checked_sub(part.len).inspect(|rest| left = *rest).is_some()).count() {
@@ -106,9 +106,9 @@ pub(crate) fn beginning<'a>(parts: &'a [IoVec], most: usize, cut: &'a mut IoVec)
 /// For `write` and `pwrite64`, the second argument points to as many readable bytes as the third says. Otherwise it
 /// points to that many aligned `IoVec`s, each of which describes readable memory.
 unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: Arguments) -> isize {
-    /// Of `pwritev2`: `RWF_DSYNC` and `RWF_SYNC`; `RWF_APPEND`.
-    const THIS_SYNCS: usize = 2 | 4;
-    const THIS_APPENDS: usize = 0x10;
+    /// Flags of `pwritev2`: `RWF_DSYNC` and `RWF_SYNC`, then `RWF_APPEND`.
+    const RWF_SYNCS: usize = 2 | 4;
+    const RWF_APPEND: usize = 0x10;
     let [fd, base, length, offset, _, flags] = arguments;
     let flags = if number == nr::PWRITEV2 { flags } else { 0 };
     let (fd, one) = (fd as i32, [IoVec { base: base as *mut u8, len: length }]);
@@ -116,24 +116,25 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
     let parts = if matches!(number, nr::WRITE | nr::PWRITE64) { &one } else { unsafe { parts(base, length) } };
     let (is_limited, is_journaled) = (disk.room_bytes.load(Relaxed) != u64::MAX, is_journaled());
     let has_offset = !(matches!(number, nr::WRITE | nr::WRITEV) || number == nr::PWRITEV2 && offset == usize::MAX);
+    // The offset of the write. It is only needed to count space or for the journal.
     let at = match () {
         () if !is_limited && !is_journaled => 0,
-        () if flags & THIS_APPENDS != 0 || raw::flags(fd) as i32 & abi::O_APPEND != 0 => size(fd),
+        () if flags & RWF_APPEND != 0 || raw::flags(fd) as i32 & abi::O_APPEND != 0 => size(fd),
         () if has_offset => offset as u64,
         () => system::seek(fd, 0, 1).max(0) as u64,
     };
     let mut end = parts.iter().fold(at, |end, part| end.saturating_add(part.len as u64));
-    // A disk that fills up takes what it has room for.
+    // A disk that fills up takes only as much as fits, which is a short write.
     let (mut arguments, mut first) = (arguments, one[0]);
     let limit = if is_limited { size(fd).saturating_add(disk.room_bytes.load(Relaxed)) } else { u64::MAX };
     if (at + 1..end).contains(&limit) && linux::rules().is_on {
-        let short = beginning(parts, (limit - at) as usize, &mut first);
+        let short = prefix_of(parts, (limit - at) as usize, &mut first);
         end = at + short.iter().map(|part| part.len as u64).sum::<u64>();
         let is_single = matches!(number, nr::WRITE | nr::PWRITE64);
         [arguments[1], arguments[2]] =
             if is_single { [base, short[0].len] } else { [short.as_ptr() as usize, short.len()] };
     }
-    if let Err(error) = fits(end).and_then(|()| take_room(disk, fd, end)) {
+    if let Err(error) = check_size(end).and_then(|()| reserve_space(disk, fd, end)) {
         return failed(error);
     }
     // SAFETY: the kernel gets the write or its beginning, and only reads the buffers that the caller guarantees.
@@ -146,12 +147,12 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
         if is_journaled {
             // SAFETY: `parts` describes the buffers that the caller guarantees, from which the kernel has just read
             // `written` bytes. No other thread has had a turn since.
-            unsafe { note(open.file.load(Relaxed), at, parts, written as usize) };
+            unsafe { journal_write(open.file.load(Relaxed), at, parts, written as usize) };
         }
         // Another thread may close the file meanwhile.
-        let synced = (open.is(SYNCS) || flags & THIS_SYNCS != 0).then(|| open.file.load(Relaxed));
+        let synced = (open.is(SYNCS) || flags & RWF_SYNCS != 0).then(|| open.file.load(Relaxed));
         if synced.is_some() {
-            open::keep_time(fd, open);
+            open::flush_mtime(fd, open);
         }
         takes(me, disk.write_ns.load(Relaxed));
         if let Some(Err(error)) = synced.map(|file| sync_file(me, file)) {
@@ -163,7 +164,7 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
 
 /// # Safety
 /// The first `left` bytes that `parts` describes are readable.
-unsafe fn note(file: u32, mut at: u64, parts: &[IoVec], mut left: usize) {
+unsafe fn journal_write(file: u32, mut at: u64, parts: &[IoVec], mut left: usize) {
     for part in parts {
         let length = part.len.min(left);
         if length > 0 {
@@ -176,8 +177,8 @@ unsafe fn note(file: u32, mut at: u64, parts: &[IoVec], mut left: usize) {
     }
 }
 
-/// Whether a file may become as large.
-fn fits(size: u64) -> Result<(), i32> {
+/// Checks that a file may grow to this size.
+fn check_size(size: u64) -> Result<(), i32> {
     if size <= SIZE_MAX || !is_journaled() {
         return Ok(());
     }
@@ -189,31 +190,31 @@ fn size(fd: i32) -> u64 {
     system::status_of(fd).map_or(0, |status| status.size as u64)
 }
 
-/// A file is about to reach as far as `end`, if there is room.
-fn take_room(disk: &Disk, fd: i32, end: u64) -> Result<(), i32> {
-    let room = disk.room_bytes.load(Relaxed);
-    if room == u64::MAX {
+/// Takes from the free space what a file needs to grow to `end`, or fails with `ENOSPC`.
+fn reserve_space(disk: &Disk, fd: i32, end: u64) -> Result<(), i32> {
+    let free_bytes = disk.room_bytes.load(Relaxed);
+    if free_bytes == u64::MAX {
         return Ok(());
     }
     let growth = end.saturating_sub(size(fd));
-    disk.room_bytes.store(room.checked_sub(growth).ok_or(errno::ENOSPC)?, Relaxed);
+    disk.room_bytes.store(free_bytes.checked_sub(growth).ok_or(errno::ENOSPC)?, Relaxed);
     Ok(())
 }
 
-/// `fsync` and its like. The real system need not write anything: what a power cut leaves is the supervisor's to say.
+/// `fsync` and `fdatasync`. The kernel need not write anything: the supervisor decides what survives a power cut.
 pub fn sync(me: usize, fd: i32) -> Result<isize, i32> {
     if open::is_in_memory(fd) {
         return Ok(0);
     }
     let Some(open) = open::get(fd).filter(|open| open.is(OWN)) else {
-        // SAFETY: the work follows no pointer of the program.
-        return sync_file(me, unsafe { crate::threads::stack::with_room(|| synced_by_path(fd)) }??);
+        // SAFETY: the closure follows no pointer of the program.
+        return sync_file(me, unsafe { crate::threads::stack::on_library_stack(|| number_by_path(fd)) }??);
     };
-    open::keep_time(fd, open);
+    open::flush_mtime(fd, open);
     sync_file(me, open.file.load(Relaxed))
 }
 
-/// Syncs the file with this number; 0: a real one, which only takes the time.
+/// Syncs the file with this number. 0 means a real file, for which the sync only takes time.
 pub(super) fn sync_file(me: usize, file: u32) -> Result<isize, i32> {
     let Some(disk) = disk() else { return Err(errno::ENOSYS) };
     if inodes::is_in_memory(file) {
@@ -225,7 +226,7 @@ pub(super) fn sync_file(me: usize, file: u32) -> Result<isize, i32> {
     if is_journaled() && file != 0 {
         journal::note(Record::of(What::SyncBegins, file, call), &[]);
     }
-    let stall = if happens(Concern::SyncStalls, call, &disk.syncs_stall_permille) { &disk.stall_ns } else { &NOTHING };
+    let stall = if happens(Concern::SyncStalls, call, &disk.syncs_stall_permille) { &disk.stall_ns } else { &NO_STALL };
     takes(me, disk.sync_ns.load(Relaxed) + stall.load(Relaxed));
     let fails = happens(Concern::SyncFails, call, &disk.syncs_fail_permille);
     let lies = happens(Concern::SyncLies, call, &disk.syncs_lie_permille);
@@ -236,10 +237,10 @@ pub(super) fn sync_file(me: usize, file: u32) -> Result<isize, i32> {
     if fails { Err(errno::EIO) } else { Ok(0) }
 }
 
-static NOTHING: core::sync::atomic::AtomicU64 = core::sync::atomic::AtomicU64::new(0);
+static NO_STALL: core::sync::atomic::AtomicU64 = core::sync::atomic::AtomicU64::new(0);
 
-/// The number of a file that was not opened as the host's own: a folder, or a file of the image, may have become that since.
-fn synced_by_path(fd: i32) -> Result<u32, i32> {
+/// Returns the number of a file that was not opened as the host's own, or 0. A lower file may have been copied up since.
+fn number_by_path(fd: i32) -> Result<u32, i32> {
     let status = system::status_of(fd)?;
     if !status.is(abi::S_IFDIR) && super::lower::entry(&status).is_none() {
         return if status.is(abi::S_IFREG) { Ok(0) } else { Err(errno::EINVAL) };
@@ -254,16 +255,16 @@ fn synced_by_path(fd: i32) -> Result<u32, i32> {
 
 /// `ftruncate`
 pub fn resize(fd: i32, size: usize) -> Result<isize, i32> {
-    // What was written there is being read.
+    // The supervisor reads the host's output, so it is never truncated.
     if open::get(fd).is_none() && crate::output::is_open_as(fd) {
         return Ok(0);
     }
     if open::get(fd).is_some_and(Open::is_on_disk) {
-        fits(size as u64)?;
+        check_size(size as u64)?;
     }
-    let before = machine::room_of(|| system::status_of(fd));
+    let before = machine::space_of(|| system::status_of(fd));
     done(system::resize(fd, size))?;
-    machine::frees(before.saturating_sub(size as u64));
+    machine::free_space(before.saturating_sub(size as u64));
     if let Some(open) = open::get(fd) {
         changes(fd, Record::of(What::Resize, open.file.load(Relaxed), size as u64), &[]);
     }
@@ -285,16 +286,16 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
     let [_, mode, offset, length, ..] = arguments;
     let own = open::get(fd).filter(|open| open.is(OWN)).zip(disk());
     let on_disk = own.filter(|(open, _)| open.is_on_disk());
-    // Programs write zeros instead.
+    // Other modes cannot be journaled. Programs fall back to writing zeros.
     if mode & !KEEPS_SIZE != 0 && on_disk.is_some() && is_journaled() {
         return Err(errno::EOPNOTSUPP);
     }
     let before = size(fd);
     if let Some((_, disk)) = on_disk {
-        fits((offset + length) as u64)?;
-        take_room(disk, fd, (offset + length) as u64)?;
+        check_size((offset + length) as u64)?;
+        reserve_space(disk, fd, (offset + length) as u64)?;
     }
-    // Room is the simulation's to count: the real file stays sparse.
+    // The simulation counts the space, and the real file stays sparse.
     if own.is_none() || mode & !KEEPS_SIZE != 0 || length as isize <= 0 {
         // SAFETY: `fallocate` takes a file descriptor, a mode, an offset and a length, and no pointer.
         done(unsafe { raw::call(nr::FALLOCATE, arguments) })?;
@@ -308,7 +309,7 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
     Ok(0)
 }
 
-/// `sendfile` and `copy_file_range`, as reading and writing. Where no place is given, a file's own position is meant.
+/// `sendfile` and `copy_file_range`, by reading and writing. A null offset means the file's own position.
 ///
 /// # Safety
 /// `from_at` and `to_at` are each null or point to an aligned, writable `i64`, and not both to the same one.
@@ -338,27 +339,27 @@ pub unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, 
         write_at = write_at.map(|at| at + result as i64);
     }
     match from_at {
-        Some(place) => *place = read_at,
+        Some(offset) => *offset = read_at,
         None => drop(system::seek(from, read_at, 0)),
     }
-    if let Some((place, at)) = to_at.zip(write_at) {
-        *place = at;
+    if let Some((offset, at)) = to_at.zip(write_at) {
+        *offset = at;
     }
     if copied > 0 { copied as isize } else { result }
 }
 
-/// `splice` between a file and a pipe, a page at a time. For all else programs read and write instead.
+/// `splice` between a file and a pipe, a page at a time. Other uses are refused, and programs then read and write instead.
 ///
 /// # Safety
 /// As for [`copy`].
 pub(crate) unsafe fn splice(me: usize, [from, from_at, to, to_at, count, flags]: Arguments) -> isize {
-    const WITHOUT_WAITING: usize = 2;
+    const NONBLOCKING: usize = 2;
     let mut page = [0_u8; 4_096];
     let (count, bytes) = (count.min(page.len()), page.as_mut_ptr() as usize);
     let kind = |fd: usize| system::status_of(fd as i32).map_or(0, |status| status.mode() & abi::S_IFMT);
     // SAFETY: the caller guarantees the offsets. `bytes` is the local `page`, of which no more is written than was read.
     unsafe {
-        match (kind(from), kind(to), flags & WITHOUT_WAITING) {
+        match (kind(from), kind(to), flags & NONBLOCKING) {
             (abi::S_IFREG, abi::S_IFIFO, 0) => copy(me, from as i32, from_at, to as i32, 0, count),
             (abi::S_IFIFO, abi::S_IFREG, 0) => {
                 let read = waiting::transfer(me, nr::READ, [from, bytes, count, 0, 0, 0]);
@@ -380,10 +381,10 @@ pub(crate) unsafe fn splice(me: usize, [from, from_at, to, to_at, count, flags]:
     }
 }
 
-/// `flock`: who would wait asks again, while others have their turn.
+/// `flock`. A blocking call is retried, so that others get their turn meanwhile.
 pub fn lock(me: usize, fd: usize, operation: usize) -> isize {
     loop {
-        let result = super::lower_locks::attempt(fd as i32, operation);
+        let result = super::lower_locks::try_lock(fd as i32, operation);
         if result != failed(errno::EAGAIN) || operation as i32 & abi::LOCK_NB != 0 {
             return result;
         }
@@ -393,7 +394,7 @@ pub fn lock(me: usize, fd: usize, operation: usize) -> isize {
     }
 }
 
-/// Waits before a lock is asked for again; the call's result if a signal comes.
+/// Waits a millisecond before a lock is tried again. If a signal arrives, returns the call's result.
 pub(crate) fn await_lock(me: usize) -> Option<isize> {
     match threads::wait(me, Wait::Time, Some(threads::now_ns() + 1_000_000)) {
         Woken::Interrupted { restarts } => Some(signals::interrupted(restarts)),

@@ -1,4 +1,4 @@
-//! Translates between the paths that programs know and those that the real kernel does. Neither has links.
+//! Translates between a *name*, the path that programs know, and the path that the real kernel gets. Neither has links.
 
 use core::{ffi::CStr, mem::MaybeUninit, ops::Deref, sync::atomic::Ordering::Relaxed};
 
@@ -12,10 +12,10 @@ use crate::{
     process::decimal,
 };
 
-/// A path as the real kernel is to get it. The empty one leads to no file.
+/// A path for the real kernel. The empty one leads to no file.
 pub(crate) struct KernelPath {
     length: usize,
-    /// So many bytes are written, and a zero behind them.
+    /// The first `length` bytes are initialised, and a zero after them.
     bytes: [MaybeUninit<u8>; PATH_MAX],
 }
 
@@ -62,13 +62,13 @@ impl KernelPath {
     fn set_lower(&mut self, name: &[u8]) {
         let is_system = is_system(name);
         if is_system && provided::File::at(name).is_some() {
-            self.set(&[provided::STAND_IN]);
-        } else if let Some((number, rest)) = processes::split(name) {
-            let real = life().member(number).map_or(0, |process| process.real.load(Relaxed));
+            self.set(&[provided::PLACEHOLDER]);
+        } else if let Some((pid, rest)) = processes::split(name) {
+            let real = life().member(pid).map_or(0, |process| process.os_pid.load(Relaxed));
             self.set(&[b"/proc/", decimal(real.into(), &mut [0; 20]), rest]);
         } else if is_system {
             self.set(&[name]);
-        } else if mounts::options_at(name).shows_lower && (!lower::is_image() || lower::is_plain(folder_of(name))) {
+        } else if mounts::options_at(name).shows_lower && (!lower::is_image() || lower::has_no_links(folder_of(name))) {
             self.set(&[lower::root(), name]);
         }
     }
@@ -89,7 +89,7 @@ pub(super) fn folder_of(name: &[u8]) -> &[u8] {
     &name[..name.iter().rposition(|byte| *byte == b'/').unwrap_or(0)]
 }
 
-/// Returns the two parts of the name of a real path that is in one of the host's layers.
+/// If a real path is in one of the host's layers, returns its name in two parts: the mount's target, and the rest.
 pub(super) fn parts_of(real: &[u8], likely_mount: usize) -> Option<(&'static [u8], &[u8])> {
     let below = |root: &[u8]| (!root.is_empty() && is_in(real, root)).then(|| &real[root.len()..]);
     let parts = match below(root()) {
@@ -101,8 +101,8 @@ pub(super) fn parts_of(real: &[u8], likely_mount: usize) -> Option<(&'static [u8
     Some(if parts.0.is_empty() && parts.1.is_empty() { (b"/", &[]) } else { parts })
 }
 
-/// Replaces the real path in the first `length` bytes by the one that programs know, as far as there is room. The calling
-/// process has the number 0 there. Returns the new length.
+/// Replaces the real path in the first `length` bytes by its name, truncated if need be, and returns the new length.
+/// In a path below `/proc`, the calling process gets the id 0.
 pub(crate) fn to_name(text: &mut [u8], length: usize) -> usize {
     to_name_of(crate::abi::AT_FDCWD, text, length)
 }
@@ -112,18 +112,18 @@ pub(super) fn to_name_of(fd: i32, text: &mut [u8], length: usize) -> usize {
     let mount = super::open::get(fd).map_or(own().mount.get(), super::open::Open::mount);
     let digits = &mut [0; 20];
     let (start, new, rest) = if let Some((real, rest)) = processes::split(&text[..length]) {
-        let number = Some(life().number_of(real)).filter(|number| *number != own().number.get());
-        ("/proc/".len(), decimal(number.unwrap_or(0) as u64, digits), rest.len())
+        let pid = Some(life().pid_of(real)).filter(|pid| *pid != own().number.get());
+        ("/proc/".len(), decimal(pid.unwrap_or(0) as u64, digits), rest.len())
     } else if let Some((target, rest)) = parts_of(&text[..length], mount) {
         (0, target, rest.len())
     } else {
         return length;
     };
     let middle = (start + new.len()).min(text.len());
-    let kept = rest.min(text.len() - middle);
-    text.copy_within(length - rest..length - rest + kept, middle);
+    let rest_length = rest.min(text.len() - middle);
+    text.copy_within(length - rest..length - rest + rest_length, middle);
     text[start..middle].copy_from_slice(&new[..middle - start]);
-    middle + kept
+    middle + rest_length
 }
 
 #[cfg(test)]

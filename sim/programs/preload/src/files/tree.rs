@@ -1,4 +1,5 @@
-//! Changes of names: folders, links, deleted and renamed files. All of them happen on the host's own disk.
+//! Creates, links, removes and renames files and folders, always on the host's own disk. A deleted file of the lower layer
+//! (the real machine or the image) is hidden by a *whiteout*: a symbolic link to `DELETED`.
 
 use core::ffi::CStr;
 
@@ -6,7 +7,7 @@ use super::{
     inodes,
     journal::{DURABLE, REPLACES, TOGETHER},
     known, listing, lower, machine, marks, mounts,
-    open::{created, link, named, own, prepare},
+    open::{link, named, own, prepare, record_creation},
     paths::{self, DELETED, Found, Last, Place},
     pending, permissions,
     system::{self, done},
@@ -16,11 +17,11 @@ use crate::{abi, abi::errno, abi::nr, raw};
 
 /// `mkdirat`
 pub fn make_folder(folder: i32, path: &[u8], mode: u32) -> Result<isize, i32> {
-    let mut place = unused(paths::find_for_folder(folder, path)?)?;
+    let mut place = claim_unused(paths::find_for_folder(folder, path)?)?;
     done(system::make_folder(&place.upper(), mode))?;
     known::forget();
     let file = marks::mark(&place.upper());
-    created(&place, file, abi::S_IFDIR, mode);
+    record_creation(&place, file, abi::S_IFDIR, mode);
     hide_real(&mut place);
     Ok(0)
 }
@@ -32,7 +33,7 @@ pub fn make_link(text: &CStr, folder: i32, path: &[u8]) -> Result<isize, i32> {
 
 /// `mknodat`
 pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<isize, i32> {
-    // It would lead to a real device.
+    // A device node would lead to a real device.
     if matches!(mode & abi::S_IFMT, abi::S_IFCHR | abi::S_IFBLK) {
         return Err(errno::EPERM);
     }
@@ -42,7 +43,7 @@ pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<i
     // SAFETY: the only pointer of `mknodat` is the path, a C string inside `file`, which outlives the call.
     done(unsafe { raw::call(nr::MKNODAT, arguments) })?;
     let kind = if mode & abi::S_IFMT == 0 { abi::S_IFREG } else { mode & abi::S_IFMT };
-    created(&place, marks::mark(&file), kind, mode);
+    record_creation(&place, marks::mark(&file), kind, mode);
     Ok(0)
 }
 
@@ -58,7 +59,7 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
     let mut from = paths::find(folder, path, if follows { Last::Followed } else { Last::Kept }, false)?;
     let to = new_name(new_folder, new)?;
     let flags = if from.is_system() {
-        // An open file that may have no name yet. A real one would become the host's.
+        // This is an open file that may have no name yet. A real file is refused, since it would become the host's.
         let file = marks::number(&system::status(&from.lower(), 0)?);
         file.filter(|file| inodes::is_in_memory(*file) == inodes::is_in_tmpfs(to.name())).ok_or(errno::EXDEV)?;
         abi::AT_SYMLINK_FOLLOW
@@ -77,8 +78,8 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
 
 /// `unlinkat`
 pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
-    let mut place = existing(folder, path)?;
-    permissions::may_name(&place)?;
+    let mut place = find_removable(folder, path)?;
+    permissions::may_change_name(&place)?;
     let has_real = place.found == Found::Real || place.has_real();
     let status = place.status()?;
     let is_folder = status.is(abi::S_IFDIR);
@@ -93,11 +94,11 @@ pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
     }
     if place.found == Found::Own {
         if is_folder {
-            remove_marks(&mut place);
+            remove_whiteouts(&mut place);
         }
-        let freed = room_of_name(&place);
+        let freed = space_freed_by(&place);
         done(system::remove(&place.upper(), flags & abi::AT_REMOVEDIR))?;
-        machine::frees(freed);
+        machine::free_space(freed);
         inodes::touch_file(&status);
     }
     hide(&mut place, has_real, 0)?;
@@ -106,7 +107,7 @@ pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
 
 /// `renameat2`
 pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) -> Result<isize, i32> {
-    let mut from = existing(folder, old)?;
+    let mut from = find_removable(folder, old)?;
     let mut to = paths::find(new_folder, new, Last::Kept, true)?;
     if to.is_system() || crosses_mounts(&from, &to) {
         return Err(errno::EXDEV);
@@ -114,17 +115,17 @@ pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) 
     if flags & abi::RENAME_NOREPLACE != 0 && to.found != Found::Nothing {
         return Err(errno::EEXIST);
     }
-    permissions::may_name(&from)?;
-    permissions::may_name(&to)?;
+    permissions::may_change_name(&from)?;
+    permissions::may_change_name(&to)?;
     let has_real = from.found == Found::Real || from.has_real();
     let is_folder = from.status()?.is(abi::S_IFDIR);
-    // Programs then copy the files one by one, as with folders in layers of a container.
+    // Programs then copy the files one by one, as they do for folders in a container's lower layers.
     if is_folder && (has_real || mounts::is_busy(from.name())) {
         return Err(errno::EXDEV);
     }
     own(&mut from)?;
     if !is_folder {
-        // Whoever watches its new folder would take a later filling for a change.
+        // Filling the file later would look like a change to whoever watches its new folder.
         pending::fill(&from.upper());
     }
     if is_folder || flags & abi::RENAME_EXCHANGE != 0 {
@@ -133,25 +134,25 @@ pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) 
     if flags & abi::RENAME_EXCHANGE != 0 {
         return exchange(&from, &mut to);
     }
-    let file = number(&from);
+    let file = file_number(&from);
     match to.found {
         Found::Nothing => prepare(&mut to),
-        Found::Own if number(&to) == file => return Ok(0),
+        Found::Own if file_number(&to) == file => return Ok(0),
         Found::Own | Found::Real => {
-            let is_to_folder = to.status()?.is(abi::S_IFDIR);
-            match (is_folder, is_to_folder) {
+            let target_is_folder = to.status()?.is(abi::S_IFDIR);
+            match (is_folder, target_is_folder) {
                 (false, true) => return Err(errno::EISDIR),
                 (true, false) => return Err(errno::ENOTDIR),
                 (true, true) if !listing::is_empty(&mut to)? => return Err(errno::ENOTEMPTY),
-                (true, true) => remove_marks(&mut to),
+                (true, true) => remove_whiteouts(&mut to),
                 // Only the folders above it are needed.
                 (false, false) => prepare(&mut to),
             }
         }
     }
-    let freed = room_of_name(&to);
+    let freed = space_freed_by(&to);
     done(system::name_also(nr::RENAMEAT2, &from.upper(), &to.upper(), flags))?;
-    machine::frees(freed);
+    machine::free_space(freed);
     named(&to, file, 0, if to.found == Found::Nothing { 0 } else { REPLACES });
     hide(&mut from, has_real, TOGETHER)?;
     if is_folder {
@@ -171,24 +172,24 @@ fn crosses_mounts(from: &Place, to: &Place) -> bool {
 fn exchange(from: &Place, to: &mut Place) -> Result<isize, i32> {
     own(to)?;
     done(system::name_also(nr::RENAMEAT2, &from.upper(), &to.upper(), abi::RENAME_EXCHANGE))?;
-    named(from, number(from), 0, 0);
-    named(to, number(to), 0, TOGETHER);
+    named(from, file_number(from), 0, 0);
+    named(to, file_number(to), 0, TOGETHER);
     Ok(0)
 }
 
-/// The room that is free without this name: that of its file, unless the file has another.
-fn room_of_name(place: &Place) -> u64 {
+/// Returns the space that removing this name frees: that of its file, unless the file has another hard link.
+fn space_freed_by(place: &Place) -> u64 {
     let only = |status: system::Status| if status.links() == 1 { Ok(status) } else { Err(errno::EEXIST) };
-    machine::room_of(|| system::status(&place.upper(), abi::AT_SYMLINK_NOFOLLOW).and_then(only))
+    machine::space_of(|| system::status(&place.upper(), abi::AT_SYMLINK_NOFOLLOW).and_then(only))
 }
 
-fn number(place: &Place) -> u32 {
+fn file_number(place: &Place) -> u32 {
     let status = system::status(&place.upper(), abi::AT_SYMLINK_NOFOLLOW);
     status.ok().as_ref().and_then(marks::number).unwrap_or(0)
 }
 
-/// Something that is there and that a host may take away.
-fn existing(folder: i32, path: &[u8]) -> Result<Place, i32> {
+/// Resolves the path of an existing file that a host may remove.
+fn find_removable(folder: i32, path: &[u8]) -> Result<Place, i32> {
     let place = paths::find(folder, path, Last::Kept, false)?;
     match place.found {
         Found::Nothing => Err(errno::ENOENT),
@@ -197,24 +198,24 @@ fn existing(folder: i32, path: &[u8]) -> Result<Place, i32> {
     }
 }
 
-/// A place for something new.
+/// Resolves the path of a file that is to be created, and prepares its folder.
 fn new_name(folder: i32, path: &[u8]) -> Result<Place, i32> {
-    unused(paths::find(folder, path, Last::Kept, true)?)
+    claim_unused(paths::find(folder, path, Last::Kept, true)?)
 }
 
-fn unused(mut place: Place) -> Result<Place, i32> {
+fn claim_unused(mut place: Place) -> Result<Place, i32> {
     if place.found != Found::Nothing {
         return Err(errno::EEXIST);
     }
     if place.is_system() {
         return Err(errno::EPERM);
     }
-    permissions::may_name(&place)?;
+    permissions::may_change_name(&place)?;
     prepare(&mut place);
     Ok(place)
 }
 
-/// There is nothing at this place any more: where the real machine has something, a mark says so.
+/// Records that nothing is at this place any more. If the lower layer has something there, adds a whiteout.
 fn hide(place: &mut Place, has_real: bool, flags: u64) -> Result<(), i32> {
     if has_real {
         place.found = Found::Nothing;
@@ -226,29 +227,29 @@ fn hide(place: &mut Place, has_real: bool, flags: u64) -> Result<(), i32> {
     Ok(())
 }
 
-/// A folder that the host has made or renamed shows nothing of a lower one there, at any depth.
+/// Hides the content of a lower folder, at any depth, where the host has created or renamed a folder.
 fn hide_real(place: &mut Place) {
     if place.shows_real() {
         listing::each_with(&mut [0; 288], place.open_lower_folder(), |_, name, _| {
-            if !matches!(name, b"." | b"..") && place.inside(name, mark_unless_folder) {
+            if !matches!(name, b"." | b"..") && place.inside(name, whiteout_or_folder) {
                 place.descend(name, hide_real);
             }
         });
     }
 }
 
-/// Marks a lower file as deleted, unless the host has its own. Returns whether that is a folder. Its buffers stay out of the
-/// recursion.
+/// Adds a whiteout for a lower file, unless the host has its own there. Returns whether the host's own is a folder.
+/// It is not inlined, so that its buffers stay out of the recursion.
 #[inline(never)]
-fn mark_unless_folder(place: &Place) -> bool {
+fn whiteout_or_folder(place: &Place) -> bool {
     pending::fill_folder(&place.upper());
-    // The marks come in the order of the real file system, on which no power cut of a container may depend.
+    // Whiteouts are added in the order of the real file system, on which no power cut of a container may depend.
     link(place, DELETED, if lower::is_image() { DURABLE } else { 0 }).is_err()
         && system::status(&place.upper(), abi::AT_SYMLINK_NOFOLLOW).is_ok_and(|status| status.is(abi::S_IFDIR))
 }
 
-/// Empties a folder in which there is nothing but marks of deleted files.
-fn remove_marks(place: &mut Place) {
+/// Empties a folder that contains only whiteouts.
+fn remove_whiteouts(place: &mut Place) {
     listing::each_own(place, |inside| {
         if listing::is_deleted(&inside.upper()) {
             system::remove(&inside.upper(), 0);

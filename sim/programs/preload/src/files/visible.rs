@@ -1,5 +1,5 @@
-//! What a host sees of `/proc`, `/sys` and `/dev`: a list of real files that concern only its own processes, and those of
-//! [`made_up`] and `provided`. All else is not there.
+//! What a host sees of `/proc`, `/sys` and `/dev`: a list of real files that concern only its own processes, and the files that
+//! [`made_up`] and `provided` generate. Nothing else exists there.
 
 use super::{
     made_up,
@@ -7,7 +7,7 @@ use super::{
     processes, provided,
 };
 
-/// Each with all that is in it.
+/// The visible real paths, including everything below them.
 const REAL: &[&[u8]] = &[
     b"/dev/fd",
     b"/dev/full",
@@ -43,12 +43,12 @@ pub fn is_visible(path: &[u8]) -> bool {
         || made_up::paths().any(|it| is_in(it, path))
 }
 
-/// What the trace is to name of a path that a program could not open; none unless the list is the reason.
+/// If an `open` has failed only because the path is hidden, returns the part of the path that the trace should name.
 pub fn withheld(path: &[u8]) -> Option<&[u8]> {
-    /// Most runtimes look for the limits of a container, and shells for a terminal, and do without.
+    /// These are not reported. Most runtimes look for a container's limits, and shells for a terminal, and do without.
     const EXPECTED: [&[u8]; 5] =
         [b"/dev/tty", b"/proc/cgroups", b"/proc/self/cgroup", b"/proc/self/mountinfo", b"/sys/fs/cgroup"];
-    // The process has ended, or `ps` tries what it can do without.
+    // The process has ended, or `ps` tries files that it can do without.
     if processes::split(path).is_some_and(|(_, rest)| processes::has(rest) || matches!(rest, b"/cgroup" | b"/ctty")) {
         return None;
     }
@@ -57,7 +57,7 @@ pub fn withheld(path: &[u8]) -> Option<&[u8]> {
         return None;
     }
     let is_withheld = is_system(path) && !is_visible(path) && !EXPECTED.iter().any(|known| is_in(path, known));
-    // A number may be the kernel's, and differ from run to run.
+    // The path is cut at its first digit, since a number may be the kernel's, and differ from run to run.
     path.split(u8::is_ascii_digit).next().filter(|_| is_withheld)
 }
 

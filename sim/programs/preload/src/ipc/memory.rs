@@ -1,6 +1,6 @@
-//! Shared memory. A segment is a part of the life's own file, behind the [`Life`].
+//! System V shared memory. A segment is a part of the file that backs the host's [`Life`], after that structure.
 
-use super::{OBJECTS_MAX, Object, REMOVE, SET, STATUS, find_or_make, place_of};
+use super::{IPC_RMID, IPC_SET, IPC_STAT, OBJECTS_MAX, Object, find_or_create, index_of};
 use crate::{
     abi::{self, errno, nr},
     files::system::{self, done},
@@ -10,23 +10,23 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// The largest segment. Each has this much room in the file, of which only what is written takes memory.
+/// The largest segment. Each has this much space in the file, of which only what is written takes memory.
 const BYTES_MAX: usize = 64 << 30;
 
 #[repr(C)]
 pub(crate) struct Segments {
     objects: [Object; OBJECTS_MAX],
     attached: [TurnCell<u32>; OBJECTS_MAX],
-    /// It is gone as soon as nobody has it attached.
+    /// Whether a segment is to be freed as soon as no process has it attached.
     is_removed: [TurnCell<bool>; OBJECTS_MAX],
 }
 
-/// Where this process has which; 0: nowhere.
+/// This process's attachments: the address and the index of the segment. The address 0 marks a free slot.
 static ATTACHED: [TurnCell<(usize, usize)>; OBJECTS_MAX] = [const { TurnCell::new((0, 0)) }; OBJECTS_MAX];
 
-const fn offset(place: usize) -> usize {
+const fn offset(index: usize) -> usize {
     const { assert!(size_of::<Life>() < BYTES_MAX) };
-    (place + 1) * BYTES_MAX
+    (index + 1) * BYTES_MAX
 }
 
 /// `shmget`
@@ -36,22 +36,22 @@ pub(crate) fn get([key, size, flags, ..]: Arguments) -> Result<isize, i32> {
         return Err(errno::ENOMEM);
     }
     done(system::resize(SHARED_PAGE_FD, offset(OBJECTS_MAX)))?;
-    find_or_make(&life().segments.objects, key as u32, size, flags).map(|(place, _)| place as isize + 1)
+    find_or_create(&life().segments.objects, key as u32, size, flags).map(|(index, _)| index as isize + 1)
 }
 
 /// `shmat`
 pub(crate) fn attach([id, address, flags, ..]: Arguments) -> Result<isize, i32> {
-    const ONLY_READS: usize = 0o10_000;
+    const SHM_RDONLY: usize = 0o10_000;
     let segments = &life().segments;
-    let place = place_of(&segments.objects, id)?;
+    let index = index_of(&segments.objects, id)?;
     let free = ATTACHED.iter().find(|attached| attached.get().0 == 0).ok_or(errno::EMFILE)?;
-    let rights = if flags & ONLY_READS == 0 { abi::READ_AND_WRITE } else { 1 };
+    let prot = if flags & SHM_RDONLY == 0 { abi::READ_AND_WRITE } else { 1 };
     let how = abi::MAP_SHARED as usize | if address == 0 { 0 } else { abi::MAP_FIXED_NOREPLACE };
-    let arguments = [address, segments.objects[place].size.get(), rights, how, SHARED_PAGE_FD as usize, offset(place)];
+    let arguments = [address, segments.objects[index].size.get(), prot, how, SHARED_PAGE_FD as usize, offset(index)];
     // SAFETY: the mapping replaces none.
     let address = done(unsafe { raw::call(nr::MMAP, arguments) }).map_err(|_| errno::EINVAL)?;
-    free.set((address as usize, place));
-    segments.attached[place].change(|count| count + 1);
+    free.set((address as usize, index));
+    segments.attached[index].change(|count| count + 1);
     Ok(address)
 }
 
@@ -64,23 +64,23 @@ pub(crate) unsafe fn detach(address: usize) -> Result<isize, i32> {
     let size = life().segments.objects[attached.get().1].size.get();
     // SAFETY: `attach` has mapped exactly this, and the caller gives it up.
     unsafe { raw::call(nr::MUNMAP, [address, size, 0, 0, 0, 0]) };
-    give_up(attached);
+    release(attached);
     Ok(0)
 }
 
-fn give_up(attached: &TurnCell<(usize, usize)>) {
-    let (_, place) = attached.replace((0, 0));
-    life().segments.attached[place].change(|count| count - 1);
-    free_if_unused(place);
+fn release(attached: &TurnCell<(usize, usize)>) {
+    let (_, index) = attached.replace((0, 0));
+    life().segments.attached[index].change(|count| count - 1);
+    free_if_unused(index);
 }
 
-fn free_if_unused(place: usize) {
+fn free_if_unused(index: usize) {
     const PUNCHES_HOLE: usize = 3;
     let segments = &life().segments;
-    if segments.attached[place].get() == 0 && segments.is_removed[place].replace(false) {
-        segments.objects[place].size.set(0);
+    if segments.attached[index].get() == 0 && segments.is_removed[index].replace(false) {
+        segments.objects[index].size.set(0);
         // SAFETY: `fallocate` takes numbers, and nobody has this part of the file any more.
-        unsafe { raw::call(nr::FALLOCATE, [SHARED_PAGE_FD as usize, PUNCHES_HOLE, offset(place), BYTES_MAX, 0, 0]) };
+        unsafe { raw::call(nr::FALLOCATE, [SHARED_PAGE_FD as usize, PUNCHES_HOLE, offset(index), BYTES_MAX, 0, 0]) };
     }
 }
 
@@ -88,13 +88,13 @@ fn all_attached() -> impl Iterator<Item = &'static TurnCell<(usize, usize)>> {
     ATTACHED.iter().filter(|attached| attached.get().0 != 0)
 }
 
-/// The process ends, or becomes another program.
+/// Called when the process ends or executes another program.
 pub(crate) fn detach_all() {
-    all_attached().for_each(give_up);
+    all_attached().for_each(release);
 }
 
-/// A new child has all that this process has.
-pub(crate) fn are_shared() {
+/// Counts the attachments that a new child inherits from this process.
+pub(crate) fn after_fork_in_parent() {
     all_attached().for_each(|attached| _ = life().segments.attached[attached.get().1].change(|count| count + 1));
 }
 
@@ -106,21 +106,21 @@ pub(crate) unsafe fn control([id, command, out, ..]: Arguments) -> Result<isize,
     const LOCK: u32 = 11;
     const UNLOCK: u32 = 12;
     let segments = &life().segments;
-    let place = place_of(&segments.objects, id)?;
-    let object = &segments.objects[place];
+    let index = index_of(&segments.objects, id)?;
+    let object = &segments.objects[index];
     match command as u32 & 0xff {
-        REMOVE => {
+        IPC_RMID => {
             object.key.set(0);
-            segments.is_removed[place].set(true);
-            free_if_unused(place);
+            segments.is_removed[index].set(true);
+            free_if_unused(index);
         }
-        STATUS => {
+        IPC_STAT => {
             let (mut status, size) = (object.status::<28>(), object.size.get());
-            (status[12], status[13], status[22]) = (size as u32, (size >> 32) as u32, segments.attached[place].get());
+            (status[12], status[13], status[22]) = (size as u32, (size >> 32) as u32, segments.attached[index].get());
             // SAFETY: the caller guarantees these 112 bytes.
             unsafe { (out as *mut [u32; 28]).write_unaligned(status) };
         }
-        SET | LOCK | UNLOCK => {}
+        IPC_SET | LOCK | UNLOCK => {}
         _ => return Err(errno::EINVAL),
     }
     Ok(0)

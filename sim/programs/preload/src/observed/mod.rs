@@ -1,5 +1,5 @@
-//! Tells the supervisor which thread sends, receives, prints and uses files, for the detail of a report, and where
-//! stacks are read. It is off in other runs, and changes nothing that a program can see.
+//! Reports to the supervisor which thread sends, receives, prints and uses files. This is on only in runs that collect the
+//! detail of a report, or that read stacks. It changes nothing that a program can see.
 
 mod files;
 #[doc(hidden)]
@@ -11,7 +11,7 @@ mod waits;
 
 use core::{ffi::CStr, slice};
 
-pub(crate) use self::files::creates;
+pub(crate) use self::files::on_create;
 use self::{stacks::Occasion, waits::Waits};
 use crate::{
     abi::{self, IoVec, MsgHdr, errno, nr},
@@ -23,11 +23,11 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// Of more bytes on one socket, or in one life, only the sizes are told.
+/// Beyond this many bytes sent on one socket, or by one host, only the sizes are reported.
 const SOCKET_BYTES_MAX: usize = 8 << 20;
 const HOST_BYTES_MAX: usize = 64 << 20;
 
-/// Defines [`Verb`], and the list by which its numbers are read.
+/// Defines [`Verb`], and the list by which its numbers are decoded.
 macro_rules! verbs {
     ($($name:ident: $meaning:literal,)*) => {
         /// What a thread has done.
@@ -67,17 +67,17 @@ verbs! {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Call<'a> {
-    /// What was done.
+    /// What the thread has done.
     pub verb: Verb,
-    /// By which process.
+    /// The simulated id of the process.
     pub process: u32,
-    /// By which thread.
+    /// The simulated id of the thread.
     pub thread: u32,
     /// The number of the socket or the file; 0 if there is none.
     pub object: u32,
     /// A count of bytes, or a negated `errno`.
     pub result: i64,
-    /// Where in the file, if the call says so.
+    /// The offset in the file, if the call has one.
     pub offset: Option<u64>,
     /// The path of the file.
     pub path: &'a [u8],
@@ -88,7 +88,7 @@ pub struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Reads the bytes of a message.
+    /// Decodes the bytes of a message.
     pub fn decode(mut bytes: &'a [u8]) -> Option<Self> {
         let numbers = <[[u8; 8]; 8]>::try_from(bytes.split_off(..64)?.as_chunks().0).ok()?;
         let [verb, process, thread, object, result, offset, stack, length] = numbers.map(i64::from_ne_bytes);
@@ -108,7 +108,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The part of a life that this module keeps.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(crate) struct ObserverState {
     is_on: TurnCell<bool>,
@@ -119,7 +119,7 @@ pub(crate) struct ObserverState {
 }
 
 impl Life {
-    /// From now on its calls on sockets and files are sent in messages.
+    /// Starts reporting the host's calls on sockets and files.
     pub fn observe(&self) {
         self.observed.is_on.set(true);
     }
@@ -129,30 +129,30 @@ pub(crate) fn is_on() -> bool {
     life().observed.is_on.get() || stacks::is_on()
 }
 
-/// A call begins.
+/// Called before a simulated call.
 #[inline(never)]
 pub(crate) fn before(number: usize, [first, second, ..]: Arguments) {
-    let socket = stream(first as i32).map(Socket::number);
+    let socket = stream_socket(first as i32).map(Socket::number);
     match (number, socket) {
         (nr::CONNECT, Some(socket)) => {
             report_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[]);
         }
         (nr::SHUTDOWN, Some(socket)) if second as i32 != 0 => report(Verb::Hangup, socket, 0, &[], &[]),
         (nr::WRITE | nr::WRITEV, None) if matches!(first as i32, 1 | 2) => report(Verb::Print, 0, 0, &[], &[]),
-        (nr::CLOSE, None) => files::closes(first as i32),
+        (nr::CLOSE, None) => files::on_close(first as i32),
         _ => {}
     }
     life().observed.waits.enter(number, socket.unwrap_or(0));
 }
 
-/// The last descriptor of a socket is closed.
-pub(crate) fn closes(socket: &Socket) {
+/// Called when the last descriptor of a socket is closed.
+pub(crate) fn on_socket_close(socket: &Socket) {
     if is_on() {
         report(Verb::Hangup, socket.number(), 0, &[], &[]);
     }
 }
 
-/// A call was answered.
+/// Called after a simulated call, to report it.
 ///
 /// # Safety
 /// The pointers among `arguments` are still valid for that call.
@@ -175,8 +175,8 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     }
     // SAFETY: the caller guarantees the pointers.
     unsafe { files::after(number, arguments, result) };
-    let fd = arguments[if number == nr::SPLICE && stream(arguments[2] as i32).is_some() { 2 } else { 0 }];
-    let Some(socket) = stream(fd as i32).filter(|_| -result as i32 != errno::EAGAIN) else { return };
+    let fd = arguments[if number == nr::SPLICE && stream_socket(arguments[2] as i32).is_some() { 2 } else { 0 }];
+    let Some(socket) = stream_socket(fd as i32).filter(|_| -result as i32 != errno::EAGAIN) else { return };
     let verb = match number {
         nr::RECVFROM if arguments[3] as i32 & abi::MSG_PEEK != 0 => return,
         nr::RECVMSG if arguments[2] as i32 & abi::MSG_PEEK != 0 => return,
@@ -199,11 +199,11 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     }
 }
 
-fn stream(fd: i32) -> Option<&'static Socket> {
+fn stream_socket(fd: i32) -> Option<&'static Socket> {
     sockets::socket(fd).filter(|socket| !socket.has_datagrams())
 }
 
-/// The bytes that a call has read or written.
+/// Returns the buffers that a call has read or written, cut to the length of its result.
 ///
 /// # Safety
 /// The call has had this result, and its buffers last for `'a`.
@@ -241,7 +241,7 @@ fn report(verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
     report_at(-1, verb, object, result, path, data);
 }
 
-/// A call that has a path gets its stack.
+/// Reports a call with a file offset, or -1. If the call has a path, the thread's stack is read too.
 fn report_at(offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
     let stack = if path.is_empty() { 0 } else { stacks::read(Occasion::File) };
     report_with(stack, offset, verb, object, result, path, data);
@@ -253,5 +253,5 @@ fn report_with(stack: u32, offset: i64, verb: Verb, object: u32, result: isize, 
     let path = &path[..path.len().min(files::PATH_BYTES_MAX)];
     let numbers = [verb as i64, process, thread, object.into(), result as i64, offset, stack.into(), path.len() as i64]
         .map(i64::to_ne_bytes);
-    Message::Observed(data).send_behind(&Text::of(&[numbers.as_flattened(), path]));
+    Message::Observed(data).send_with_prefix(&Text::of(&[numbers.as_flattened(), path]));
 }

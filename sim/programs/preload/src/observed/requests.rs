@@ -1,7 +1,7 @@
-//! Tells which thread sends, reads and answers a request, so that a trial knows whether two requests have met.
+//! Reports which thread sends, reads and answers a request, so that a trial knows whether two requests have overlapped.
 //!
-//! A request is known by its first bytes, on any stream socket: one of HTTP/1, or what a web server makes of it for `FastCGI` or
-//! uwsgi. So it is followed through proxies, also over Unix sockets.
+//! A request is recognised by its first bytes, on any stream socket. It may be HTTP/1, or what a web server makes of it for
+//! `FastCGI` or uwsgi. So it is followed through proxies, also over Unix sockets.
 
 use super::{
     parts,
@@ -9,12 +9,12 @@ use super::{
 };
 use crate::{abi::nr, raw::Arguments, sockets, threads::mix};
 
-/// The mark of all requests of `FastCGI` and uwsgi, whose first bytes do not name them.
+/// The mark of all `FastCGI` and uwsgi requests, whose first bytes do not identify them.
 pub const GATEWAY: u32 = 0;
 
 const METHOD_BYTES_MAX: usize = 10;
 
-/// The mark of the request that these bytes begin: a digest of its method and of the last segment of its path. A proxy may
+/// If these bytes begin a request, returns its *mark*: a hash of its method and of the last segment of its path. A proxy may
 /// change the other segments.
 pub fn mark_of(bytes: &[u8]) -> Option<u32> {
     if matches!(bytes, [1, 1, _, _, 0, 8, ..] | [0, _, _, 0, _, 0, b'A'..=b'Z', b'A'..=b'Z', ..]) {
@@ -31,7 +31,7 @@ const fn is_final_response(bytes: &[u8]) -> bool {
     matches!(bytes, [b'H', b'T', b'T', b'P', b'/', _, _, _, b' ', b'2'..=b'5', ..] | [1, 6, _, _, _, _, _, 0, ..])
 }
 
-/// A call was answered.
+/// Called after a simulated call. Reports it if its bytes begin a request or a final response.
 ///
 /// # Safety
 /// The pointers among `arguments` are still valid for that call.

@@ -1,9 +1,9 @@
-//! Stops a thread while the supervisor reads its stack. The library follows no pointer for that.
+//! Stops a thread while the supervisor reads its stack. The library itself follows no pointer for that.
 //!
 //! The thread keeps the turn, no simulated time passes, and no call is counted. So the run is the same as without it.
 //!
 //! uvloop sends only after the coroutine that has written is suspended. So the supervisor names the methods of its transports that
-//! write, and the library puts a wrapper before each, which stops the thread there too.
+//! write, and the library wraps each of them in a function that stops the thread there too.
 
 use core::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
@@ -15,19 +15,19 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// So many methods can get a wrapper in one process. uvloop has twelve.
+/// The most methods that can get a wrapper in one process. uvloop has twelve.
 pub const METHODS_MAX: usize = 16;
 
-/// After so many stops in one life, its stacks are read no more. They take about ten seconds.
+/// After this many stops, which take about ten seconds, a host's stacks are no longer read.
 const STOPS_MAX: u32 = 100_000;
 
-/// The last answer's. A child inherits it with the memory that it describes, and `exec` resets it.
+/// The `runtime` of the last answer. A child inherits it with the memory that it describes, and `exec` resets it.
 static RUNTIME: TurnCell<u32> = TurnCell::new(0);
 static WANTS_LOOPS: TurnCell<bool> = TurnCell::new(true);
 /// How many calls on files, and how many others, this process has made without a known runtime.
 static UNKNOWN_CALLS: [TurnCell<u64>; 2] = [const { TurnCell::new(0) }; 2];
 
-/// A method of Python that is written in C. It takes at most so many words, of which the first is its object.
+/// A Python method that is written in C. It takes at most five words, of which the first is its object.
 type Method = unsafe extern "C" fn(usize, usize, usize, usize, usize) -> usize;
 
 static WRAPPED: [TurnCell<Option<Method>>; METHODS_MAX] = [const { TurnCell::none() }; METHODS_MAX];
@@ -78,7 +78,7 @@ pub struct Stop {
     pub occasion: Occasion,
     /// The address of its thread-local storage.
     pub thread_pointer: usize,
-    /// That of the last [`Answer`] to its process.
+    /// The `runtime` of the last [`Answer`] to its process.
     pub runtime: u32,
 }
 
@@ -97,7 +97,7 @@ pub struct Answer {
     pub methods: [usize; METHODS_MAX],
 }
 
-/// The part of a life that this module keeps.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(super) struct Stacks {
     is_on: TurnCell<bool>,
@@ -108,12 +108,12 @@ pub(super) struct Stacks {
 }
 
 impl Life {
-    /// Sets whether its threads stop to have their stacks read. Meanwhile its calls are told, as after [`Self::observe`].
+    /// Sets whether the host's threads stop to have their stacks read. Its calls are then reported, as after [`Self::observe`].
     pub fn read_stacks(&self, is_on: bool) {
         self.observed.stacks.is_on.set(is_on);
     }
 
-    /// If a thread has stopped for its stack, answers it and lets it go on. Returns whether one has.
+    /// If a thread has stopped for its stack, answers it and lets it continue. Returns whether one has.
     pub fn serve_stack(&self, read: impl FnOnce(Stop) -> Answer) -> bool {
         let stacks = &self.observed.stacks;
         let is_stopped = stacks.is_stopped.load(SeqCst) != 0;
@@ -130,10 +130,10 @@ pub(super) fn is_on() -> bool {
     life().observed.stacks.is_on.get()
 }
 
-/// Has the stack of the running thread read. Returns its number, or 0.
+/// Lets the supervisor read the running thread's stack. Returns the supervisor's number for it, or 0.
 #[inline(never)]
 pub(super) fn read(occasion: Occasion) -> u32 {
-    let (stacks, rests) = (&life().observed.stacks, &life().page.rests);
+    let (stacks, supervisor_futex) = (&life().observed.stacks, &life().page.rests);
     if !is_on() || stacks.stops.get() >= STOPS_MAX || !is_worth_a_stop(occasion) {
         return 0;
     }
@@ -141,8 +141,8 @@ pub(super) fn read(occasion: Occasion) -> u32 {
     stacks.stops.change(|stops| stops + 1);
     stacks.stop.set(Stop { occasion, thread_pointer: processor::thread_pointer(), runtime: RUNTIME.get() });
     stacks.is_stopped.store(1, SeqCst);
-    rests.store(1, SeqCst);
-    raw::futex_wake(rests);
+    supervisor_futex.store(1, SeqCst);
+    raw::futex_wake(supervisor_futex);
     while stacks.is_stopped.load(SeqCst) != 0 {
         raw::futex_wait(&stacks.is_stopped, 1, None);
     }
@@ -153,7 +153,7 @@ pub(super) fn read(occasion: Occasion) -> u32 {
     answer.stack
 }
 
-/// A process without a known runtime may still load one, so it stops ever more rarely.
+/// A process without a known runtime may still load one, so it stops at exponentially growing intervals.
 fn is_worth_a_stop(occasion: Occasion) -> bool {
     if RUNTIME.get() != 0 {
         return occasion != Occasion::Loop || WANTS_LOOPS.get();
@@ -162,8 +162,8 @@ fn is_worth_a_stop(occasion: Occasion) -> bool {
     (earlier + 1).is_power_of_two()
 }
 
-/// Yama lets only ancestors read memory, and the supervisor of a branch is a sibling. So this names their common parent, unless a
-/// console is named already.
+/// Yama lets only ancestors read memory, and the supervisor of a branch is a sibling. So this names their common parent as the
+/// tracer, unless a debugging console is already named.
 fn allow_reading() {
     if !attended::is_on() {
         // SAFETY: both calls take numbers. The second fails where there is no Yama.

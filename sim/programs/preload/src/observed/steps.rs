@@ -1,16 +1,16 @@
-//! The calls on files from which a trial learns what a request reads and writes, and at one of which it can hold a thread.
+//! *Steps* are the calls on files from which a trial learns what a request reads and writes. A trial can *hold* a thread at one.
 //!
-//! Telling a call changes nothing that a program can see. A hold names its call by kind, by the extension of its file and by
-//! count, so lines of a log and modules that are loaded late do not move it.
+//! Reporting a call changes nothing that a program can see. A hold names its call by kind, by the extension of its file and by
+//! count, so log lines and modules that are loaded late do not shift it.
 //!
-//! SQLite takes and gives back its locks under a mutex of the whole process. A thread that waited there would block its rival.
-//! So a thread can also be held where it has been last before a transaction: after the one before, a message, or a wait.
+//! SQLite takes and releases its locks under a mutex of the whole process. A thread that waited there would block its rival.
+//! So a thread can also be held at the last point before a transaction: after the previous one, a message, or a wait.
 
 use core::sync::atomic::Ordering::Relaxed;
 
 use super::{
-    files::{HERE, PATH_BYTES_MAX, whole},
-    parts, stream, text,
+    files::{CWD, PATH_BYTES_MAX, full_path},
+    parts, stream_socket, text,
 };
 use crate::{
     abi::{self, nr},
@@ -22,11 +22,11 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// So often a held thread looks whether it may go on.
-const LOOK_EVERY_NS: u64 = 5_000_000;
+/// The interval at which a held thread checks whether it may continue.
+const POLL_INTERVAL_NS: u64 = 5_000_000;
 
-/// After a hold, so many threads pause that wake another, each for so long. A pause of 5 ms would make the threads of Python
-/// take the interpreter from each other in a loop.
+/// After a hold, the next `HANDOVERS` threads that wake another one pause for `HANDOVER_NS`. A pause of 5 ms would make
+/// Python's threads take the interpreter lock from each other in a loop.
 const HANDOVERS: u32 = 400;
 const HANDOVER_NS: u64 = 500_000;
 
@@ -34,13 +34,13 @@ const HANDOVER_NS: u64 = 500_000;
 const PENDING_BYTE: i64 = 1 << 30;
 const READER_BYTES: core::ops::Range<i64> = 123..128;
 
-/// Of written bytes, so many are told. They have the page and the commit of a frame in SQLite's log.
+/// This many bytes of a write are reported. In SQLite's log, they hold a frame's page number and commit mark.
 const HEAD_BYTES: usize = 8;
 
 const EXTENSION_BYTES_MAX: usize = 8;
 
-/// The thread that is to wait once it has left SQLite's mutex; 0: none.
-static LEAVING: TurnCell<i32> = TurnCell::new(0);
+/// The id of the thread that is to be held once it has left SQLite's mutex; 0 if there is none.
+static HOLD_AFTER_MUTEX: TurnCell<i32> = TurnCell::new(0);
 
 /// What a call does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,21 +63,21 @@ pub enum StepKind {
     Delete,
     /// SQLite takes the first lock of a transaction. The data is the real path of the file.
     Lock,
-    /// SQLite has given back the last one.
+    /// SQLite has released the last lock of a transaction.
     Unlock,
     /// It has sent or received bytes.
     Transfer,
     /// It has slept, or waited for another thread.
     Wake,
-    /// It is no call: the thread is held from now on.
+    /// This is no call: the thread is held from here on.
     Held,
     /// It has sent the start of a request. The result is the request's mark, and the offset is the descriptor.
     SendsRequest,
-    /// It has read the start of a request, which is told likewise.
+    /// It has read the start of a request. The fields are as for `SendsRequest`.
     ReadsRequest,
     /// It has sent the start of a response. The offset is the descriptor.
     Responds,
-    /// It opens a connection. The result is its own port. This and the next two are told only of a recorded test.
+    /// It opens a connection. The result is its own port. This and the next two are reported only for a recorded test.
     Connects,
     /// It begins to listen. The result is the port.
     Listens,
@@ -89,7 +89,7 @@ pub enum StepKind {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct StepCall<'a> {
-    /// What it does.
+    /// What the call does.
     pub kind: StepKind,
     /// The process that has made it.
     pub process: u32,
@@ -99,7 +99,7 @@ pub struct StepCall<'a> {
     pub at_ns: u64,
     /// A count of bytes, or a negated `errno`.
     pub result: i64,
-    /// Where it writes, if it says so.
+    /// The offset of a write, if the call has one.
     pub offset: Option<u64>,
     /// The path of the file.
     pub path: &'a [u8],
@@ -107,30 +107,30 @@ pub struct StepCall<'a> {
     pub data: &'a [u8],
 }
 
-/// Which calls of a life are told.
+/// Which calls of a host are reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 #[non_exhaustive]
 pub enum Telling {
-    /// No call is told.
+    /// No call is reported.
     Nothing,
-    /// Those on files are told.
+    /// Calls on files are reported.
     Files,
-    /// All at which a thread can be held are told too.
+    /// All calls at which a thread can be held are reported too.
     Steps,
 }
 
-/// The part of a life that this module keeps.
+/// This module's part of the state that a host's processes share.
 #[repr(C)]
 pub(super) struct Steps {
     level: TurnCell<Telling>,
     is_holding: TurnCell<bool>,
     /// The kind and the extension of the call that is to be held, and how many such calls are still to come.
     awaited: TurnCell<(StepKind, u64)>,
-    left: TurnCell<u64>,
+    remaining: TurnCell<u64>,
     is_in_race: TurnCell<bool>,
     is_test: TurnCell<bool>,
-    /// So many more times, a thread that wakes another lets it go first.
+    /// This many more times, a thread that wakes another lets that one run first.
     handovers: TurnCell<u32>,
 }
 
@@ -157,7 +157,7 @@ impl StepKind {
         Self::Reports,
     ];
 
-    /// Whether it is told only in a race.
+    /// Whether this kind is reported only in a race.
     #[doc(hidden)]
     pub const fn is_of_request(self) -> bool {
         matches!(self, Self::SendsRequest | Self::ReadsRequest | Self::Responds)
@@ -169,7 +169,7 @@ impl StepKind {
 }
 
 impl<'a> StepCall<'a> {
-    /// Reads the bytes of a message.
+    /// Decodes the bytes of a message.
     pub fn decode(mut bytes: &'a [u8]) -> Option<Self> {
         let numbers = <[[u8; 8]; 7]>::try_from(bytes.split_off(..56)?.as_chunks().0).ok()?;
         let [kind, process, thread, at_ns, result, offset, length] = numbers.map(i64::from_ne_bytes);
@@ -187,50 +187,50 @@ impl<'a> StepCall<'a> {
         })
     }
 
-    /// The extension by which it is counted.
+    /// Returns the file extension by which the call is counted.
     pub fn extension(&self) -> &'a [u8] {
         extension(self.path)
     }
 }
 
 impl Life {
-    /// From now on these calls are sent in messages.
+    /// Sets which calls are reported from here on.
     pub fn tell_steps(&self, telling: Telling) {
         self.observed.steps.level.set(telling);
     }
 
-    /// From now on requests and responses are told too.
+    /// Starts reporting requests and responses too.
     #[doc(hidden)]
     pub fn tell_requests(&self) {
         self.observed.steps.is_in_race.set(true);
     }
 
-    /// From now on it is also told which thread connects, listens and reports.
+    /// Starts reporting which thread connects, listens, or writes an assertion.
     #[doc(hidden)]
     pub fn tell_actors(&self) {
         self.observed.steps.is_test.set(true);
     }
 
-    /// Says whether locks are fair for a while. Otherwise a thread that gives one back may take it again before its rival wakes.
+    /// Sets whether locks are fair for a while. Otherwise a thread that releases one may take it again before its rival wakes.
     #[doc(hidden)]
     pub fn hand_over_locks(&self, is_on: bool) {
         self.observed.steps.handovers.set(if is_on { HANDOVERS } else { 0 });
     }
 
-    /// The thread is held that makes the `nth` such call from now on.
+    /// Holds the thread that makes the `nth` call from now with this kind and file extension.
     pub fn hold_at(&self, kind: StepKind, extension: &[u8], nth: u64) {
-        self.observed.steps.awaited.set((kind, number_of(extension)));
-        self.observed.steps.left.set(nth);
+        self.observed.steps.awaited.set((kind, pack(extension)));
+        self.observed.steps.remaining.set(nth);
     }
 
-    /// Says whether a hold lasts. No further call is awaited.
+    /// Sets whether a hold is in effect, and cancels any `hold_at` that is still waiting.
     pub fn set_holding(&self, is_holding: bool) {
         self.observed.steps.is_holding.set(is_holding);
-        self.observed.steps.left.set(0);
+        self.observed.steps.remaining.set(0);
     }
 }
 
-/// Whether a hold lasts, as far as the life of this process knows.
+/// Whether a hold is in effect, as far as this host knows.
 pub(crate) fn is_holding() -> bool {
     life().observed.steps.is_holding.get()
 }
@@ -243,41 +243,41 @@ pub(crate) fn is_in_race() -> bool {
     life().observed.steps.is_in_race.get()
 }
 
-/// Tells which thread makes this call, if the life is that of a recorded test.
+/// Reports which thread makes this call, if the host runs a recorded test.
 pub(crate) fn report_actor(kind: StepKind, port: u32) {
     if life().observed.steps.is_test.get() {
         report(kind, port as isize, -1, &[], &[]);
     }
 }
 
-/// Lets the thread go first that this call has woken, while locks are handed over.
+/// While locks are handed over, lets the thread that this call has woken run first.
 pub(crate) fn hand_over(number: usize, result: isize) {
     let left = &life().observed.steps.handovers;
     if number == nr::FUTEX && result > 0 && left.get() > 0 {
         left.set(left.get() - 1);
-        turns::stall(threads::running_place(), HANDOVER_NS);
+        turns::stall(threads::running_index(), HANDOVER_NS);
     }
 }
 
-/// A call begins. Returns its kind if it is told.
+/// Called before a call, and holds the thread there if that is requested. Returns the call's kind if it is reported.
 ///
 /// # Safety
 /// The pointers among `arguments` are valid for that call.
 #[inline(never)]
 pub(crate) unsafe fn before(number: usize, arguments: Arguments) -> Option<StepKind> {
-    // A static program gives back its mutexes unseen.
-    has_left_mutex();
+    // A statically linked program releases its mutexes unobserved, so its next call counts as that.
+    on_mutex_release();
     // SAFETY: the caller guarantees the pointers.
     unsafe {
         let kind = kind_of(number, arguments)?;
-        if !kind.is_held_afterwards() && is_awaited(kind, || path_of(kind, number, arguments)) {
+        if !kind.is_held_afterwards() && count_towards_hold(kind, || path_of(kind, number, arguments)) {
             hold();
         }
         Some(kind)
     }
 }
 
-/// A call of this kind was answered.
+/// Called after a call of this kind. Reports it, and holds the thread if that is requested.
 ///
 /// # Safety
 /// The pointers among `arguments` are still valid for that call.
@@ -291,15 +291,15 @@ pub(crate) unsafe fn after(kind: StepKind, number: usize, arguments: Arguments, 
     // SAFETY: the caller guarantees the pointers.
     let (path, data) = unsafe { (path_of(kind, number, arguments), data_of(kind, number, arguments, result)) };
     report(kind, result, if number == nr::PWRITE64 { arguments[3] as i64 } else { -1 }, &path, &data);
-    if kind.is_held_afterwards() && is_awaited(kind, || path) {
-        if kind == StepKind::Unlock { LEAVING.set(threads::running().number.get()) } else { hold() }
+    if kind.is_held_afterwards() && count_towards_hold(kind, || path) {
+        if kind == StepKind::Unlock { HOLD_AFTER_MUTEX.set(threads::running().number.get()) } else { hold() }
     }
 }
 
-/// The running thread has given back a mutex.
-pub(crate) fn has_left_mutex() {
-    if LEAVING.get() != 0 && LEAVING.get() == threads::running().number.get() {
-        LEAVING.set(0);
+/// Called when the running thread has released a mutex. Holds the thread if it was to be held then.
+pub(crate) fn on_mutex_release() {
+    if HOLD_AFTER_MUTEX.get() != 0 && HOLD_AFTER_MUTEX.get() == threads::running().number.get() {
+        HOLD_AFTER_MUTEX.set(0);
         hold();
     }
 }
@@ -310,16 +310,16 @@ fn hold() {
     life().observed.steps.is_holding.set(true);
     report(StepKind::Held, 0, -1, &[], &[]);
     while is_holding() {
-        turns::stall(threads::running_place(), LOOK_EVERY_NS);
+        turns::stall(threads::running_index(), POLL_INTERVAL_NS);
     }
 }
 
 /// Counts a call, and returns whether it is the one to be held.
-fn is_awaited(kind: StepKind, path: impl FnOnce() -> Text) -> bool {
-    let Steps { awaited, left, .. } = &life().observed.steps;
+fn count_towards_hold(kind: StepKind, path: impl FnOnce() -> Text) -> bool {
+    let Steps { awaited, remaining, .. } = &life().observed.steps;
     let (awaited_kind, awaited_extension) = awaited.get();
-    let counts = left.get() > 0 && kind == awaited_kind && number_of(extension(&path())) == awaited_extension;
-    counts && left.change(|left| left - 1) == 1
+    let counts = remaining.get() > 0 && kind == awaited_kind && pack(extension(&path())) == awaited_extension;
+    counts && remaining.change(|remaining| remaining - 1) == 1
 }
 
 /// # Safety
@@ -330,12 +330,12 @@ unsafe fn kind_of(number: usize, [fd, second, third, ..]: Arguments) -> Option<S
     let file = |fd: usize| open::get(fd as i32).filter(|open| open.is(open::OWN));
     match number {
         nr::READ | nr::READV | nr::RECVFROM | nr::RECVMSG | nr::WRITE | nr::WRITEV | nr::SENDTO | nr::SENDMSG
-            if stream(fd as i32).is_some() =>
+            if stream_socket(fd as i32).is_some() =>
         {
             Some(StepKind::Transfer)
         }
         nr::READ | nr::READV | nr::PREAD64 | nr::PREADV | nr::PREADV2 => {
-            // The reads of one file at one instant are told once.
+            // The reads of one file at one instant are reported once.
             let read = (file(fd)?.file.load(Relaxed), threads::now_ns());
             (LAST_READ.replace(read) != read).then_some(StepKind::Read)
         }
@@ -372,7 +372,7 @@ const fn kind_of_open(flags: i32) -> Option<StepKind> {
 fn kind_of_lock([lock_type, start, length]: [i64; 3]) -> Option<StepKind> {
     const SHARED: i16 = 0;
     const UNLOCKED: i16 = 2;
-    /// A bit for each reader's byte that this process shares. SQLite also locks them alone for a moment.
+    /// A bit for each reader byte on which this process has a shared lock. SQLite also locks them exclusively for a moment.
     static SHARED_BYTES: TurnCell<u8> = TurnCell::new(0);
     let bit = if READER_BYTES.contains(&start) && length == 1 { 1 << (start - READER_BYTES.start) } else { 0 };
     match lock_type as i16 {
@@ -393,13 +393,13 @@ unsafe fn path_of(kind: StepKind, number: usize, [first, second, third, ..]: Arg
         match number {
             _ if matches!(kind, StepKind::Transfer | StepKind::Wake) => Text::of(&[]),
             nr::OPENAT | nr::MKDIRAT | nr::RENAMEAT | nr::RENAMEAT2 | nr::LINKAT | nr::UNLINKAT => {
-                whole((first, text(second)))
+                full_path((first, text(second)))
             }
             nr::OPEN | nr::CREAT | nr::TRUNCATE | nr::MKDIR | nr::RENAME | nr::LINK | nr::UNLINK | nr::RMDIR => {
-                whole((HERE, text(first)))
+                full_path((CWD, text(first)))
             }
-            nr::COPY_FILE_RANGE => whole((third, &[])),
-            _ => whole((first, &[])),
+            nr::COPY_FILE_RANGE => full_path((third, &[])),
+            _ => full_path((first, &[])),
         }
     }
 }
@@ -411,8 +411,8 @@ unsafe fn data_of(kind: StepKind, number: usize, arguments: Arguments, result: i
     // SAFETY: each arm takes the arguments as Linux does for `number`, and the caller guarantees their pointers.
     unsafe {
         match (kind, number) {
-            (StepKind::Rename, nr::RENAME | nr::LINK) => whole((HERE, text(second))),
-            (StepKind::Rename, _) => whole((third, text(fourth))),
+            (StepKind::Rename, nr::RENAME | nr::LINK) => full_path((CWD, text(second))),
+            (StepKind::Rename, _) => full_path((third, text(fourth))),
             (StepKind::Write, nr::WRITE | nr::PWRITE64) => {
                 Text::of(&[parts(number, arguments, result.min(HEAD_BYTES as isize)).next().unwrap_or_default()])
             }
@@ -426,13 +426,13 @@ unsafe fn data_of(kind: StepKind, number: usize, arguments: Arguments, result: i
     }
 }
 
-/// What follows the last dot of a path, if that is a short word. Anything else may be drawn anew in each run.
+/// Returns what follows the last dot of a path, if that is a short word. Anything else may be random in each run.
 fn extension(path: &[u8]) -> &[u8] {
     let last = path.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
     if last.len() <= EXTENSION_BYTES_MAX && last.iter().all(u8::is_ascii_lowercase) { last } else { &[] }
 }
 
-fn number_of(extension: &[u8]) -> u64 {
+fn pack(extension: &[u8]) -> u64 {
     extension.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
@@ -441,5 +441,5 @@ pub(super) fn report(kind: StepKind, result: isize, offset: i64, path: &[u8], da
     let (process, thread) = (own().number.get().into(), threads::running().number.get().into());
     let path = &path[path.len().saturating_sub(PATH_BYTES_MAX)..];
     let numbers = [kind as i64, process, thread, threads::now_ns() as i64, result as i64, offset, path.len() as i64];
-    Message::Step(data).send_behind(&Text::of(&[numbers.map(i64::to_ne_bytes).as_flattened(), path]));
+    Message::Step(data).send_with_prefix(&Text::of(&[numbers.map(i64::to_ne_bytes).as_flattened(), path]));
 }

@@ -1,4 +1,4 @@
-//! The call in which each thread of a life is blocked.
+//! Tracks the call in which each thread of a host is blocked.
 
 use crate::{
     abi::nr,
@@ -7,12 +7,12 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// Further blocked threads are not told.
+/// Blocked threads beyond this number are not reported.
 const WAITS_MAX: usize = 256;
 
 #[repr(C)]
 pub(super) struct Waits {
-    /// All are at lower places.
+    /// All slots from this index on are unused.
     used: TurnCell<usize>,
     all: [TurnCell<Wait>; WAITS_MAX],
 }
@@ -20,7 +20,7 @@ pub(super) struct Waits {
 #[derive(Clone, Copy, Default)]
 #[repr(C)]
 struct Wait {
-    /// 0: the place is free.
+    /// 0 if the slot is free.
     thread: i32,
     process: i32,
     call: u32,
@@ -34,13 +34,13 @@ impl Waits {
             return;
         }
         let free = self.all.iter().position(|it| it.get().thread == 0);
-        let Some(place) = free.or_else(|| self.all.iter().position(|it| !it.get().is_alive(life()))) else { return };
+        let Some(slot) = free.or_else(|| self.all.iter().position(|it| !it.get().is_alive(life()))) else { return };
         let (thread, process, since_ns) = (threads::running().number.get(), own().number.get(), threads::now_ns());
         let is_on_socket = matches!(call, nr::READ | nr::READV | nr::RECVFROM | nr::RECVMSG)
             || matches!(call, nr::WRITE | nr::WRITEV | nr::SENDTO | nr::SENDMSG);
         let socket = if is_on_socket { socket } else { 0 };
-        self.all[place].set(Wait { thread, process, call: call as u32, socket, since_ns });
-        self.used.change(|used| used.max(place + 1));
+        self.all[slot].set(Wait { thread, process, call: call as u32, socket, since_ns });
+        self.used.change(|used| used.max(slot + 1));
     }
 
     pub(super) fn leave(&self) {

@@ -17,7 +17,7 @@ use crate::raw::Arguments;
 /// A `siginfo_t`.
 pub(crate) type Info = [i32; 32];
 
-/// A `stack_t`: place, flags and size.
+/// A `stack_t`: address, flags and size.
 pub(crate) type SignalStack = [usize; 3];
 
 /// An interrupted thread: a `ucontext_t` with its `siginfo_t` and vector registers, laid out as the kernel does for a signal.
@@ -49,7 +49,7 @@ impl Frame {
         self.write(REGISTERS_AT + 8 * register, value);
     }
 
-    /// Where the thread goes on.
+    /// Returns the instruction address at which the thread resumes.
     pub(crate) fn place(self) -> usize {
         self.get(PLACE)
     }
@@ -66,7 +66,7 @@ impl Frame {
         self.set(STACK, stack);
     }
 
-    /// The system call that it has just made.
+    /// Returns the number and arguments of the system call that the thread has just made.
     pub(crate) fn call(self) -> (usize, Arguments) {
         (self.get(NUMBER), ARGUMENTS.map(|register| self.get(register)))
     }
@@ -75,7 +75,7 @@ impl Frame {
         self.set(RESULT, result as usize);
     }
 
-    /// It makes that call once more.
+    /// Makes the thread repeat that call.
     pub(crate) fn repeat_call(self) {
         self.set(PLACE, self.place() - CALL.len());
     }
@@ -100,18 +100,18 @@ impl Frame {
         self.write(INFO_AT, info);
     }
 
-    /// The signals that are blocked once it goes on.
+    /// Returns the signals that are blocked once the thread resumes.
     pub(crate) fn mask(self) -> u64 {
         self.read(MASK_AT)
     }
 
-    /// What is in force once it goes on.
+    /// Sets the real signal mask and signal stack that apply once the thread resumes.
     pub(crate) fn set_signals(self, mask: u64, stack: SignalStack) {
         self.write(MASK_AT, mask);
         self.write(16, stack);
     }
 
-    /// A stack that is free below it.
+    /// Returns the top of a free stack below the frame.
     pub(crate) fn below(self) -> usize {
         (self.0 - 256) & !15
     }

@@ -1,8 +1,8 @@
-//! Calls that Go makes all the time come without a trap.
+//! A fast path without a trap, for the system calls that Go makes all the time.
 //!
 //! Where `mov eax, NUMBER; syscall` has been trapped often, the `mov` becomes a jump to a *stub*, which leads here. The
 //! `syscall` stays for whoever jumps to it. The program sees what it would have seen after a trap: only `rcx` and `r11`
-//! are lost, and its signals are handled behind the call.
+//! are lost, and its signals are handled after the call.
 
 use core::arch::naked_asm;
 
@@ -16,13 +16,13 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// None of them needs the registers of its thread.
+/// The calls that can take the fast path. None of them needs the registers of its thread.
 const CALLS: [usize; 5] = [nr::FUTEX, nr::NANOSLEEP, nr::EPOLL_PWAIT, nr::EPOLL_WAIT, nr::SCHED_YIELD];
 
-/// Of so many traps one is changed, so it is mostly a frequent one.
-const TRAPS: u32 = 61;
+/// One trap in this many has its call site patched, so that mostly frequent sites are.
+const PATCH_EVERY: u32 = 61;
 
-/// Below where programs are linked to, so that no other mapping moves. A jump from a shared library does not reach it.
+/// The stubs' address. It is below where programs are linked, so no other mapping moves. Shared libraries cannot jump so far.
 const STUBS: usize = 0x10_0000;
 const STUBS_BYTES: usize = 4_096;
 const STUB_BYTES: usize = 32;
@@ -30,7 +30,7 @@ const JUMP_BYTES: usize = 5;
 
 static TRAPPED: TurnCell<u32> = TurnCell::new(0);
 static USED_BYTES: TurnCell<usize> = TurnCell::new(0);
-/// That of the running thread in the library.
+/// The running thread's stack in the library.
 static STACK: TurnCell<usize> = TurnCell::new(0);
 static VECTOR_PARTS: TurnCell<u32> = TurnCell::new(0);
 static VECTOR_BYTES: TurnCell<usize> = TurnCell::new(0);
@@ -42,35 +42,35 @@ struct Registers {
     /// The call's number, and then its result.
     number: usize,
     flags: usize,
-    /// Where the program goes on.
+    /// The address at which the program resumes.
     place: usize,
     /// Where `enter` jumps to.
     next: usize,
 }
 
-/// Another thread runs, which has this stack in the library.
+/// Sets the library stack of the thread that runs next.
 pub(crate) fn use_stack(top: usize) {
     STACK.set(top);
 }
 
-/// The filter has caught a call.
+/// Called when the filter has trapped a call. Now and then patches its site.
 pub(crate) fn was_trapped(frame: Frame) {
     let (number, _) = frame.call();
     let is_near = (STUBS + STUBS_BYTES..1 << 31).contains(&frame.place());
     if is_near
         && CALLS.contains(&number)
-        && TRAPPED.change(|count| (count + 1) % TRAPS) == TRAPS - 1
+        && TRAPPED.change(|count| (count + 1) % PATCH_EVERY) == PATCH_EVERY - 1
         && let Some((parts, bytes)) = frame.extended_vectors()
     {
         VECTOR_PARTS.set(parts);
         VECTOR_BYTES.set(bytes);
         use_stack(threads::running().library_stack.get());
-        lay(number, frame.place());
+        patch_site(number, frame.place());
     }
 }
 
-/// Changes the call that ends at `behind`, if it has the usual form and the machine allows that.
-fn lay(number: usize, behind: usize) {
+/// Patches the call that ends at `call_end`, if it has the usual form and the machine allows that.
+fn patch_site(number: usize, call_end: usize) {
     const MOVE_TO_EAX: u8 = 0xb8;
     const MOVE_TO_ECX: u8 = 0xb9;
     const JUMP: u8 = 0xe9;
@@ -79,16 +79,16 @@ fn lay(number: usize, behind: usize) {
         let [a, b, c, d] = (word as u32).to_le_bytes();
         [operation, a, b, c, d]
     };
-    let (site, load) = (behind - CALL.len() - JUMP_BYTES, with_word(MOVE_TO_EAX, number));
+    let (site, load) = (call_end - CALL.len() - JUMP_BYTES, with_word(MOVE_TO_EAX, number));
     // SAFETY: the bytes are on the page of an instruction that has just run.
-    if site / 4_096 != (behind - 1) / 4_096 || unsafe { *(site as *const [u8; JUMP_BYTES]) } != load {
+    if site / 4_096 != (call_end - 1) / 4_096 || unsafe { *(site as *const [u8; JUMP_BYTES]) } != load {
         return;
     }
     let Some(stub) = new_stub() else { return };
     let entry = (enter as *const () as usize).to_le_bytes();
-    let mut bytes = load.into_iter().chain(with_word(MOVE_TO_ECX, behind)).chain(JUMP_THROUGH_NEXT_WORD).chain(entry);
+    let mut bytes = load.into_iter().chain(with_word(MOVE_TO_ECX, call_end)).chain(JUMP_THROUGH_NEXT_WORD).chain(entry);
     let code: [u8; STUB_BYTES] = core::array::from_fn(|_| bytes.next().unwrap_or(0));
-    // Written in this way, pages keep their rights, and a file that is mapped does not change.
+    // Writing through `/proc/self/mem` keeps the pages' protection, and does not change a mapped file.
     let memory = system::open(c"/proc/self/mem", abi::O_WRONLY, 0) as i32;
     let write = |place: usize, code: &[u8]| system::seek(memory, place as i64, 0) > 0 && raw::write(memory, code) > 0;
     if write(stub, &code) {
@@ -107,8 +107,8 @@ fn new_stub() -> Option<usize> {
     (USED_BYTES.get() < STUBS_BYTES).then(|| STUBS + USED_BYTES.change(|bytes| bytes + STUB_BYTES))
 }
 
-/// Where stubs lead, with the place behind the call in `rcx`. Other threads may run before it goes on there, so it keeps
-/// all vector registers.
+/// The target of all stubs, with the address after the call in `rcx`. Other threads may run before the thread resumes there,
+/// so this saves all vector registers.
 #[unsafe(naked)]
 unsafe extern "C" fn enter() {
     naked_asm!(
@@ -140,17 +140,17 @@ extern "C" fn answer(saved: &mut Registers) {
     saved.next = if calls::has_handlers_to_run() { for_handlers as *const () as usize } else { saved.place };
 }
 
-/// Leads to the trap, which has the frame that handlers of signals need.
+/// Causes a trap, which creates the frame that signal handlers need.
 #[unsafe(naked)]
 unsafe extern "C" fn for_handlers() {
     naked_asm!("ud2")
 }
 
-/// If a thread has come to the trap only for its handlers, it is back at its call.
+/// If the trap comes from `for_handlers`, moves the thread back to its call site, and returns `true`.
 pub(crate) fn returns(frame: Frame) -> bool {
-    let is_it = frame.place() == for_handlers as *const () as usize;
-    if is_it {
+    let is_for_handlers = frame.place() == for_handlers as *const () as usize;
+    if is_for_handlers {
         frame.set(PLACE, frame.get(RCX));
     }
-    is_it
+    is_for_handlers
 }

@@ -1,4 +1,4 @@
-//! x86-64.
+//! The processor-specific code for x86-64.
 
 use core::arch::{asm, naked_asm};
 
@@ -7,10 +7,10 @@ use crate::{abi::nr, raw, raw::Arguments, turn_cell::TurnCell};
 
 /// `syscall`
 pub(crate) const CALL: [u8; 2] = [0x0f, 0x05];
-/// An instruction of the same length that the processor refuses and no compiler writes.
+/// An illegal instruction of the same length, which no compiler emits.
 pub(crate) const REFUSED_CALL: [u8; 2] = [0x0f, 0x04];
 
-/// What a function may use below its stack pointer.
+/// The bytes that a function may use below its stack pointer.
 pub(crate) const RED_ZONE: usize = 128;
 /// `e_machine`
 pub(crate) const MACHINE: u16 = 62;
@@ -19,9 +19,10 @@ pub(crate) const MACHINE: u16 = 62;
 pub(crate) const RELATIVE: usize = 8;
 /// The name and version under which programs look for the clock in a vDSO.
 pub(crate) const CLOCK_SYMBOL: [&[u8]; 2] = [b"__vdso_clock_gettime", b"LINUX_2.6"];
-/// Which arguments of `clone` are the child's word and its thread pointer.
+/// The indices of `clone`'s arguments `child_tid` and `tls`.
 pub(crate) const CLONE_WORD_AND_POINTER: [usize; 2] = [3, 4];
 
+/// Offsets in a signal frame, and then the indices of registers in it.
 pub(super) const REGISTERS_AT: isize = 40;
 pub(super) const MASK_AT: isize = 296;
 pub(super) const INFO_AT: isize = 304;
@@ -41,9 +42,9 @@ const FLAGS: isize = 17;
 const VECTORS: isize = 23;
 const FRAME_BYTES: usize = 432;
 
-const STEPPING: usize = 0x100;
-const BACKWARDS: usize = 0x400;
-const RESUMING: usize = 0x1_0000;
+const TRAP_FLAG: usize = 0x100;
+const DIRECTION_FLAG: usize = 0x400;
+const RESUME_FLAG: usize = 0x1_0000;
 
 // The library runs before any C library is loaded, and in programs that have none.
 #[cfg(preload)]
@@ -77,10 +78,10 @@ unsafe extern "C" fn dacapo_start() -> ! {
     )
 }
 
-/// Where this copy of the library is.
+/// Returns the base address of this copy of the library.
 pub(crate) fn library() -> usize {
     let place;
-    // SAFETY: it only works out the address of a symbol that the linker defines.
+    // SAFETY: it only computes the address of a symbol that the linker defines.
     unsafe { asm!("lea {}, [rip + __ehdr_start]", out(reg) place, options(pure, nomem, nostack)) };
     place
 }
@@ -97,14 +98,14 @@ pub(crate) unsafe extern "C" fn trapped_call() {
     naked_asm!(".byte 0x0f, 0x04", "ret")
 }
 
-/// Code has been written here.
+/// Flushes the instruction cache after code was written, which x86-64 does not need.
 pub(crate) const fn has_written_code(_: usize) {}
 
 /// # Safety
 /// `routine` is one of the two above, or a copy. The arguments are right for the call.
 pub(crate) unsafe fn call_through(routine: usize, number: usize, arguments: Arguments) -> isize {
     let result;
-    // SAFETY: the routine changes only the registers that `syscall` does, and the caller answers for the call.
+    // SAFETY: the routine changes only the registers that `syscall` does, and the caller guarantees the call's arguments.
     unsafe {
         asm!(
             "call r11",
@@ -117,8 +118,8 @@ pub(crate) unsafe fn call_through(routine: usize, number: usize, arguments: Argu
     result
 }
 
-/// Saves what a function must keep on this stack, and that stack at `save`. Goes on where another thread has done so, at
-/// `to`; or calls `first` there.
+/// Switches threads. Pushes the callee-saved registers, and stores the stack pointer at `save`. Then moves to the stack `to`,
+/// and resumes the thread that was saved there, or calls `first` if it is given.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn switch(save: *mut usize, to: usize, first: Option<extern "C" fn() -> !>) {
     naked_asm!(
@@ -137,7 +138,7 @@ pub(crate) unsafe extern "C" fn call_on(argument: usize, function: extern "C" fn
     naked_asm!("push rbp; mov rbp, rsp; mov rsp, rdx; call rsi; leave; ret")
 }
 
-/// Calls `function` with `argument`. Before that it pushes what a function must keep, and stores the stack pointer at `save`.
+/// Calls `function` with `argument`. It first pushes the callee-saved registers, and stores the stack pointer at `save`.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn call_saved(
     argument: usize,
@@ -156,18 +157,18 @@ pub(super) unsafe extern "C" fn return_to_saved() {
     naked_asm!("pop rcx; pop r15; pop r14; pop r13; pop r12; pop rbx; pop rbp; ret")
 }
 
-/// Begins a program as the kernel does.
+/// Jumps to a program's entry address, as the kernel does.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn enter(place: usize, stack: *mut usize) -> ! {
     naked_asm!("mov rsp, rsi; xor edx, edx; xor ebp, ebp; jmp rdi")
 }
 
-/// Whether the kernel lets programs read and write the thread pointer by themselves.
-static HAS_INSTRUCTIONS: TurnCell<bool> = TurnCell::new(false);
+/// Whether the kernel lets programs read and write the thread pointer without a system call.
+static HAS_FSGSBASE: TurnCell<bool> = TurnCell::new(false);
 
-/// Takes `AT_HWCAP2`.
-pub(crate) fn has_abilities(more: usize) {
-    HAS_INSTRUCTIONS.set(more & 2 != 0);
+/// Stores what the processor can do, from the value of `AT_HWCAP2`.
+pub(crate) fn has_abilities(hwcap2: usize) {
+    HAS_FSGSBASE.set(hwcap2 & 2 != 0);
 }
 
 pub(crate) fn thread_pointer() -> usize {
@@ -175,7 +176,7 @@ pub(crate) fn thread_pointer() -> usize {
     let mut pointer = 0_usize;
     // SAFETY: the instruction is used only where the kernel allows it, and the call writes the local `pointer`.
     unsafe {
-        if HAS_INSTRUCTIONS.get() {
+        if HAS_FSGSBASE.get() {
             asm!("rdfsbase {}", out(reg) pointer, options(nostack));
         } else {
             raw::call(nr::ARCH_PRCTL, [GET, &raw mut pointer as usize, 0, 0, 0, 0]);
@@ -190,7 +191,7 @@ pub(crate) unsafe fn set_thread_pointer(pointer: usize) {
     const SET: usize = 0x1002;
     // SAFETY: the instruction is used only where the kernel allows it. The library itself has no thread-local state.
     unsafe {
-        if HAS_INSTRUCTIONS.get() {
+        if HAS_FSGSBASE.get() {
             asm!("wrfsbase {}", in(reg) pointer, options(nostack));
         } else {
             raw::call(nr::ARCH_PRCTL, [SET, pointer, 0, 0, 0, 0]);
@@ -198,37 +199,37 @@ pub(crate) unsafe fn set_thread_pointer(pointer: usize) {
     }
 }
 
-/// From here on, reading the processor's counter of time faults.
+/// Makes `rdtsc` fault from here on, so that it can be emulated.
 pub(crate) fn guard_counter() {
     const SET_COUNTER: usize = 26;
     // SAFETY: this `prctl` takes numbers.
     unsafe { raw::call(nr::PRCTL, [SET_COUNTER, 2, 0, 0, 0, 0]) };
 }
 
-/// Whether `cpuid` is answered by the processor, or faults. Only some processors can do the latter.
-fn allow_question(is_allowed: bool) {
+/// Sets whether `cpuid` runs, or faults. Only some processors can make it fault.
+fn allow_cpuid(is_allowed: bool) {
     const SET: usize = 0x1012;
     // SAFETY: this `arch_prctl` takes numbers.
     unsafe { raw::call(nr::ARCH_PRCTL, [SET, usize::from(is_allowed), 0, 0, 0, 0]) };
 }
 
-/// Until the next `exec`, the program is not told of the processor's random numbers, if the processor allows that.
+/// Hides the instructions for random numbers from `cpuid` until the next `exec`, if the processor allows that.
 pub(crate) fn hide_random_numbers() {
-    allow_question(false);
+    allow_cpuid(false);
 }
 
-/// The answer of `cpuid`, without `RDRAND`, `RDSEED`, and the number of the core.
-fn answer_question(leaf: u32, part: u32) -> [u32; 4] {
-    allow_question(true);
+/// Runs `cpuid`, and removes `RDRAND`, `RDSEED` and the number of the core from its result.
+fn emulate_cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
+    allow_cpuid(true);
     #[allow(unused_unsafe, reason = "newer compilers know that it is safe")]
     // SAFETY: every processor of this family has the instruction.
-    let answer = unsafe { core::arch::x86_64::__cpuid_count(leaf, part) };
-    allow_question(false);
-    without_chance(leaf, part, [answer.eax, answer.ebx, answer.ecx, answer.edx])
+    let answer = unsafe { core::arch::x86_64::__cpuid_count(leaf, subleaf) };
+    allow_cpuid(false);
+    make_deterministic(leaf, subleaf, [answer.eax, answer.ebx, answer.ecx, answer.edx])
 }
 
-const fn without_chance(leaf: u32, part: u32, [eax, ebx, ecx, edx]: [u32; 4]) -> [u32; 4] {
-    match (leaf, part) {
+const fn make_deterministic(leaf: u32, subleaf: u32, [eax, ebx, ecx, edx]: [u32; 4]) -> [u32; 4] {
+    match (leaf, subleaf) {
         (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !(1 << 30), edx],
         (7, 0) => [eax, ebx & !(1 << 18), ecx, edx],
         (0xb | 0x1f, _) => [eax, ebx, ecx, 0],
@@ -237,7 +238,7 @@ const fn without_chance(leaf: u32, part: u32, [eax, ebx, ecx, edx]: [u32; 4]) ->
 }
 
 impl Frame {
-    /// The parts and the size of its vector registers, if `xsave` has written them.
+    /// Returns the `xsave` feature mask and the size of the saved vector registers, if `xsave` has written them.
     pub(super) fn extended_vectors(self) -> Option<(u32, usize)> {
         Some(self.vector_bytes()).filter(|bytes| *bytes > 512).map(|bytes| (Self(self.get(VECTORS)).read(472), bytes))
     }
@@ -252,11 +253,11 @@ impl Frame {
     }
 
     /// # Safety
-    /// Below `top` is room for it that nothing else uses.
+    /// Below `top` is space for a copy of the frame, which nothing else uses.
     pub(crate) unsafe fn copied_below(self, top: usize) -> Self {
         let vectors = (top - self.vector_bytes()) & !63;
         let copy = Self(vectors - FRAME_BYTES);
-        // SAFETY: the caller guarantees the room, and `at` the two parts that are read.
+        // SAFETY: the caller guarantees the space, and `at` the two parts that are read.
         unsafe {
             (vectors as *mut u8).copy_from_nonoverlapping(self.get(VECTORS) as *const u8, self.vector_bytes());
             (copy.0 as *mut u8).copy_from_nonoverlapping(self.0 as *const u8, FRAME_BYTES);
@@ -265,7 +266,7 @@ impl Frame {
         copy
     }
 
-    /// It goes on in a signal's handler, which gets `saved` and returns through `restorer`.
+    /// Makes the thread resume in a signal handler, which gets `saved` and returns through `restorer`.
     pub(crate) fn enter_handler(self, saved: Self, signal: i32, handler: usize, restorer: Option<usize>) {
         saved.write(-8, restorer.unwrap_or(0));
         self.set(STACK, saved.0 - 8);
@@ -274,13 +275,13 @@ impl Frame {
         self.set(RSI, saved.0 + INFO_AT as usize);
         self.set(RDX, saved.0);
         self.set(RAX, 0);
-        self.set(FLAGS, self.get(FLAGS) & !(BACKWARDS | STEPPING));
+        self.set(FLAGS, self.get(FLAGS) & !(DIRECTION_FLAG | TRAP_FLAG));
     }
 
-    /// It has called `rt_sigreturn`, and becomes what was saved for the handler. Returns that.
+    /// Handles `rt_sigreturn`: restores the registers from the frame that was saved for the handler, and returns that frame.
     ///
     /// # Safety
-    /// Its stack is where `enter_handler` has left it.
+    /// The thread's stack pointer is where `enter_handler` has left it.
     pub(crate) unsafe fn leave_handler(self) -> Self {
         let saved = Self(self.stack());
         (0..=FLAGS).for_each(|register| self.set(register, saved.get(register)));
@@ -290,7 +291,7 @@ impl Frame {
         saved
     }
 
-    /// The thread goes on as this says.
+    /// Resumes the thread with the registers of this frame.
     ///
     /// # Safety
     /// Nothing on the present stack is used again.
@@ -301,24 +302,24 @@ impl Frame {
         }
     }
 
-    /// Whether it is stopped after each instruction.
+    /// Whether the thread is single-stepped.
     pub(crate) fn is_stepping(self) -> bool {
-        self.get(FLAGS) & STEPPING != 0
+        self.get(FLAGS) & TRAP_FLAG != 0
     }
 
     pub(crate) fn set_stepping(self, is_on: bool) {
-        self.set(FLAGS, self.get(FLAGS) & !STEPPING | if is_on { STEPPING } else { 0 });
+        self.set(FLAGS, self.get(FLAGS) & !TRAP_FLAG | if is_on { TRAP_FLAG } else { 0 });
     }
 
-    /// All registers that a loop could count in.
+    /// Returns all registers in which a loop could count.
     pub(crate) fn registers(self) -> impl Iterator<Item = usize> {
         let vectors = (0..32).map(move |n| Self(self.get(VECTORS)).read(160 + 8 * n));
-        (0..FLAGS).map(move |register| self.get(register)).chain([self.get(FLAGS) & !RESUMING]).chain(vectors)
+        (0..FLAGS).map(move |register| self.get(register)).chain([self.get(FLAGS) & !RESUME_FLAG]).chain(vectors)
     }
 
-    /// If it has faulted at `rdtsc`, `rdtscp` or `cpuid`, it gets its answer, and is behind that instruction.
+    /// If the thread has faulted at `rdtsc`, `rdtscp` or `cpuid`, emulates and skips that instruction, and returns `true`.
     pub(crate) fn asks_processor(self, now: impl FnOnce() -> u64) -> bool {
-        /// Not a missing page: the processor has fetched the instruction, and refused it.
+        /// The `si_code` of a protection fault: the processor has fetched the instruction, and refused it.
         const PROTECTION: i32 = 0x80;
         let code = Self(self.place());
         if self.info()[2] != PROTECTION || self.place() >> 47 != 0 || code.read::<u8>(0) != 0x0f {
@@ -326,7 +327,7 @@ impl Frame {
         }
         match code.read::<u8>(1) {
             0xa2 => {
-                let answer = answer_question(self.get(RAX) as u32, self.get(RCX) as u32);
+                let answer = emulate_cpuid(self.get(RAX) as u32, self.get(RCX) as u32);
                 [RAX, RBX, RCX, RDX]
                     .into_iter()
                     .zip(answer)
@@ -348,7 +349,7 @@ impl Frame {
     }
 }
 
-/// The length of the instruction with which `code` begins; none if it is cut off.
+/// Returns the length of the instruction with which `code` begins, or `None` if it is cut off.
 pub(crate) fn instruction_length(code: &[u8]) -> Option<usize> {
     let is_prefix =
         |byte: &&u8| matches!(byte, 0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf0 | 0xf2 | 0xf3);
@@ -364,7 +365,7 @@ pub(crate) fn instruction_length(code: &[u8]) -> Option<usize> {
         [0x62, more, ..] => (more & 7, 4),
         _ => (0, 0),
     };
-    let (has_operand, constant) = match (map, *rest.get(at)?) {
+    let (has_modrm, immediate_bytes) = match (map, *rest.get(at)?) {
         (0, operation @ ..=0x3f) => [(true, 0), (true, 0), (false, [1, word][usize::from(operation & 1)]), (false, 0)]
             [usize::from(operation & 7) / 2],
         (0, 0xf6 | 0xf7) if rest.get(1)? >> 3 & 7 > 1 => (true, 0),
@@ -383,11 +384,11 @@ pub(crate) fn instruction_length(code: &[u8]) -> Option<usize> {
         | (1, 0x04..=0x0b | 0x30..=0x37 | 0x77 | 0xa0..=0xa2 | 0xa8..=0xaa | 0xc8..=0xcf) => (false, 0),
         _ => (true, 0),
     };
-    let operand = if has_operand { operand_length(&rest[at + 1..])? } else { 0 };
-    Some(prefixes.len() + at + 1 + operand + constant)
+    let operand = if has_modrm { operand_length(&rest[at + 1..])? } else { 0 };
+    Some(prefixes.len() + at + 1 + operand + immediate_bytes)
 }
 
-/// Of a ModR/M byte, with its index byte and displacement.
+/// Returns the length of a ModR/M byte, with its index byte and displacement.
 fn operand_length(code: &[u8]) -> Option<usize> {
     let (mode, register) = (code.first()? >> 6, code[0] & 7);
     let has_index = mode != 3 && register == 4;
@@ -409,7 +410,7 @@ mod tests {
             frame.set(PLACE, code.as_ptr() as usize);
             frame.set(RAX, leaf);
             let is_answered = frame.asks_processor(|| 0);
-            allow_question(true);
+            allow_cpuid(true);
             assert!(is_answered && frame.place() == code.as_ptr_range().end as usize);
             assert!(frame.get(register) != 0 && frame.get(register) & hidden == 0, "{leaf}");
         }

@@ -1,6 +1,6 @@
-//! What a program wants done with signals: actions, masks, and stacks for handlers.
+//! A program's signal settings: actions, masks, and alternate stacks for handlers.
 
-use super::{STOPS, UNBLOCKABLE, bit, each};
+use super::{STOPS, UNBLOCKABLE, bit, signals_in};
 use crate::{
     abi::{self, errno},
     life::own,
@@ -46,7 +46,7 @@ static ACTIONS: [TurnCell<Action>; 64] = [const { TurnCell::new(Action::DEFAULT)
 
 pub(super) fn effect(signal: i32) -> Effect {
     match usual_effect(signal) {
-        Effect::End | Effect::Stop if runtime::spares_from(signal) => Effect::Nothing,
+        Effect::End | Effect::Stop if runtime::is_immune_to(signal) => Effect::Nothing,
         effect => effect,
     }
 }
@@ -73,9 +73,9 @@ pub(super) fn set(signal: i32, action: Action) {
     }
 }
 
-/// A new program ignores what the former did.
+/// Restores the ignored signals after an `exec`: the new program ignores what the previous one did.
 pub(crate) fn inherit() {
-    each(own().ignored.get()).for_each(|signal| ACTIONS[signal as usize - 1].set(Action::IGNORE));
+    signals_in(own().ignored.get()).for_each(|signal| ACTIONS[signal as usize - 1].set(Action::IGNORE));
 }
 
 /// `rt_sigaction`
@@ -88,14 +88,14 @@ pub unsafe fn action([signal, new, old, ..]: Arguments) -> isize {
     if !(1..=64).contains(&signal) || new != 0 && bit(signal) & UNBLOCKABLE != 0 {
         return failed(errno::EINVAL);
     }
-    let before = ACTIONS[signal as usize - 1].get();
+    let previous = ACTIONS[signal as usize - 1].get();
     // SAFETY: the caller guarantees an `Action` or null at both, and the borrow of `new` ends before that of `old`.
     unsafe {
         if let Some(new) = (new as *const Action).as_ref() {
             set(signal, *new);
         }
         if let Some(old) = (old as *mut Action).as_mut() {
-            *old = before;
+            *old = previous;
         }
     }
     0
@@ -111,30 +111,30 @@ pub(super) fn set_mask(thread: &Thread, mask: u64) {
 /// `new` is null or points to a signal set, and `old` is null or points to a writable one.
 pub(crate) unsafe fn mask([how, new, old, ..]: Arguments) -> isize {
     let thread = threads::running();
-    let before = thread.mask.get();
+    let previous = thread.mask.get();
     // SAFETY: the caller guarantees eight bytes at each that is not null.
     unsafe {
         if new != 0 {
             let new = (new as *const u64).read_unaligned();
-            let Some(mask) = [before | new, before & !new, new].get(how as u32 as usize).copied() else {
+            let Some(mask) = [previous | new, previous & !new, new].get(how as u32 as usize).copied() else {
                 return failed(errno::EINVAL);
             };
             set_mask(thread, mask);
         }
         if old != 0 {
-            (old as *mut u64).write_unaligned(before);
+            (old as *mut u64).write_unaligned(previous);
         }
     }
     0
 }
 
-const IS_ON: usize = 1;
-const IS_OFF: usize = 2;
+const SS_ONSTACK: usize = 1;
+const SS_DISABLE: usize = 2;
 
-/// A thread's stack for handlers, as it is told while the thread is at `stack`.
+/// Returns a thread's alternate stack, as `sigaltstack` reports it while the stack pointer is `stack`.
 pub(super) fn signal_stack(thread: &Thread, stack: usize) -> SignalStack {
-    let [place, _, size] = thread.signal_stack.get();
-    [place, if size == 0 { IS_OFF } else { usize::from(stack.wrapping_sub(place) < size) }, size]
+    let [base, _, size] = thread.signal_stack.get();
+    [base, if size == 0 { SS_DISABLE } else { usize::from(stack.wrapping_sub(base) < size) }, size]
 }
 
 /// `sigaltstack`
@@ -143,18 +143,18 @@ pub(super) fn signal_stack(thread: &Thread, stack: usize) -> SignalStack {
 /// `new` is null or points to an aligned `stack_t`, and `old` is null or points to a writable one.
 pub(crate) unsafe fn stack([new, old, ..]: Arguments) -> isize {
     let thread = threads::running();
-    let before =
+    let previous =
         signal_stack(thread, thread.frame.get().map_or(&raw const new as usize, crate::processor::Frame::stack));
     // SAFETY: the caller guarantees a `stack_t` or null at both, and the borrow of `new` ends before that of `old`.
     unsafe {
         match (new as *const SignalStack).as_ref() {
-            Some(_) if before[1] == IS_ON => return failed(errno::EPERM),
-            Some([_, flags, _]) if flags & IS_OFF != 0 => thread.signal_stack.set([0; 3]),
+            Some(_) if previous[1] == SS_ONSTACK => return failed(errno::EPERM),
+            Some([_, flags, _]) if flags & SS_DISABLE != 0 => thread.signal_stack.set([0; 3]),
             Some(new) => thread.signal_stack.set(*new),
             None => {}
         }
         if let Some(old) = (old as *mut SignalStack).as_mut() {
-            *old = before;
+            *old = previous;
         }
     }
     0

@@ -1,5 +1,5 @@
-//! Into a handler and out of it. The program gets the frame that Linux would give it, on its own stack, and the library keeps
-//! nothing meanwhile: a handler may jump away, fork, or change the registers that it returns to.
+//! Enters and leaves signal handlers. The program gets the frame that Linux would give it, on its own stack. The library keeps
+//! no state meanwhile, so a handler may jump away, fork, or change the registers that it returns to.
 
 use super::{
     actions::{self, Action, Effect, effect},
@@ -13,7 +13,7 @@ use crate::{
     threads,
 };
 
-/// The running thread is about to go on from this frame: it enters the handlers of all signals that are due.
+/// Called before the running thread resumes from this frame. Makes it enter the handlers of all pending, unblocked signals.
 pub(crate) fn deliver(frame: Frame) {
     let thread = threads::running();
     while let Some((signal, origin)) = take_one(!thread.mask.get()) {
@@ -30,9 +30,9 @@ pub(crate) fn deliver(frame: Frame) {
     }
 }
 
-/// The processor has refused an instruction of the program.
+/// Handles a fault of the program: enters its handler, or ends the process.
 pub(crate) fn fault(frame: Frame, signal: i32) {
-    /// A fault so near to the stack pointer is taken to be at the end of the stack.
+    /// A fault this near to the stack pointer counts as a stack overflow.
     const NEAR: usize = 256 << 10;
     let info = frame.info();
     match effect(signal) {
@@ -52,11 +52,11 @@ fn enter(frame: Frame, action: Action, info: &Info) {
     let (thread, signal) = (threads::running(), info[0]);
     let stack = actions::signal_stack(thread, frame.stack());
     let top = match stack {
-        [place, 0, size] if action.flags & Action::ON_STACK != 0 => place + size,
+        [base, 0, size] if action.flags & Action::ON_STACK != 0 => base + size,
         _ => frame.stack() - RED_ZONE,
     };
     frame.set_stepping(false);
-    // SAFETY: a program keeps the room below its stack pointer, and its stack for handlers, free for this. If there is none,
+    // SAFETY: a program keeps the space below its stack pointer, and its alternate stack, free for this. If there is none,
     // the copy faults, and `trap` ends the process as Linux would.
     let saved = unsafe { frame.copied_below(top) };
     saved.set_info(*info);
@@ -67,8 +67,8 @@ fn enter(frame: Frame, action: Action, info: &Info) {
         action.handler,
         (action.flags & Action::RESTORER != 0).then_some(action.restorer),
     );
-    let own = if action.flags & Action::NO_DEFER == 0 { bit(signal) } else { 0 };
-    actions::set_mask(thread, thread.mask.get() | action.mask | own);
+    let deferred = if action.flags & Action::NO_DEFER == 0 { bit(signal) } else { 0 };
+    actions::set_mask(thread, thread.mask.get() | action.mask | deferred);
     if action.flags & Action::ONCE != 0 {
         actions::set(signal, Action::DEFAULT);
     }

@@ -1,7 +1,7 @@
-//! Signals. Actions, masks and what is pending are kept here, and the kernel knows none of the program's: so nothing that a
-//! program does can keep the trap away.
+//! Simulated signals. The program's actions, masks and pending signals are stored here, and the kernel knows none of them.
+//! So nothing that a program does can block or replace the library's trap handler.
 //!
-//! A signal for a process is pending in its `Member` until `route` gives it to a thread. The thread stops to wait, and
+//! A signal for a process is pending in its `Member` until `route` gives it to a thread. The thread stops waiting, and
 //! enters the handler as its call returns.
 
 pub(crate) mod actions;
@@ -23,13 +23,13 @@ use crate::{
     threads::{self, Thread},
 };
 
-/// The result of a call that is to be made again once a handler has run. No program sees it.
+/// The result of a call that is to be repeated once a handler has run. No program sees it.
 pub(crate) const RESTART: isize = -512;
 
-/// What no thread can block.
+/// The signals that no thread can block.
 pub(crate) const UNBLOCKABLE: u64 = bit(abi::SIGKILL) | bit(abi::SIGSTOP);
 
-/// Those that stop a process.
+/// The signals that stop a process.
 const STOPS: u64 = 0b1111 << (abi::SIGSTOP - 1);
 
 /// Where a signal comes from. As in a container, those from outside have no sender.
@@ -45,7 +45,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// This process.
+    /// Returns the origin of a signal that this process sends.
     pub(crate) fn own(code: i32) -> Self {
         Self { code, process: own().number.get(), user: own().users.get().user(), value: 0 }
     }
@@ -62,9 +62,9 @@ pub(crate) const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-fn each(set: u64) -> impl Iterator<Item = i32> {
-    let rests = core::iter::successors(Some(set), |rest| Some(rest & rest.wrapping_sub(1)));
-    rests.take_while(|rest| *rest != 0).map(|rest| rest.trailing_zeros() as i32 + 1)
+fn signals_in(set: u64) -> impl Iterator<Item = i32> {
+    let remaining = core::iter::successors(Some(set), |rest| Some(rest & rest.wrapping_sub(1)));
+    remaining.take_while(|rest| *rest != 0).map(|rest| rest.trailing_zeros() as i32 + 1)
 }
 
 /// The result of a call that a signal has interrupted.
@@ -72,7 +72,7 @@ pub(crate) const fn interrupted(restarts: bool) -> isize {
     if restarts { RESTART } else { failed(errno::EINTR) }
 }
 
-/// A process gets a signal at its next turn.
+/// Makes a signal pending for a process, which handles it in its next turn.
 pub(crate) fn post(member: &Member, signal: i32, origin: Origin) {
     if matches!(signal, abi::SIGCONT | abi::SIGKILL) {
         member.is_stopped.set(false);
@@ -83,7 +83,7 @@ pub(crate) fn post(member: &Member, signal: i32, origin: Origin) {
     member.notify(news::OTHER);
 }
 
-/// A process gets a signal from this one.
+/// Sends a signal to a process. If that is this process, routes it to a thread at once.
 pub(crate) fn send(member: &Member, signal: i32, origin: Origin) {
     post(member, signal, origin);
     if core::ptr::eq(member, own()) {
@@ -91,9 +91,9 @@ pub(crate) fn send(member: &Member, signal: i32, origin: Origin) {
     }
 }
 
-/// A thread of this process gets a signal.
+/// Sends a signal to a thread of this process.
 pub(crate) fn direct(thread: &Thread, signal: i32) {
-    if thread.mask.get() & bit(signal) != 0 || act(thread, signal) {
+    if thread.mask.get() & bit(signal) != 0 || apply_effect(thread, signal) {
         thread.pending.change(|pending| pending | bit(signal));
         thread.directed.change(|directed| directed | bit(signal));
         threads::touch();
@@ -108,14 +108,14 @@ pub(crate) fn direct_from(thread: &Thread, signal: i32, origin: Origin) {
     own().origins[signal as usize - 1].set(origin);
 }
 
-/// Gives each signal of the process to a thread that does not block it: to the one that runs, else to the oldest.
+/// Gives each signal of the process to a thread that does not block it: to the running one, or else to the oldest.
 pub(crate) fn route() {
     let member = own();
-    for signal in each(member.pending.get()) {
-        let open = threads::all().filter(|thread| thread.mask.get() & bit(signal) == 0);
-        let Some(thread) = open.min_by_key(|thread| (!thread.is_running(), thread.number.get())) else { continue };
+    for signal in signals_in(member.pending.get()) {
+        let unblocked = threads::all().filter(|thread| thread.mask.get() & bit(signal) == 0);
+        let Some(thread) = unblocked.min_by_key(|thread| (!thread.is_running(), thread.number.get())) else { continue };
         member.pending.change(|pending| pending & !bit(signal));
-        if act(thread, signal) {
+        if apply_effect(thread, signal) {
             thread.pending.change(|pending| pending | bit(signal));
         }
     }
@@ -125,8 +125,8 @@ pub(crate) fn route() {
     }
 }
 
-/// Does what a signal does at once to a thread that does not block it. Returns whether the thread has to take it.
-fn act(thread: &Thread, signal: i32) -> bool {
+/// Applies a signal's immediate effect to a thread that does not block it. Returns whether the thread has to take it.
+fn apply_effect(thread: &Thread, signal: i32) -> bool {
     match effect(signal) {
         Effect::Nothing => return false,
         Effect::End => die(signal),
@@ -135,24 +135,24 @@ fn act(thread: &Thread, signal: i32) -> bool {
     true
 }
 
-/// The process dies of a signal.
+/// Ends the process with a signal.
 pub(crate) fn die(signal: i32) -> ! {
     ends::end(signal)
 }
 
-/// What is pending for a thread, blocked or not.
+/// Returns the signals that are pending for a thread, blocked or not.
 pub(crate) fn pending(thread: &Thread) -> u64 {
     thread.pending.get() | own().pending.get()
 }
 
-/// What it has to take now.
-pub(crate) fn due(thread: &Thread) -> u64 {
+/// Returns the pending signals that a thread does not block.
+pub(crate) fn deliverable(thread: &Thread) -> u64 {
     pending(thread) & !thread.mask.get()
 }
 
-/// Whether a thread has to leave its call for a signal, and if so, whether the call goes on afterwards.
+/// Returns `Some` if a signal interrupts the thread's call. The value says whether the call is restarted afterwards.
 pub(crate) fn interruption(thread: &Thread) -> Option<bool> {
-    each(due(thread)).find_map(|signal| match effect(signal) {
+    signals_in(deliverable(thread)).find_map(|signal| match effect(signal) {
         Effect::Nothing => None,
         Effect::Handler(action) => Some(action.flags & Action::RESTARTS != 0),
         Effect::End | Effect::Stop => Some(true),
@@ -161,38 +161,38 @@ pub(crate) fn interruption(thread: &Thread) -> Option<bool> {
 
 /// Takes the lowest of these signals that is pending for the running thread.
 pub(crate) fn take_one(among: u64) -> Option<(i32, Origin)> {
-    const FOR_THREAD: i32 = -6;
+    const SI_TKILL: i32 = -6;
     let thread = threads::running();
-    let signal = each(pending(thread) & among).next()?;
+    let signal = signals_in(pending(thread) & among).next()?;
     let without = |set| set & !bit(signal);
     if thread.pending.change(without) & bit(signal) == 0 {
         own().pending.change(without);
     }
     signalfd::refresh_all();
     let is_directed = thread.directed.change(without) & bit(signal) != 0;
-    Some((signal, if is_directed { Origin::own(FOR_THREAD) } else { own().origins[signal as usize - 1].get() }))
+    Some((signal, if is_directed { Origin::own(SI_TKILL) } else { own().origins[signal as usize - 1].get() }))
 }
 
 /// `kill`
-pub(crate) fn kill(whom: i32, signal: i32) -> isize {
+pub(crate) fn kill(target: i32, signal: i32) -> isize {
     if !(0..=64).contains(&signal) {
         return failed(errno::EINVAL);
     }
-    let is_meant = |member: &&Member| match whom {
+    let is_target = |member: &&Member| match target {
         0 => member.group.get() == own().group.get(),
         -1 => member.number.get() != 1 && member.number.get() != own().number.get(),
-        ..-1 => member.group.get() == whom.wrapping_neg(),
-        1.. => member.number.get() == whom,
+        ..-1 => member.group.get() == target.wrapping_neg(),
+        1.. => member.number.get() == target,
     };
-    let meant = life().all().filter(is_meant);
-    for member in meant.clone().filter(|member| member.is_alive() && signal != 0) {
+    let targets = life().all().filter(is_target);
+    for member in targets.clone().filter(|member| member.is_alive() && signal != 0) {
         post(member, signal, Origin::own(0));
     }
     route();
-    if meant.count() == 0 { failed(errno::ESRCH) } else { 0 }
+    if targets.count() == 0 { failed(errno::ESRCH) } else { 0 }
 }
 
-/// `tgkill`; `tkill` names no process. The threads of other processes are not known here, but for the first.
+/// `tgkill`, or `tkill` if `process` is `None`. Of another process, only the main thread can be addressed.
 pub(crate) fn kill_thread(process: Option<i32>, thread: i32, signal: i32) -> isize {
     let own_thread = threads::known_as(thread as u64).filter(|_| process.is_none_or(|it| it == own().number.get()));
     match (own_thread, signal) {
@@ -205,7 +205,7 @@ pub(crate) fn kill_thread(process: Option<i32>, thread: i32, signal: i32) -> isi
     0
 }
 
-/// Whoever writes to what nobody reads any more gets `SIGPIPE`.
+/// Sends `SIGPIPE` to the running thread if a write has failed with `EPIPE`. Returns `result`.
 pub(crate) fn after_write(result: isize) -> isize {
     if result == failed(errno::EPIPE) {
         direct(threads::running(), abi::SIGPIPE);

@@ -1,4 +1,4 @@
-//! Waiting for signals, and with another mask.
+//! The calls that wait for signals, or that wait under a temporary signal mask.
 
 use super::{UNBLOCKABLE, actions, take_one};
 use crate::{
@@ -16,7 +16,7 @@ pub fn pause(me: usize) -> isize {
     failed(errno::EINTR)
 }
 
-/// Waits with the signals at `mask` blocked, unless that is null. What interrupts the wait is handled under that mask.
+/// Runs `wait` with the signal mask at `mask`, unless that is null. A signal that interrupts it is handled under that mask.
 ///
 /// # Safety
 /// `mask` is null or points to a signal set, and `wait` is fit for [`fixup::or_efault`].
@@ -50,12 +50,12 @@ pub unsafe fn suspend(me: usize, [mask, ..]: Arguments) -> isize {
 /// `rt_sigtimedwait`
 ///
 /// # Safety
-/// `signals` points to a signal set. `info` is null or points to a writable `siginfo_t`, and `patience` is null or points to
+/// `signals` points to a signal set. `info` is null or points to a writable `siginfo_t`, and `timeout` is null or points to
 /// an aligned `Timespec`.
-pub unsafe fn wait_for(me: usize, [signals, info, patience, ..]: Arguments) -> isize {
+pub unsafe fn wait_for(me: usize, [signals, info, timeout, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees the set, and a `Timespec` or null; both are read at once.
     let (wanted, due_ns) = unsafe {
-        let due_ns = (patience as *const Timespec).as_ref().map(|time| time::after(time.ns()));
+        let due_ns = (timeout as *const Timespec).as_ref().map(|time| time::after(time.ns()));
         ((signals as *const u64).read_unaligned() & !UNBLOCKABLE, due_ns)
     };
     let mut woken = Woken::There;

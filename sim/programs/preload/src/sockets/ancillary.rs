@@ -1,4 +1,4 @@
-//! What travels beside a datagram: its hop limit, its class, and the address at which it has arrived.
+//! The ancillary data (control messages) of a datagram: its hop limit, its traffic class, and the address at which it arrived.
 
 use super::Socket;
 use crate::{
@@ -10,51 +10,51 @@ use crate::{
 const IP: i32 = 0;
 const IPV6: i32 = abi::IPPROTO_IPV6;
 
-/// `struct cmsghdr`
-const HEAD: usize = 16;
+/// The size of `struct cmsghdr`.
+const HEADER: usize = 16;
 
 const MSG_CTRUNC: i32 = 8;
 
-/// A stamp's `families` has the hop limit and the class in these bytes. The supervisor passes them on.
+/// The bit offsets of the hop limit and the class in a stamp's `families`. The supervisor passes them on.
 const HOPS_AT: u32 = 8;
 const CLASS_AT: u32 = 16;
-const HOPS: u32 = 64;
+const DEFAULT_HOPS: u32 = 64;
 
 #[derive(Clone, Copy)]
-enum Fact {
-    Place,
+enum Item {
+    PacketInfo,
     Hops,
     Class,
 }
 
-/// In the order of Linux: the level, the option that asks for it, and its type as a message.
-const ALL: [(i32, i32, i32, Fact); 6] = [
-    (IP, 8, 8, Fact::Place),
-    (IP, 12, 2, Fact::Hops),
-    (IP, 13, 1, Fact::Class),
-    (IPV6, 49, 50, Fact::Place),
-    (IPV6, 51, 52, Fact::Hops),
-    (IPV6, 66, 67, Fact::Class),
+/// In Linux's order: the level, the socket option that requests the item, and the type of its control message.
+const ALL: [(i32, i32, i32, Item); 6] = [
+    (IP, 8, 8, Item::PacketInfo),
+    (IP, 12, 2, Item::Hops),
+    (IP, 13, 1, Item::Class),
+    (IPV6, 49, 50, Item::PacketInfo),
+    (IPV6, 51, 52, Item::Hops),
+    (IPV6, 66, 67, Item::Class),
 ];
 
-/// The switch of an option that asks for one of them.
+/// Returns the bit in a socket's switches for an option that requests one of these items.
 pub(super) fn switch(level: i32, option: i32) -> Option<u32> {
     ALL.iter().position(|(its, asks, ..)| (*its, *asks) == (level, option)).map(|nth| 0x100 << nth)
 }
 
-/// Puts into a stamp what a message that is sent has beside it.
+/// Copies the hop limit and the class from the ancillary data of an outgoing message into its stamp.
 ///
 /// # Safety
 /// `message.control` is null or has `control_len` readable bytes.
 pub(crate) unsafe fn stamp(stamp: &mut Stamp, message: &MsgHdr) -> Result<(), i32> {
-    let (mut hops, mut class) = (HOPS, 0);
+    let (mut hops, mut class) = (DEFAULT_HOPS, 0);
     // SAFETY: the caller guarantees the control data.
     for (level, kind, data) in unsafe { each(message) } {
         let number =
             data.first_chunk().map(|bytes| i32::from_ne_bytes(*bytes)).or(data.first().map(|byte| (*byte).into()));
         let (to, default) = match ALL.iter().find(|(its, _, its_kind, _)| (*its, *its_kind) == (level, kind)) {
-            Some((.., Fact::Hops)) => (&mut hops, HOPS),
-            Some((.., Fact::Class)) => (&mut class, 0),
+            Some((.., Item::Hops)) => (&mut hops, DEFAULT_HOPS),
+            Some((.., Item::Class)) => (&mut class, 0),
             _ => continue,
         };
         *to = match number {
@@ -67,7 +67,7 @@ pub(crate) unsafe fn stamp(stamp: &mut Stamp, message: &MsgHdr) -> Result<(), i3
     Ok(())
 }
 
-/// The level, the type and the data of all that a message has beside it.
+/// Returns the level, the type and the data of each control message.
 ///
 /// # Safety
 /// `message.control` is null or has `control_len` readable bytes, for as long as the message is borrowed.
@@ -80,14 +80,14 @@ pub(crate) unsafe fn each(message: &MsgHdr) -> impl Iterator<Item = (i32, i32, &
     };
     core::iter::from_fn(move || {
         let length = usize::from_ne_bytes(*rest.first_chunk()?);
-        let (head, data) = rest.get(..length)?.split_at_checked(HEAD)?;
+        let (head, data) = rest.get(..length)?.split_at_checked(HEADER)?;
         rest = rest.get(length.next_multiple_of(8)..).unwrap_or_default();
         let word = |nth: usize| i32::from_ne_bytes(head.as_chunks().0[nth]);
         Some((word(2), word(3), data))
     })
 }
 
-/// Writes beside a message that was received what its socket has asked for, and takes that out of the stamp.
+/// Writes the ancillary data that the socket has requested to a received message, and removes it from the stamp.
 ///
 /// # Safety
 /// `message.control` is null or has `control_len` writable bytes.
@@ -96,8 +96,8 @@ pub(crate) unsafe fn write(socket: &Socket, stamp: &mut Stamp, message: &mut Msg
     stamp.families &= 0xff;
     let (address, interface) =
         if is_loopback(stamp.address) { (stamp.address, 1_u32) } else { (super::own_address(), 2) };
-    let (short, long, interface) = (address.to_be_bytes(), as_long(address, stamp.families), interface.to_ne_bytes());
-    let room = if message.control.is_null() {
+    let (v4, v6, interface) = (address.to_be_bytes(), as_long(address, stamp.families), interface.to_ne_bytes());
+    let buffer = if message.control.is_null() {
         &mut []
     } else {
         // SAFETY: the caller guarantees that many bytes.
@@ -105,19 +105,19 @@ pub(crate) unsafe fn write(socket: &Socket, stamp: &mut Stamp, message: &mut Msg
     };
     let mut used = 0;
     for (level, option, kind, fact) in ALL {
-        let is_of_family = (level == IP) == (stamp.families == SHORT) || matches!((level, fact), (IPV6, Fact::Place));
+        let applies = (level == IP) == (stamp.families == SHORT) || matches!((level, fact), (IPV6, Item::PacketInfo));
         let data: &[&[u8]] = match (fact, level) {
-            _ if !is_of_family || !switch(level, option).is_some_and(|switch| socket.has(switch)) => continue,
-            (Fact::Place, IP) => &[&interface, &short, &short],
-            (Fact::Place, _) => &[&long, &interface],
-            (Fact::Hops, _) => &[&hops.to_ne_bytes()],
-            (Fact::Class, IP) => &[&[class as u8]],
-            (Fact::Class, _) => &[&class.to_ne_bytes()],
+            _ if !applies || !switch(level, option).is_some_and(|switch| socket.has(switch)) => continue,
+            (Item::PacketInfo, IP) => &[&interface, &v4, &v4],
+            (Item::PacketInfo, _) => &[&v6, &interface],
+            (Item::Hops, _) => &[&hops.to_ne_bytes()],
+            (Item::Class, IP) => &[&[class as u8]],
+            (Item::Class, _) => &[&class.to_ne_bytes()],
         };
-        let (left, whole) = (&mut room[used..], HEAD + data.iter().map(|part| part.len()).sum::<usize>());
+        let (left, whole) = (&mut buffer[used..], HEADER + data.iter().map(|part| part.len()).sum::<usize>());
         let length = whole.min(left.len());
         message.flags |= if length < whole { MSG_CTRUNC } else { 0 };
-        if length >= HEAD {
+        if length >= HEADER {
             let head = length.to_ne_bytes().into_iter().chain(level.to_ne_bytes()).chain(kind.to_ne_bytes());
             left.iter_mut().zip(head.chain(data.iter().copied().flatten().copied())).for_each(|(to, from)| *to = from);
             used += whole.next_multiple_of(8).min(left.len());

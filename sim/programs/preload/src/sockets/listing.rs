@@ -1,4 +1,4 @@
-//! `/proc/net/tcp` and its kin: the sockets that the processes of a host have open.
+//! Generates `/proc/net/tcp` and the similar tables, which list the open sockets of a host's processes.
 
 use core::{
     fmt,
@@ -20,7 +20,7 @@ const SYN_SENT: u8 = 2;
 const CLOSE: u8 = 7;
 const LISTEN: u8 = 10;
 
-/// Tools look for a socket's inode in `/proc/PID/fd`, which has real ones for Unix sockets. Small numbers would match now and then.
+/// Listed inodes are large because tools look for them in `/proc/PID/fd`, where the real ones of Unix sockets must not match.
 const FIRST_INODE: u64 = 4_000_000_000;
 
 /// Returns whether every host sees its sockets, with their processes.
@@ -28,8 +28,8 @@ pub(crate) fn is_on() -> bool {
     life::current().is_some_and(|life| life.rules().shows_sockets)
 }
 
-/// Takes note of the real socket behind a descriptor, if that is of the simulated network.
-pub(crate) fn note_inode(fd: i32) {
+/// Records the inode of the real socket behind a descriptor, if that is a simulated socket.
+pub(crate) fn record_inode(fd: i32) {
     if is_on()
         && let Some(socket) = socket(fd)
     {
@@ -37,7 +37,7 @@ pub(crate) fn note_inode(fd: i32) {
     }
 }
 
-/// Returns the inode that the tables have for the socket with this real one.
+/// Returns the inode that the tables list for the socket with this real inode.
 pub(crate) fn listed_inode(real: u64) -> Option<u64> {
     if is_on() { sockets().find(|socket| socket.real_inode.get() == real).map(inode_of) } else { None }
 }
@@ -57,16 +57,16 @@ pub(crate) fn write(fd: i32, domain: i32, kind: i32) {
     let (width, remote) = if domain == abi::AF_INET { (13, "rem_address") } else { (37, "remote_address") };
     put!(fd, "  sl  {:width$} {remote:width$} ", "local_address");
     put!(fd, "st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n");
-    let meant = || sockets().filter(move |it| it.domain() == domain as u32 && it.kind.load(Relaxed) == kind as u32);
-    let listeners = meant().filter(|socket| socket.is(State::Listens));
-    let others = meant().filter(|socket| !socket.is(State::Listens));
+    let matching = || sockets().filter(move |it| it.domain() == domain as u32 && it.kind.load(Relaxed) == kind as u32);
+    let listeners = matching().filter(|socket| socket.is(State::Listens));
+    let others = matching().filter(|socket| !socket.is(State::Listens));
     let listed = listeners.chain(others).filter_map(|socket| Some((socket, state(socket)?)));
     let user = life().members[0].users.get().user();
     let rest = if kind == abi::SOCK_STREAM { "1 0000000000000000 100 0 0 10 0" } else { "2 0000000000000000 0" };
-    let nobody = [const { AtomicU32::new(0) }; 2];
+    let no_peer = [const { AtomicU32::new(0) }; 2];
     for (line, (socket, state)) in listed.enumerate() {
         let own = Endpoint(socket, &socket.own);
-        let peer = Endpoint(socket, if matches!(state, LISTEN | CLOSE) { &nobody } else { &socket.peer });
+        let peer = Endpoint(socket, if matches!(state, LISTEN | CLOSE) { &no_peer } else { &socket.peer });
         let inode = inode_of(socket);
         put!(fd, "{line:4}: {own} {peer} {state:02X} 00000000:00000000 00:00000000 00000000 ");
         put!(fd, "{user:5}        0 {inode} {rest}\n");

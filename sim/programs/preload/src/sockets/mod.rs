@@ -1,5 +1,5 @@
-//! TCP. Each socket is one end of a real pair, so that every way to wait for it works. The supervisor has the other
-//! end, and carries the bytes.
+//! Simulates TCP. Each socket is one end of a real socket pair, so every polling call works on it. The supervisor has the other
+//! end, and carries the bytes. It writes the outcome of each connection, the socket's *fate*, to the shared page.
 
 pub(crate) mod ancillary;
 pub(crate) mod listing;
@@ -10,7 +10,7 @@ use core::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 
 pub(crate) use self::table::{SocketId, Sockets, flush};
 use self::{
-    options::{ONLY_LONG, Options, REUSES_ADDRESS, SHARES_PORT},
+    options::{Options, REUSES_ADDRESS, SHARES_PORT, V6_ONLY},
     table::{free_port, install, sockets},
 };
 pub use self::{
@@ -35,21 +35,21 @@ use crate::{
     waiting,
 };
 
-/// Room for what is sent and not yet taken, as on any system.
+/// The default size of a send buffer, as in Linux.
 const SEND_BYTES: i32 = 212_992;
 
 /// `somaxconn`
 const BACKLOG_MAX: u32 = 4_096;
 
-/// What a socket does.
+/// The state of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum State {
-    /// Nothing yet.
+    /// It is neither listening nor connected.
     Fresh = 0,
-    /// For connections.
+    /// It listens for connections.
     Listens,
-    /// Somebody who has not answered yet.
+    /// It is connecting, and the peer has not answered yet.
     Calls,
     /// It has a peer.
     Connected,
@@ -57,26 +57,26 @@ pub enum State {
 
 /// A socket of the simulated network.
 pub struct Socket {
-    /// In this life, from 1; 0: not a socket of ours.
+    /// Its number in this incarnation of the host, from 1; 0 if it is no simulated socket.
     number: AtomicU32,
     state: AtomicU32,
     domain: AtomicU32,
     /// `SOCK_STREAM` or `SOCK_DGRAM`.
     kind: AtomicU32,
     options: TurnCell<Options>,
-    /// Why its call has failed, until the program has heard of it.
+    /// The error of a failed `connect`, until the program has received it.
     error: TurnCell<i32>,
-    /// A call has failed, and the supervisor has closed its end of the pair.
-    is_spent: TurnCell<bool>,
-    /// The connections that were taken from it.
+    /// A `connect` has failed, and the supervisor has closed its end of the pair.
+    needs_new_pair: TurnCell<bool>,
+    /// Counts the connections that were accepted from it.
     accepted: TurnCell<u64>,
     /// The inode of its end of the real pair, by which other processes recognise it.
     real_inode: TurnCell<u64>,
-    /// What was sent on it while calls were observed.
+    /// Counts the bytes that were sent on it while calls were observed.
     pub(crate) sent_bytes: TurnCell<usize>,
     /// The family of its peer's address.
-    speaks: AtomicU32,
-    /// Address and port.
+    peer_family: AtomicU32,
+    /// Its own address and port.
     pub own: [AtomicU32; 2],
     /// Address and port of the other side.
     pub peer: [AtomicU32; 2],
@@ -92,13 +92,13 @@ impl Socket {
         self.number.load(Relaxed)
     }
 
-    /// It is new, and has one file descriptor.
-    fn begin(&self, number: u32, domain: u32) {
-        let zeros = [&self.state, &self.kind, &self.speaks].into_iter().chain(&self.own).chain(&self.peer);
+    /// Resets this slot for a new socket.
+    fn init(&self, number: u32, domain: u32) {
+        let zeros = [&self.state, &self.kind, &self.peer_family].into_iter().chain(&self.own).chain(&self.peer);
         zeros.for_each(|zero| zero.store(0, Relaxed));
         self.options.set(Options::new());
         self.error.set(0);
-        self.is_spent.set(false);
+        self.needs_new_pair.set(false);
         self.accepted.set(0);
         self.sent_bytes.set(0);
         self.number.store(number, Relaxed);
@@ -110,7 +110,7 @@ impl Socket {
         self.state.load(Relaxed) == state as u32
     }
 
-    /// From now on it is in this state.
+    /// Sets its state.
     pub fn set(&self, state: State) {
         self.state.store(state as u32, Relaxed);
     }
@@ -126,19 +126,19 @@ impl Socket {
 
     /// The family of its peer's address.
     pub fn speaks(&self) -> u32 {
-        self.speaks.load(Relaxed)
+        self.peer_family.load(Relaxed)
     }
 
-    /// The addresses by which it is reached.
+    /// Returns the address families by which it can be reached: `SHORT` (IPv4), `LONG` (IPv6), or both.
     pub fn families(&self) -> u32 {
         match self.domain.load(Relaxed) as i32 {
             abi::AF_INET => SHORT,
-            _ if self.has(ONLY_LONG) => LONG,
+            _ if self.has(V6_ONLY) => LONG,
             _ => SHORT | LONG,
         }
     }
 
-    /// It has a port of its own from now on, at the latest.
+    /// Gives the socket a free port unless it has one. Returns whether the port is new.
     pub fn has_port(&self) -> bool {
         let is_new = self.own[1].load(Relaxed) == 0;
         if is_new {
@@ -147,9 +147,9 @@ impl Socket {
         is_new
     }
 
-    /// It talks to this address and port, from one of its own.
+    /// Sets the peer, and gives the socket an address and a port unless it has them. Returns whether the port is new.
     pub fn has_peer(&self, Named { place, families }: Named) -> bool {
-        self.speaks.store(families, Relaxed);
+        self.peer_family.store(families, Relaxed);
         if self.own[0].load(Relaxed) == 0 {
             self.own[0].store(if is_loopback(place[0]) { LOOPBACK } else { own_address() }, Relaxed);
         }
@@ -162,30 +162,30 @@ fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
     threads::shared_page()?.fates.get(socket.number.load(Relaxed) as usize % FDS_MAX)
 }
 
-/// Tells the supervisor; if its ears are full, it has its turn first.
-fn report(me: usize, notice: Told, beside: Option<i32>) {
+/// Sends a message over the control socket. While that is full, the supervisor gets the turn.
+fn report(me: usize, notice: Told, passed_fd: Option<i32>) {
     threads::is_active();
-    while raw::send_with(CONTROL_SOCKET_FD, notice.as_bytes(), beside) == WOULD_WAIT {
+    while raw::send_with(CONTROL_SOCKET_FD, notice.as_bytes(), passed_fd) == WOULD_WAIT {
         threads::let_supervisor_work(me);
     }
 }
 
-/// Tells the supervisor something of a socket.
+/// Sends the supervisor a message about a socket.
 pub fn tell_of(me: usize, fd: i32, what: Tell, [address, port]: [u32; 2], local: [u32; 2], families: u32) {
     let number = socket(fd).map_or(0, |socket| socket.number.load(Relaxed));
     report(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
 }
 
-/// The options that the network obeys have changed.
+/// Tells the supervisor that the options which the network obeys have changed.
 fn report_tuning(me: usize, fd: i32, socket: &Socket) {
     if socket.is(State::Connected) {
-        make_room(fd, socket);
+        set_send_buffer(fd, socket);
     }
     report(me, Told { what: TUNED, socket: socket.number.load(Relaxed), ..Told::default() }, None);
 }
 
-/// Gives the real socket its room for what is sent.
-fn make_room(fd: i32, socket: &Socket) {
+/// Sets the size of the real socket's send buffer.
+fn set_send_buffer(fd: i32, socket: &Socket) {
     let bytes = socket.options.get().send_bytes;
     raw::set_option(fd, abi::SO_SNDBUF, if bytes == 0 { SEND_BYTES } else { bytes });
 }
@@ -200,24 +200,24 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
             waiting::forget(fd as i32);
             fd
         }
-        (abi::AF_INET | abi::AF_INET6, plain @ (abi::SOCK_STREAM | abi::SOCK_DGRAM)) => {
-            let (fd, inner) = match raw::socketpair(kind) {
+        (abi::AF_INET | abi::AF_INET6, base_kind @ (abi::SOCK_STREAM | abi::SOCK_DGRAM)) => {
+            let (fd, other_end) = match raw::socketpair(kind) {
                 Ok(pair) => pair,
                 Err(error) => return failed(error),
             };
             let number = table::next_number();
             let Ok(socket) = install(fd, number, domain as u32) else {
-                raw::close(inner);
+                raw::close(other_end);
                 return failed(errno::EMFILE);
             };
-            socket.kind.store(plain as u32, Relaxed);
+            socket.kind.store(base_kind as u32, Relaxed);
             if let Some(fate) = fate(socket) {
                 fate.store(0, Relaxed);
             }
-            let what = if plain == abi::SOCK_STREAM { Tell::Socket } else { Tell::Datagrams };
+            let what = if base_kind == abi::SOCK_STREAM { Tell::Socket } else { Tell::Datagrams };
             let notice = Told { what: what as u32, socket: number, fd: fd as u32, ..Told::default() };
-            report(me, notice, Some(inner));
-            raw::close(inner);
+            report(me, notice, Some(other_end));
+            raw::close(other_end);
             fd as isize
         }
         (netlink::AF_NETLINK, _) => netlink::open(kind, arguments[2]),
@@ -250,7 +250,7 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
     if socket.own[1].load(Relaxed) != 0 {
         return failed(errno::EINVAL);
     }
-    if port != 0 && (is_lingering(me, socket, port) || sockets().any(|other| takes(other, socket, address, port))) {
+    if port != 0 && (is_lingering(me, socket, port) || sockets().any(|other| clashes(other, socket, address, port))) {
         return failed(errno::EADDRINUSE);
     }
     socket.own[0].store(address, Relaxed);
@@ -261,7 +261,7 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
     0
 }
 
-/// Whether connections keep a socket from this port: open ones, and those in `TIME_WAIT`, also of former lives.
+/// Whether connections keep a socket from this port: open ones, and those in `TIME_WAIT`, also of earlier incarnations.
 fn is_lingering(me: usize, socket: &Socket, port: u32) -> bool {
     let may_matter = linux::rules().is_on && !socket.has_datagrams() && !socket.has(REUSES_ADDRESS | SHARES_PORT);
     fate(socket).filter(|_| may_matter).is_some_and(|fate| {
@@ -271,8 +271,8 @@ fn is_lingering(me: usize, socket: &Socket, port: u32) -> bool {
     })
 }
 
-/// Whether `other` has the place that `socket` wants.
-fn takes(other: &Socket, socket: &Socket, address: u32, port: u32) -> bool {
+/// Whether `other` prevents `socket` from binding to this address and port.
+fn clashes(other: &Socket, socket: &Socket, address: u32, port: u32) -> bool {
     let [other_address, other_port] = other.own.each_ref().map(|part| part.load(Relaxed));
     let both_reuse = other.has(REUSES_ADDRESS) && socket.has(REUSES_ADDRESS);
     let is_open = other.has_datagrams() || other.is(State::Listens) || (other.is(State::Fresh) && !both_reuse);
@@ -284,7 +284,7 @@ fn takes(other: &Socket, socket: &Socket, address: u32, port: u32) -> bool {
         && !(other.has(SHARES_PORT) && socket.has(SHARES_PORT))
 }
 
-/// Whether an address is this host's: the process of all customers has that of each.
+/// Whether an address is this host's. The host that simulates all customers has the addresses of all of them.
 fn is_own(address: u32) -> bool {
     let own = own_address();
     address == own
@@ -305,14 +305,14 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     if socket.has_datagrams() {
         return failed(errno::EOPNOTSUPP);
     }
-    settle(fd, socket);
+    poll_connect(fd, socket);
     if socket.is(State::Calls) || socket.is(State::Connected) {
         return failed(errno::EINVAL);
     }
     socket.has_port();
     let own @ [address, port] = socket.own.each_ref().map(|part| part.load(Relaxed));
     if sockets()
-        .any(|other| !core::ptr::eq(other, socket) && other.is(State::Listens) && takes(other, socket, address, port))
+        .any(|other| !core::ptr::eq(other, socket) && other.is(State::Listens) && clashes(other, socket, address, port))
     {
         return failed(errno::EADDRINUSE);
     }
@@ -329,47 +329,47 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     0
 }
 
-/// Takes note of what became of a call that was under way; the socket has room for what is sent from then on.
-fn settle(fd: i32, socket: &Socket) {
+/// Applies the outcome of a pending `connect`, if there is one. A connected socket gets its full send buffer.
+fn poll_connect(fd: i32, socket: &Socket) {
     match fate(socket).filter(|_| socket.is(State::Calls)).map_or(0, |fate| fate.load(Relaxed)) {
         0 => {}
-        // A reset may have come before the program has looked.
+        // A reset may have arrived before the program has checked.
         fate if fate == CONNECTED || fate == errno::ECONNRESET as u32 => {
             socket.set(State::Connected);
-            make_room(fd, socket);
+            set_send_buffer(fd, socket);
         }
         error => {
             socket.set(State::Fresh);
             socket.error.set(error as i32);
-            socket.is_spent.set(true);
+            socket.needs_new_pair.set(true);
         }
     }
 }
 
-/// Why a call has failed, which is said once.
+/// Returns the error of a failed `connect`, only once.
 fn take_error(fd: i32, socket: &Socket) -> Option<i32> {
-    settle(fd, socket);
-    // The real pair has an error of its own, by which `poll` tells of this one.
+    poll_connect(fd, socket);
+    // The real pair has an error too, which makes `poll` signal this one. Reading it clears it.
     Some(socket.error.replace(0)).filter(|error| *error != 0).inspect(|_| _ = options::real(fd, abi::SO_ERROR))
 }
 
-/// Gives a socket whose call has failed a new pair, under the same file descriptor.
+/// Gives a socket whose `connect` has failed a new pair, under the same file descriptor.
 fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
-    if !socket.is_spent.get() {
+    if !socket.needs_new_pair.get() {
         return Ok(());
     }
-    let (new, inner) = raw::socketpair(abi::SOCK_STREAM | raw::flags(fd) as i32 & abi::NONBLOCK)?;
-    let closes_at_exec = raw::closes_at_exec(fd);
+    let (new, other_end) = raw::socketpair(abi::SOCK_STREAM | raw::flags(fd) as i32 & abi::NONBLOCK)?;
+    let closes_at_exec = raw::is_cloexec(fd);
     crate::files::system::move_to(new, fd);
     if closes_at_exec {
-        raw::close_at_exec(fd);
+        raw::set_cloexec(fd);
     }
-    socket.is_spent.set(false);
-    listing::note_inode(fd);
+    socket.needs_new_pair.set(false);
+    listing::record_inode(fd);
     let notice =
         Told { what: Tell::Socket as u32, socket: socket.number.load(Relaxed), fd: fd as u32, ..Told::default() };
-    report(me, notice, Some(inner));
-    raw::close(inner);
+    report(me, notice, Some(other_end));
+    raw::close(other_end);
     report_tuning(me, fd, socket);
     Ok(())
 }
@@ -389,8 +389,8 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
         return unsafe { datagrams::connect(me, fd, socket, arguments) };
     }
     if socket.is(State::Calls) || socket.error.get() != 0 {
-        return match outcome(fd, socket) {
-            None if waiting::blocks(fd) => await_answer(me, fd, socket),
+        return match connect_result(fd, socket) {
+            None if waiting::blocks(fd) => await_connect(me, fd, socket),
             result => result.unwrap_or(failed(errno::EALREADY)),
         };
     }
@@ -410,17 +410,17 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     if let Some(fate) = fate(socket) {
         fate.store(0, Relaxed);
     }
-    // It must not seem ready to be written to before the connection is there: it has little room, and that is full.
+    // The socket must not seem writable before it is connected, so its send buffer is shrunk and filled.
     raw::set_option(fd, abi::SO_SNDBUF, 1);
     while raw::send(fd, &[0; 2048]) > 0 {}
     let local = [socket.own[0].load(Relaxed), socket.own[1].load(Relaxed)];
     steps::report_actor(StepKind::Connects, local[1]);
     tell_of(me, fd, Tell::Connect, peer.place, local, peer.families);
-    if waiting::blocks(fd) { await_answer(me, fd, socket) } else { failed(errno::EINPROGRESS) }
+    if waiting::blocks(fd) { await_connect(me, fd, socket) } else { failed(errno::EINPROGRESS) }
 }
 
-/// The result of a call, unless it is still under way.
-fn outcome(fd: i32, socket: &Socket) -> Option<isize> {
+/// Returns the result of a `connect`, or `None` while it is in progress.
+fn connect_result(fd: i32, socket: &Socket) -> Option<isize> {
     match take_error(fd, socket) {
         Some(error) => Some(failed(error)),
         // Another thread has taken the error.
@@ -429,10 +429,10 @@ fn outcome(fd: i32, socket: &Socket) -> Option<isize> {
     }
 }
 
-fn await_answer(me: usize, fd: i32, socket: &Socket) -> isize {
+fn await_connect(me: usize, fd: i32, socket: &Socket) -> isize {
     let due_ns = deadline(fd, POLLOUT);
     loop {
-        if let Some(result) = outcome(fd, socket) {
+        if let Some(result) = connect_result(fd, socket) {
             return result;
         }
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
@@ -457,9 +457,9 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         {
             return signals::interrupted(restarts);
         }
-        // SAFETY: the caller guarantees null or room for the peer's address, and the kernel writes to the room that it is given.
+        // SAFETY: the caller guarantees null or space for the peer's address, and the kernel writes to the buffer it is given.
         let new = unsafe {
-            let accept = |room, used| raw::call(nr::ACCEPT4, [arguments[0], room, used, flags as usize, 0, 0]);
+            let accept = |buffer, used| raw::call(nr::ACCEPT4, [arguments[0], buffer, used, flags as usize, 0, 0]);
             crate::files::local::with_socket_name(arguments[1], arguments[2], accept)
         };
         waiting::forget(new as i32);
@@ -482,9 +482,9 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
                 socket.kind.store(abi::SOCK_STREAM as u32, Relaxed);
                 socket.options.set(listener.options.get());
                 if socket.options.get().send_bytes > 0 {
-                    make_room(new, socket);
+                    set_send_buffer(new, socket);
                 }
-                socket.speaks.store(caller.families, Relaxed);
+                socket.peer_family.store(caller.families, Relaxed);
                 socket.set(State::Connected);
                 socket.own[0].store(caller.own, Relaxed);
                 socket.own[1].store(listener.own[1].load(Relaxed), Relaxed);
@@ -526,18 +526,18 @@ pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
         // SAFETY: the caller guarantees the address and its length, which is what this needs.
         return unsafe { crate::files::local::own_or_peer(number, arguments) };
     };
-    settle(fd, socket);
+    poll_connect(fd, socket);
     let wants_peer = number == nr::GETPEERNAME;
     if wants_peer && !socket.is(State::Connected) {
         return failed(errno::ENOTCONN);
     }
     let name = if wants_peer { &socket.peer } else { &socket.own }.each_ref().map(|part| part.load(Relaxed));
     // SAFETY: the caller guarantees a `u32` at the third argument, and that many writable bytes at the second.
-    unsafe { tell_name(socket.domain(), name, socket.speaks.load(Relaxed), arguments[1], arguments[2]) };
+    unsafe { tell_name(socket.domain(), name, socket.peer_family.load(Relaxed), arguments[1], arguments[2]) };
     0
 }
 
-/// Until when a call on this socket waits.
+/// Returns the deadline of a blocking call on this socket, from `SO_RCVTIMEO` or `SO_SNDTIMEO`.
 pub fn deadline(fd: i32, events: i16) -> Option<u64> {
     let options = socket(fd)?.options.get();
     match if events == POLLIN { options.receive_ns } else { options.send_ns } {
@@ -551,7 +551,7 @@ pub(crate) fn is_stream(fd: i32) -> bool {
     options::real(fd, abi::SO_TYPE) == abi::SOCK_STREAM
 }
 
-/// The result of reading or writing, if the socket neither has a connection nor waits for one.
+/// Returns the error of a read or write, if the socket is neither connected nor connecting.
 pub(crate) fn unconnected(fd: i32, socket: &Socket, events: i16) -> Option<isize> {
     if socket.is(State::Connected) || socket.has_datagrams() {
         return None;
@@ -560,18 +560,18 @@ pub(crate) fn unconnected(fd: i32, socket: &Socket, events: i16) -> Option<isize
     (socket.is(State::Fresh) || socket.is(State::Listens)).then_some(failed(error))
 }
 
-/// The result of reading or writing, on a connection that may be broken.
+/// Adjusts the result of a read or write: the end of a broken connection becomes its error.
 pub fn ended(fd: i32, result: isize, events: i16) -> isize {
     let Some(socket) = socket(fd) else { return result };
     if let Some(error) = unconnected(fd, socket, events) {
         return error;
     }
     let is_over = if events == POLLIN { result == 0 } else { result == failed(errno::EPIPE) };
-    is_over.then(|| broken(socket)).flatten().map_or(result, failed)
+    is_over.then(|| take_reset_error(socket)).flatten().map_or(result, failed)
 }
 
-/// Why a connection has broken, which is said once: it was reset, or has timed out.
-fn broken(socket: &Socket) -> Option<i32> {
+/// Returns the error of a connection that was reset or has timed out, only once.
+fn take_reset_error(socket: &Socket) -> Option<i32> {
     let fate = fate(socket).filter(|_| socket.is(State::Connected))?;
     let error =
         Some(fate.load(Relaxed) as i32).filter(|error| matches!(*error, errno::ECONNRESET | errno::ETIMEDOUT))?;
@@ -579,16 +579,16 @@ fn broken(socket: &Socket) -> Option<i32> {
     Some(error)
 }
 
-/// Whether so little as one send may fill the socket.
+/// Whether a single send may fill the socket's buffer.
 pub(crate) fn has_small_buffer(socket: &Socket) -> bool {
     (1..SEND_BYTES).contains(&socket.options.get().send_bytes)
 }
 
-/// What was sent since the supervisor last heard of it, with what the system needs for each part.
+/// The bytes that were sent since `is_full` was last set, including the kernel's overhead for each send.
 static SENT: AtomicUsize = AtomicUsize::new(0);
 
-/// Something was sent, with this result. After a lot of it the program may wait until there is room again, and the
-/// supervisor has to tell it when that is.
+/// Counts a send with this result. After many bytes the program may wait for buffer space, so this sets `is_full`, and
+/// the supervisor then tells it when there is space again.
 pub fn sent(result: isize) {
     const PART_BYTES: usize = 1_024;
     let new = result.max(0) as usize + PART_BYTES;

@@ -2,7 +2,7 @@
 
 use core::{ops::RangeInclusive, sync::atomic::Ordering::Relaxed};
 
-use super::{SEND_BYTES, Socket, State, broken, socket, take_error};
+use super::{SEND_BYTES, Socket, State, socket, take_error, take_reset_error};
 use crate::{
     abi::{self, Timespec, errno, nr},
     message::{self, Refusal},
@@ -11,11 +11,11 @@ use crate::{
     threads,
 };
 
-/// It is for addresses of IPv6 alone.
-pub(super) const ONLY_LONG: u32 = 1;
-/// Others may have the same port.
+/// `IPV6_V6ONLY`. This and the following constants are bits of `Options::switches`.
+pub(super) const V6_ONLY: u32 = 1;
+/// `SO_REUSEPORT`: other sockets may have the same port.
 pub(super) const SHARES_PORT: u32 = 2;
-/// They may, as long as none listens.
+/// `SO_REUSEADDR`: other sockets may have the same port, as long as none listens.
 pub(super) const REUSES_ADDRESS: u32 = 4;
 const BROADCASTS: u32 = 8;
 const KEEPS_ALIVE: u32 = 16;
@@ -29,8 +29,8 @@ const TCP_INFO: i32 = 11;
 const NUMBERS: [(i32, i32, RangeInclusive<i32>); 4] =
     [(4, 7_200, 1..=32_767), (5, 75, 1..=32_767), (6, 9, 1..=127), (18, 0, 0..=i32::MAX)];
 
-/// By level, the options that change nothing that a simulated program could rely on: how fast, in which packets and on
-/// which way something travels.
+/// By level, the options that change nothing that a simulated program could rely on: how fast, in which packets and by which
+/// route data travels.
 const HARMLESS: [(i32, &[i32]); 4] = [
     // Debugging, routes, priorities, marks, devices, polling.
     (abi::SOL_SOCKET, &[1, 5, 11, 12, 25, 36, 46, 47, 49]),
@@ -45,24 +45,24 @@ const HARMLESS: [(i32, &[i32]); 4] = [
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tuning {
-    /// With keepalive: the seconds before the first probe and between two, and how many are sent in vain.
+    /// With keepalive: the seconds before the first probe, the seconds between two, and the most unanswered probes.
     pub keepalive: Option<[u32; 3]>,
-    /// For so many milliseconds something may stay unacknowledged; 0: the system's default.
+    /// How many milliseconds data may stay unacknowledged; 0 means the system's default.
     pub timeout_ms: u32,
-    /// The buffer for sending, as the program has named it; 0: the system chooses.
+    /// The size of the send buffer that the program has set; 0 if the system chooses.
     pub send_bytes: u32,
-    /// The buffer for receiving, as the program has named it; 0: the system chooses.
+    /// The size of the receive buffer that the program has set; 0 if the system chooses.
     pub receive_bytes: u32,
     /// One more connection than this can wait to be accepted.
     pub backlog: u32,
 }
 
-/// What a program has set. A connection begins with the options of its listener.
+/// The options that a program has set. An accepted connection starts with the options of its listener.
 #[derive(Clone, Copy)]
 pub(super) struct Options {
     switches: u32,
-    /// Those of TCP that are on, a bit for each.
-    of_tcp: u64,
+    /// The TCP options that are on, a bit for each.
+    tcp_flags: u64,
     numbers: [i32; NUMBERS.len()],
     /// Whether it lingers, and for how many seconds.
     linger: [i32; 2],
@@ -79,7 +79,7 @@ impl Options {
         let (receive_ns, send_ns, send_bytes, receive_bytes, backlog) = Default::default();
         Self {
             switches: 0,
-            of_tcp: 0,
+            tcp_flags: 0,
             numbers,
             linger: [0; 2],
             receive_ns,
@@ -111,9 +111,9 @@ impl Options {
     }
 }
 
-fn switch(level: i32, option: i32) -> Option<u32> {
+fn switch_bit(level: i32, option: i32) -> Option<u32> {
     Some(match (level, option) {
-        (abi::IPPROTO_IPV6, abi::IPV6_V6ONLY) => ONLY_LONG,
+        (abi::IPPROTO_IPV6, abi::IPV6_V6ONLY) => V6_ONLY,
         (abi::SOL_SOCKET, abi::SO_REUSEPORT) => SHARES_PORT,
         (abi::SOL_SOCKET, 2) => REUSES_ADDRESS,
         (abi::SOL_SOCKET, 6) => BROADCASTS,
@@ -123,7 +123,7 @@ fn switch(level: i32, option: i32) -> Option<u32> {
     })
 }
 
-fn number(level: i32, option: i32) -> Option<usize> {
+fn number_index(level: i32, option: i32) -> Option<usize> {
     NUMBERS.iter().position(|(known, ..)| (level, option) == (abi::IPPROTO_TCP, *known))
 }
 
@@ -143,53 +143,53 @@ pub unsafe fn set_option(arguments @ [fd, level, option, value, length, _]: Argu
     if let Err(error) = set(&mut options, level as i32, option as i32, value) {
         return failed(error);
     }
-    let before = socket.options.replace(options);
-    if before.tuning() != options.tuning() && !socket.has_datagrams() {
-        super::report_tuning(threads::running_place(), fd as i32, socket);
+    let previous = socket.options.replace(options);
+    if previous.tuning() != options.tuning() && !socket.has_datagrams() {
+        super::report_tuning(threads::running_index(), fd as i32, socket);
     }
     0
 }
 
 fn set(options: &mut Options, level: i32, option: i32, value: &[u8]) -> Result<(), i32> {
-    let short = |nth: usize| value.as_chunks().0.get(nth).map(|bytes| i32::from_ne_bytes(*bytes)).ok_or(errno::EINVAL);
-    let long = |nth: usize| value.as_chunks().0.get(nth).map(|bytes| i64::from_ne_bytes(*bytes)).ok_or(errno::EINVAL);
+    let int32 = |nth: usize| value.as_chunks().0.get(nth).map(|bytes| i32::from_ne_bytes(*bytes)).ok_or(errno::EINVAL);
+    let int64 = |nth: usize| value.as_chunks().0.get(nth).map(|bytes| i64::from_ne_bytes(*bytes)).ok_or(errno::EINVAL);
     let ns =
-        || Ok::<_, i32>(long(0)?.saturating_mul(1_000_000_000).saturating_add(long(1)?.saturating_mul(1_000)) as u64);
-    if let Some(switch) = switch(level, option) {
-        options.switches = options.switches & !switch | if short(0)? == 0 { 0 } else { switch };
-    } else if let Some(place) = number(level, option) {
-        options.numbers[place] = Some(short(0)?).filter(|it| NUMBERS[place].2.contains(it)).ok_or(errno::EINVAL)?;
+        || Ok::<_, i32>(int64(0)?.saturating_mul(1_000_000_000).saturating_add(int64(1)?.saturating_mul(1_000)) as u64);
+    if let Some(switch) = switch_bit(level, option) {
+        options.switches = options.switches & !switch | if int32(0)? == 0 { 0 } else { switch };
+    } else if let Some(index) = number_index(level, option) {
+        options.numbers[index] = Some(int32(0)?).filter(|it| NUMBERS[index].2.contains(it)).ok_or(errno::EINVAL)?;
     }
-    let bytes = |least: i32| short(0).map(|bytes| (bytes as u32).clamp(least as u32, SEND_BYTES as u32) as i32);
+    let bytes = |least: i32| int32(0).map(|bytes| (bytes as u32).clamp(least as u32, SEND_BYTES as u32) as i32);
     match (level, option) {
-        // Several datagrams as one, and the like: libraries ask in this way whether there is such a thing.
+        // UDP options such as segmentation offload fail, since libraries set them to probe for support.
         // So they do for `TCP_ULP` and `SO_ZEROCOPY`.
         (abi::IPPROTO_UDP, _) | (abi::IPPROTO_TCP, 31) | (abi::SOL_SOCKET, 60) => return Err(errno::ENOPROTOOPT),
         (abi::SOL_SOCKET, abi::SO_SNDBUF | 32) => options.send_bytes = bytes(2_304)?,
         (abi::SOL_SOCKET, abi::SO_RCVBUF | 33) => options.receive_bytes = bytes(1_152)?,
-        (abi::SOL_SOCKET, SO_LINGER) => options.linger = [i32::from(short(0)? != 0), short(1)?],
+        (abi::SOL_SOCKET, SO_LINGER) => options.linger = [i32::from(int32(0)? != 0), int32(1)?],
         (abi::SOL_SOCKET, abi::SO_RCVTIMEO) => options.receive_ns = ns()?,
         (abi::SOL_SOCKET, abi::SO_SNDTIMEO) => options.send_ns = ns()?,
-        _ if switch(level, option).is_some() || number(level, option).is_some() => {}
+        _ if switch_bit(level, option).is_some() || number_index(level, option).is_some() => {}
         _ if HARMLESS.iter().any(|(its, harmless)| *its == level && harmless.contains(&option)) => {}
-        _ => name_as_not_simulated(level, option),
+        _ => report_unsupported(level, option),
     }
     if level == abi::IPPROTO_TCP && (0..64).contains(&option) && value.len() >= 4 {
-        options.of_tcp = options.of_tcp & !(1 << option) | u64::from(short(0)? != 0) << option;
+        options.tcp_flags = options.tcp_flags & !(1 << option) | u64::from(int32(0)? != 0) << option;
     }
     Ok(())
 }
 
-/// The call succeeds, since few programs go on otherwise. The summary says that it had no effect.
-fn name_as_not_simulated(level: i32, option: i32) {
+/// Reports an option that is not simulated. The call succeeds, since few programs would continue otherwise.
+fn report_unsupported(level: i32, option: i32) {
     let name: &[u8] = match (level, option) {
         (abi::SOL_SOCKET, 18) => b"SO_RCVLOWAT",
         (abi::SOL_SOCKET, 29) => b"SO_TIMESTAMP",
         (abi::IPPROTO_TCP, 7) => b"TCP_SYNCNT",
         (0, 15) => b"IP_FREEBIND",
         _ => {
-            let [of, room] = &mut [[0; 20]; 2];
-            let (option, level) = (process::decimal(option as u64, room), process::decimal(level as u64, of));
+            let [level_buf, text] = &mut [[0; 20]; 2];
+            let (option, level) = (process::decimal(option as u64, text), process::decimal(level as u64, level_buf));
             return message::refuse(Refusal::SocketOption, &[option, b" of level ", level]);
         }
     };
@@ -202,21 +202,21 @@ fn name_as_not_simulated(level: i32, option: i32) {
 /// The fifth argument points to an aligned, writable `u32`, and the fourth to that many writable bytes.
 pub unsafe fn option(arguments @ [fd, level, option, value, length, _]: Arguments) -> isize {
     let Some(socket) = socket(fd as i32) else {
-        // SAFETY: the caller guarantees the same.
+        // SAFETY: the caller guarantees the buffer and its length.
         return unsafe { crate::files::local::option(arguments) };
     };
     let mut answer = [0_u8; 232];
     let size = get(fd as i32, socket, level as i32, option as i32, &mut answer);
     // SAFETY: the caller guarantees a `u32` at `length` and that many writable bytes at `value`; no more are copied.
     unsafe {
-        let room = length as *mut u32;
-        *room = (*room).min(size as u32);
-        (value as *mut u8).copy_from(answer.as_ptr(), *room as usize);
+        let capacity = length as *mut u32;
+        *capacity = (*capacity).min(size as u32);
+        (value as *mut u8).copy_from(answer.as_ptr(), *capacity as usize);
     }
     0
 }
 
-/// Writes the value to `out`, which has zeros; its size.
+/// Writes an option's value to `out`, which is zeroed. Returns its size.
 fn get(fd: i32, socket: &Socket, level: i32, option: i32, out: &mut [u8]) -> usize {
     let (options, all) = (socket.options.get(), out.len());
     let mut put = |bytes: &[u8]| {
@@ -232,15 +232,15 @@ fn get(fd: i32, socket: &Socket, level: i32, option: i32, out: &mut [u8]) -> usi
         (abi::SOL_SOCKET, abi::SO_RCVTIMEO) => return put(time(options.receive_ns).as_flattened()),
         (abi::SOL_SOCKET, abi::SO_SNDTIMEO) => return put(time(options.send_ns).as_flattened()),
         (abi::IPPROTO_TCP, TCP_INFO) => {
-            super::settle(fd, socket);
+            super::poll_connect(fd, socket);
             let states = [(State::Connected, 1), (State::Calls, 2), (State::Listens, 10)];
             put(&[states.into_iter().find(|(state, _)| socket.is(*state)).map_or(7, |(_, number)| number)]);
             return all;
         }
         (abi::IPPROTO_TCP, 0..64) => {
-            number(level, option).map_or((options.of_tcp >> option & 1) as i32, |place| options.numbers[place])
+            number_index(level, option).map_or((options.tcp_flags >> option & 1) as i32, |index| options.numbers[index])
         }
-        (abi::SOL_SOCKET, abi::SO_ERROR) => take_error(fd, socket).or_else(|| broken(socket)).unwrap_or(0),
+        (abi::SOL_SOCKET, abi::SO_ERROR) => take_error(fd, socket).or_else(|| take_reset_error(socket)).unwrap_or(0),
         (abi::SOL_SOCKET, abi::SO_TYPE) => socket.kind.load(Relaxed) as i32,
         (abi::SOL_SOCKET, abi::SO_DOMAIN) => socket.domain() as i32,
         (abi::SOL_SOCKET, abi::SO_PROTOCOL) if socket.has_datagrams() => abi::IPPROTO_UDP,
@@ -250,12 +250,12 @@ fn get(fd: i32, socket: &Socket, level: i32, option: i32, out: &mut [u8]) -> usi
         (abi::SOL_SOCKET, abi::SO_SNDBUF) if options.send_bytes > 0 => 2 * options.send_bytes,
         (abi::SOL_SOCKET, abi::SO_RCVBUF) if options.receive_bytes > 0 => 2 * options.receive_bytes,
         (abi::SOL_SOCKET, abi::SO_SNDBUF | abi::SO_RCVBUF) => SEND_BYTES,
-        _ => i32::from(switch(level, option).is_some_and(|switch| options.has(switch))),
+        _ => i32::from(switch_bit(level, option).is_some_and(|switch| options.has(switch))),
     };
     put(&answer.to_ne_bytes())
 }
 
-/// An option of the real socket that is a number.
+/// Reads an integer option of the real socket.
 pub(super) fn real(fd: i32, option: i32) -> i32 {
     let (mut value, mut length) = (0_i32, 4_u32);
     let arguments =

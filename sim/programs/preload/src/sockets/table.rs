@@ -1,4 +1,4 @@
-//! The sockets of a host, where the supervisor can read them. Each belongs to one open file description.
+//! The table of a host's sockets, in memory that the supervisor can read. Each belongs to one open file description.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -13,15 +13,15 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// The first port that a socket gets that names none.
+/// The first ephemeral port, for sockets that are not bound to one.
 const PORTS_FROM: u32 = 32_768;
 
-/// All sockets of a life.
+/// All sockets of a host.
 #[repr(C)]
 pub(crate) struct Sockets {
-    made: TurnCell<u32>,
-    ports: TurnCell<u32>,
-    /// All are at lower places.
+    created_count: TurnCell<u32>,
+    port_count: TurnCell<u32>,
+    /// All slots from this index on are unused.
     used: TurnCell<usize>,
     all: [Socket; FDS_MAX],
 }
@@ -50,18 +50,18 @@ fn used() -> &'static [Socket] {
     &life().sockets.all[..life().sockets.used.get()]
 }
 
-/// Those of all processes.
+/// Returns the sockets of all processes of the host.
 pub(super) fn sockets() -> impl Iterator<Item = &'static Socket> {
     used().iter().filter(|socket| socket.number.load(Relaxed) != 0)
 }
 
 impl Life {
-    /// What the program has set of the socket with this number, unless that is closed.
+    /// Returns the options that the program has set on the socket with this number, unless it is closed.
     pub fn tuning(&self, number: u32) -> Option<Tuning> {
         self.socket(number).map(|socket| socket.options.get().tuning())
     }
 
-    /// How many connections the program has taken from the listener with this number.
+    /// Returns how many connections the program has accepted from the listener with this number.
     pub fn accepted(&self, number: u32) -> Option<u64> {
         self.socket(number).map(|socket| socket.accepted.get())
     }
@@ -71,13 +71,13 @@ impl Life {
     }
 }
 
-/// The number of a socket that a process makes: odd, since those of accepted ones are even.
+/// Allocates the number of a socket that a process creates. It is odd, since those of accepted sockets are even.
 pub(super) fn next_number() -> u32 {
-    life().sockets.made.change(|made| made + 1) << 1 | 1
+    life().sockets.created_count.change(|count| count + 1) << 1 | 1
 }
 
 pub(super) fn free_port() -> u32 {
-    PORTS_FROM + life().sockets.ports.change(|ports| ports + 1) % (65_535 - PORTS_FROM)
+    PORTS_FROM + life().sockets.port_count.change(|ports| ports + 1) % (65_535 - PORTS_FROM)
 }
 
 /// Makes a new descriptor a socket. If there are too many, the descriptor is closed.
@@ -89,17 +89,17 @@ pub(super) fn install(fd: i32, number: u32, domain: u32) -> Result<&'static Sock
     };
     descriptors::install(fd, Kind::Socket(SocketId(index)))?;
     sockets.used.change(|used| used.max(index + 1));
-    sockets.all[index].begin(number, domain);
-    super::listing::note_inode(fd);
+    sockets.all[index].init(number, domain);
+    super::listing::record_inode(fd);
     Ok(&sockets.all[index])
 }
 
 /// Tells the supervisor what it has to know before a descriptor of a socket is closed.
 pub(crate) fn flush(fd: i32, socket: &Socket, is_last: bool) {
-    let me = threads::running_place();
-    super::settle(fd, socket);
+    let me = threads::running_index();
+    super::poll_connect(fd, socket);
     if is_last {
-        crate::observed::closes(socket);
+        crate::observed::on_socket_close(socket);
     }
     // The supervisor sees by itself when a connection is closed.
     if is_last && (socket.has_datagrams() || !socket.is(State::Connected)) {

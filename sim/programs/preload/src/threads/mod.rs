@@ -1,7 +1,7 @@
-//! The threads of a simulated process. The kernel knows one: here a thread is saved registers, a thread pointer and a stack
-//! in the library. One runs at a time, and gives its turn away where it would wait, or as a run varies.
+//! The threads of a simulated process. The kernel sees only one. A simulated thread is saved registers, a thread pointer and
+//! a stack in the library. One runs at a time, and gives up its turn where it would block, or where a variation preempts it.
 //!
-//! Who goes on next depends on the run's seed and on what each thread is and has done.
+//! Which thread runs next depends on the run's seed, and on each thread's id and history. `me` is always a thread's index.
 
 pub(crate) mod births;
 pub(crate) mod layout;
@@ -24,16 +24,16 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// Threads that a process can have at once.
+/// The most threads that a process can have at once.
 const THREADS_MAX: usize = 4_096;
 
-/// So often the clock is read before time passes by itself: somebody waits for it in a loop.
+/// After this many readings of the clock in a turn, time passes by itself, since a thread is waiting for it in a loop.
 const CLOCK_READS_MAX: u32 = 10_000;
 
 /// The longest pause of a thread that reads the clock again and again.
 const CLOCK_PAUSE_NS_MAX: u64 = 100_000;
 
-/// What a thread does, or waits for. The script for gdb knows the variants by their order.
+/// What a thread does, or waits for. The script for gdb relies on the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 enum State {
@@ -41,17 +41,17 @@ enum State {
     Free,
     /// It has the turn.
     Runs,
-    /// It can go on.
+    /// It can run.
     Ready,
-    /// For a word of memory, with one of these bits.
+    /// It waits on a futex, for a wake with one of these bits.
     Futex { word: usize, bits: u32, is_lock: bool, is_shared: bool },
-    /// For this array of file descriptors; without one, for anything that is written or arrives.
+    /// It waits for these file descriptors; with `None`, for anything that is written or arrives.
     Files(Option<PollArray>),
-    /// For nothing but time.
+    /// It waits only for time to pass.
     Sleeps,
-    /// For that, whatever signals come.
+    /// It waits for time to pass, and signals do not interrupt it.
     Delayed,
-    /// For any other thread to have run.
+    /// It waits until any other thread has run.
     Spins,
 }
 
@@ -67,20 +67,20 @@ unsafe impl Send for PollArray {}
 enum Cause {
     Other,
     Time,
-    /// Somebody has woken it through its word.
+    /// Another thread has woken its futex.
     Word,
 }
 
-/// Why a thread goes on.
+/// Why a thread's wait has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Woken {
-    /// What it waited for may be there.
+    /// What it waited for may have happened.
     There,
     /// Its time is up.
     TimedOut,
-    /// It has to handle a signal, after which calls go on by themselves, or do not.
+    /// It has to handle a signal.
     Interrupted {
-        /// Which of it.
+        /// Whether the call is restarted after the handler.
         restarts: bool,
     },
 }
@@ -88,55 +88,55 @@ pub enum Woken {
 /// What to wait for.
 #[derive(Debug)]
 pub enum Wait<'a> {
-    /// That somebody wakes those who wait for this word, with one of these bits; and whether it is a lock.
+    /// A wake of a futex. The fields are its address, the bits to match, and whether it is a lock.
     Futex(usize, u32, bool),
-    /// That one of these file descriptors is ready.
+    /// One of these file descriptors becoming ready.
     Files(&'a mut [PollFd]),
-    /// That anything is written or arrives.
+    /// Anything being written or arriving.
     Anything,
-    /// That this thread ends.
+    /// The end of this thread.
     End(usize),
-    /// That time passes.
+    /// Only the deadline.
     Time,
 }
 
 pub(crate) struct Thread {
     state: TurnCell<State>,
-    /// When it gives up; 0: never.
+    /// The deadline of its wait; 0 if there is none.
     due_ns: TurnCell<u64>,
     cause: TurnCell<Cause>,
     pub(crate) number: TurnCell<i32>,
     /// How often it had its turn.
     runs: TurnCell<u64>,
-    /// Its priority from when it gets the turn until it waits; the lowest number is first. 0: it has none.
+    /// Its priority from when it gets the turn until it waits. The lowest number runs first; 0 means none is drawn.
     rank: TurnCell<u64>,
-    /// Its last calls since it has waited, as one number.
+    /// Its last calls since it has waited, encoded as one number. Variations are drawn from it.
     pub(crate) place: TurnCell<u64>,
     pub(crate) search: TurnCell<crate::variations::Search>,
-    /// The id of a variation, the call after which it came, and a thread that has run because of it.
+    /// The id of a variation, the call after which it came, and the id of a thread that has run because of it.
     pub(crate) overtaken: TurnCell<Option<(u32, usize, u64)>>,
-    /// How often it has given its turn away since it last waited.
+    /// How often it has yielded since it last waited.
     yields: TurnCell<u32>,
     /// Its calls since then.
     calls: TurnCell<u32>,
-    /// Where `switch` has left it; 0 before its first turn.
+    /// The stack pointer that `switch` has saved; 0 before its first turn.
     saved: TurnCell<usize>,
-    pointer: TurnCell<usize>,
-    /// The word that is cleared at its end.
-    end_word: TurnCell<usize>,
+    tls: TurnCell<usize>,
+    /// The address that is cleared and woken when it ends, as by `set_tid_address`.
+    clear_tid: TurnCell<usize>,
     /// The top of its stack in the library.
     pub(crate) library_stack: TurnCell<usize>,
-    /// What it was doing when a real signal brought it to that stack.
+    /// Its registers when a real signal brought it to that stack.
     pub(crate) frame: TurnCell<Option<Frame>>,
-    /// The stack pointer with which it goes on after a fault at a bad pointer; 0 outside of a system call.
+    /// The stack pointer with which it resumes after a fault at a bad pointer; 0 outside of a system call.
     pub(crate) fixup: TurnCell<usize>,
     pub(crate) name: TurnCell<[u8; 16]>,
 
     /// The signals that it blocks.
     pub(crate) mask: TurnCell<u64>,
-    /// Those that it blocks again after a wait with another mask, once the handlers have run.
+    /// The mask to restore after a wait with a temporary mask, once the handlers have run.
     pub(crate) usual_mask: TurnCell<Option<u64>>,
-    /// Those that it has to handle, and which of them were sent to it alone.
+    /// The signals that it has to handle, and which of them were sent to this thread in particular.
     pub(crate) pending: TurnCell<u64>,
     pub(crate) directed: TurnCell<u64>,
     pub(crate) signal_stack: TurnCell<SignalStack>,
@@ -157,8 +157,8 @@ impl Thread {
             yields: TurnCell::new(0),
             calls: TurnCell::new(0),
             saved: TurnCell::new(0),
-            pointer: TurnCell::new(0),
-            end_word: TurnCell::new(0),
+            tls: TurnCell::new(0),
+            clear_tid: TurnCell::new(0),
             library_stack: TurnCell::new(0),
             frame: TurnCell::new(None),
             fixup: TurnCell::new(0),
@@ -183,23 +183,23 @@ impl Thread {
         self.is(State::Runs)
     }
 
-    fn ready(&self, cause: Cause) {
+    fn make_ready(&self, cause: Cause) {
         self.cause.set(cause);
         self.due_ns.set(0);
         self.state.set(State::Ready);
         MAY_BE_OUTRANKED.set(true);
     }
 
-    /// It stops to wait, since it has a signal.
+    /// Ends the thread's wait, because it has a signal.
     pub(crate) fn interrupt(&self) {
         if !matches!(self.state.get(), State::Free | State::Runs | State::Ready | State::Delayed) {
-            self.ready(Cause::Other);
+            self.make_ready(Cause::Other);
         }
     }
 }
 
 static THREADS: [Thread; THREADS_MAX] = [const { Thread::new() }; THREADS_MAX];
-/// All threads are at lower places.
+/// All slots from this index on are unused.
 static USED: TurnCell<usize> = TurnCell::new(0);
 static RUNNING: TurnCell<usize> = TurnCell::new(0);
 /// Something was written or closed, or has arrived: files may be ready.
@@ -207,12 +207,12 @@ static TOUCHED: TurnCell<bool> = TurnCell::new(false);
 /// A thread has become ready, or the running one has lost its priority.
 static MAY_BE_OUTRANKED: TurnCell<bool> = TurnCell::new(false);
 
-/// Drawn priorities are below this, and those of demoted threads above.
+/// Drawn ranks are below this, and those of demoted threads above.
 const DEMOTED: u64 = 1 << 63;
 
-/// The priority of a thread or a process: the one that it has, or the one for its next turn.
-pub(crate) fn rank(page: &SharedPage, kept: &TurnCell<u64>, number: i32, turns: u64) -> u64 {
-    match kept.get() {
+/// Returns the rank of a thread or a process: the stored one, or else the one drawn for its next turn.
+pub(crate) fn rank(page: &SharedPage, stored: &TurnCell<u64>, number: i32, turns: u64) -> u64 {
+    match stored.get() {
         0 => draw(page.seed.load(Relaxed), number as u64, turns) >> 1 | 1,
         rank => rank,
     }
@@ -223,12 +223,12 @@ pub fn shared_page() -> Option<&'static SharedPage> {
     life::current().map(|life| &life.page)
 }
 
-/// Which thread this is; none if it is not simulated.
+/// Returns the index of the running thread, or `None` if this process is not simulated.
 pub fn me() -> Option<usize> {
     life::current().map(|_| RUNNING.get())
 }
 
-pub(crate) fn running_place() -> usize {
+pub(crate) fn running_index() -> usize {
     RUNNING.get()
 }
 
@@ -244,17 +244,17 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Thread> + Clone {
     THREADS[..USED.get()].iter().filter(|thread| !thread.is(State::Free))
 }
 
-/// The number of this thread among all threads and processes that the life ever had, from 1.
+/// Returns a thread's simulated id. Threads and processes of a host are numbered together, from 1.
 pub fn number(me: usize) -> u64 {
     THREADS[me].number.get() as u64
 }
 
-/// The thread that programs know by this number.
+/// Returns the index of the thread with this simulated id.
 pub fn known_as(number: u64) -> Option<usize> {
     THREADS[..USED.get()].iter().position(|thread| thread.number.get() as u64 == number && !thread.is(State::Free))
 }
 
-/// The process does something that the supervisor has to look at.
+/// Marks the host as active: it does something that the supervisor must see. If it has run ahead, it first waits for the run.
 pub fn is_active() {
     if let Some(life) = life::current() {
         life.await_run();
@@ -262,7 +262,7 @@ pub fn is_active() {
     }
 }
 
-/// Something was written or closed: other threads may go on.
+/// Records that something was written or closed, so that threads which wait for descriptors poll them again.
 pub fn touch() {
     TOUCHED.set(true);
 }
@@ -271,7 +271,7 @@ pub fn touch() {
 pub(crate) fn touch_all() {
     touch();
     life().neighbours.has_touched.set(true);
-    life().spread(news::FILES, Some(own()));
+    life().broadcast(news::FILES, Some(own()));
 }
 
 /// The run's time.
@@ -279,8 +279,8 @@ pub fn now_ns() -> u64 {
     life().page.now_ns.load(Relaxed)
 }
 
-/// The run's time, asked by a program: whoever asks in a loop until it is late enough will see it pass, the faster the
-/// longer it asks.
+/// Returns the run's time for a program's reading of a clock. If a thread reads it in a loop, time passes, and the faster
+/// the longer the loop lasts.
 pub fn clock_ns(me: usize) -> u64 {
     static PAUSE_NS: TurnCell<u64> = TurnCell::new(1_000);
     let reads = &life().page.clock_reads;
@@ -299,7 +299,7 @@ pub fn clock_ns(me: usize) -> u64 {
     now_ns()
 }
 
-/// Gives the turn to the supervisor, although threads may be able to go on.
+/// Gives the turn to the supervisor, although threads may be able to run.
 pub fn let_supervisor_work(me: usize) {
     turns::delay(me, 0);
 }
@@ -312,7 +312,7 @@ pub const fn mix(number: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// A number that depends on these alone.
+/// Returns a pseudo-random number that depends only on the arguments.
 pub const fn draw(seed: u64, one: u64, other: u64) -> u64 {
     mix(mix(mix(seed) ^ one) ^ other)
 }

@@ -1,15 +1,15 @@
-//! Work with paths needs tens of kilobytes of stack, which a thread of a program may not have to spare.
+//! Moves work to the library's stack. Work with paths needs tens of kilobytes, which a program's thread may not have to spare.
 
 use super::{births::STACK_BYTES, me, running};
 use crate::{abi::errno, fixup, processor};
 
-/// Does work on the running thread's stack in the library. A fault in it gives `EFAULT`.
+/// Runs `work` on the running thread's stack in the library. A fault in it gives `EFAULT`.
 ///
 /// # Safety
 /// As for [`fixup::or_efault`].
-pub(crate) unsafe fn with_room<T>(work: impl FnOnce() -> T) -> Result<T, i32> {
+pub(crate) unsafe fn on_library_stack<T>(work: impl FnOnce() -> T) -> Result<T, i32> {
     extern "C" fn call(work: usize) -> i64 {
-        // SAFETY: the address is that of the local `once` below, and the caller of `with_room` guarantees the rest.
+        // SAFETY: the address is that of the local `once` below, and the caller of the outer function guarantees the rest.
         unsafe { fixup::or_efault(&mut *(work as *mut &mut dyn FnMut() -> isize)) as i64 }
     }
     let (mut work, mut result) = (Some(work), None);
@@ -21,7 +21,7 @@ pub(crate) unsafe fn with_room<T>(work: impl FnOnce() -> T) -> Result<T, i32> {
     match top.filter(|top| !(top - STACK_BYTES..*top).contains(&here)) {
         // SAFETY: the thread has come through an export, so nothing is on that stack.
         Some(top) => _ = unsafe { processor::call_on(here, call, top) },
-        // Inlined, the work would take its room on either stack.
+        // If it were inlined, the work would take its space on the program's stack too.
         None => _ = core::hint::black_box(once)(),
     }
     result.ok_or(errno::EFAULT)

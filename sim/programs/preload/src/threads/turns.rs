@@ -1,4 +1,5 @@
-//! Waiting, waking, and who is next: another thread, else another process, else the supervisor.
+//! The scheduler: waiting, waking, and choosing who gets the turn next. That is another thread of the process, or else
+//! another process of the host, or else the supervisor.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -14,13 +15,13 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// The longest pause of a thread that gives its turn away again and again.
+/// The longest pause of a thread that yields again and again.
 const YIELD_NS_MAX: u64 = 1_000_000;
 
-/// So often it does that before it pauses although others can run: they may all wait for one that sleeps.
+/// After this many yields a thread pauses although others can run, since they may all be waiting for one that sleeps.
 const YIELDS_MAX: u32 = 64;
 
-/// Gives the turn away until what is waited for may be there, or it is `due_ns`, or a signal has to be handled.
+/// Blocks the thread until `what` may have happened, the deadline has passed, or a signal has to be handled.
 pub fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
     let is_for_input = due_ns.is_none() && matches!(&what, Wait::Files([only]) if only.fd == 0);
     let state = match what {
@@ -29,20 +30,20 @@ pub fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
         Wait::Anything | Wait::End(_) => State::Files(None),
         Wait::Time => State::Sleeps,
     };
-    attended::reading(is_for_input, || wait_in(me, state, due_ns))
+    attended::mark_reader(is_for_input, || wait_in(me, state, due_ns))
 }
 
-/// Waits for a word that other processes may wake.
+/// Waits on a futex that other processes may wake.
 pub(crate) fn wait_shared(me: usize, word: usize, bits: u32, due_ns: Option<u64>) -> Woken {
     wait_in(me, State::Futex { word, bits, is_lock: false, is_shared: true }, due_ns)
 }
 
 fn wait_in(me: usize, state: State, due_ns: Option<u64>) -> Woken {
     let mut due_ns = due_ns.map(time::with_slack);
-    let shows = |ns: u64| time::shows(CLOCK_MONOTONIC, ns.min(i64::MAX as u64 / 4));
-    // The host's clock may become slower during the wait. One that is fast makes no wait shorter, or longer.
+    let monotonic_at = |ns: u64| time::shows(CLOCK_MONOTONIC, ns.min(i64::MAX as u64 / 4));
+    // The deadline by the host's clock, which may become slower during the wait. A fast clock makes no wait shorter or longer.
     let shown_due_ns = due_ns.map_or(0, |due| {
-        shows(due).min(shows(now_ns()) + due.saturating_sub(now_ns()).min(i64::MAX as u64 / 4) as i64)
+        monotonic_at(due).min(monotonic_at(now_ns()) + due.saturating_sub(now_ns()).min(i64::MAX as u64 / 4) as i64)
     });
     let thread = &THREADS[me];
     thread.yields.set(0);
@@ -67,19 +68,19 @@ fn wait_in(me: usize, state: State, due_ns: Option<u64>) -> Woken {
     }
 }
 
-/// So much time passes for a thread, whatever signals come.
+/// Suspends a thread for `ns`. Signals do not interrupt that.
 pub(crate) fn delay(me: usize, ns: u64) {
     suspend(me, State::Delayed, Some(now_ns() + ns));
 }
 
-/// Delays a thread that does not wait: a loop that reads the clock goes on as it would have.
+/// Like `delay`, but keeps the count of clock readings, so a loop that reads the clock continues as it would have.
 pub(crate) fn stall(me: usize, ns: u64) {
     let reads = life().page.clock_reads.load(Relaxed);
     delay(me, ns);
     life().page.clock_reads.store(reads, Relaxed);
 }
 
-/// The running thread and its process get the lowest priority, until they wait.
+/// Gives the running thread and its process the lowest priority, until they wait.
 pub(crate) fn demote(me: usize) {
     let rank = DEMOTED + life().counters.demotions.change(|count| count + 1);
     THREADS[me].rank.set(rank);
@@ -87,9 +88,9 @@ pub(crate) fn demote(me: usize) {
     MAY_BE_OUTRANKED.set(true);
 }
 
-/// Whether a thread or a process with a higher priority than the running one can go on.
+/// Whether a thread or a process with a higher priority than the running one is ready.
 pub(crate) fn is_outranked(me: usize) -> bool {
-    look_at_files();
+    poll_waiters();
     let is_higher = |(rank, _): (u64, usize)| rank < rank_of(&THREADS[me]);
     MAY_BE_OUTRANKED.replace(false) && first_ready().is_some_and(is_higher) || is_process_outranked()
 }
@@ -99,9 +100,9 @@ fn is_process_outranked() -> bool {
     life().used.get() > 1 && life().next_member().is_some_and(is_higher)
 }
 
-/// Lets those run first. The running thread keeps its priority.
+/// Lets threads and processes with a higher priority run first. The running thread keeps its priority.
 pub(crate) fn give_way(me: usize) {
-    has_run();
+    wake_spinners();
     if is_process_outranked() {
         own().notify(news::OTHER);
         leave_turn();
@@ -110,35 +111,35 @@ pub(crate) fn give_way(me: usize) {
     take_turns(me);
 }
 
-/// A thread has made a call. If it has made very many without a wait, it may be asking in a loop for what another is to do:
-/// it pauses, the longer the longer it goes on. Threads that ask in turns, under one lock, wait for each other all the time.
-/// So one of them also pauses when their process has made very many calls at one instant.
-pub(crate) fn has_called(me: usize) {
-    const CALLS: u32 = 10_000;
+/// Counts a call. After very many without a wait, the thread may be polling for another's work, so it pauses, for longer
+/// each time. Threads that poll in turns under one lock do wait, for each other. So a thread also pauses when its process
+/// has made very many calls at one instant.
+pub(crate) fn count_call(me: usize) {
+    const CALLS_MAX: u32 = 10_000;
     const PAUSE_NS_MAX: u64 = 20_000_000;
     static AT_INSTANT: TurnCell<(u64, u32)> = TurnCell::new((0, 0));
     let calls = THREADS[me].calls.change(|calls| calls.wrapping_add(1)).wrapping_add(1);
-    if calls.is_multiple_of(CALLS) && has_company() {
-        delay(me, (10_000 << (calls / CALLS).min(16)).min(PAUSE_NS_MAX));
+    if calls.is_multiple_of(CALLS_MAX) && has_peers() {
+        delay(me, (10_000 << (calls / CALLS_MAX).min(16)).min(PAUSE_NS_MAX));
     }
     let (instant_ns, before) = AT_INSTANT.get();
-    let together = if instant_ns == now_ns() { before.wrapping_add(1) } else { 1 };
-    AT_INSTANT.set((now_ns(), together));
-    if together.is_multiple_of(10 * CALLS) && linux::rules().is_on && has_company() {
+    let instant_calls = if instant_ns == now_ns() { before.wrapping_add(1) } else { 1 };
+    AT_INSTANT.set((now_ns(), instant_calls));
+    if instant_calls.is_multiple_of(10 * CALLS_MAX) && linux::rules().is_on && has_peers() {
         delay(me, PAUSE_NS_MAX);
     }
 }
 
-/// Whether anybody could end a loop of the running thread. Functions of a test do not count: each has a second thread, and
-/// their endless loops would pass for waits.
-pub(crate) fn has_company() -> bool {
+/// Whether another thread or process could end a loop of the running thread. In a function of a test it is always false:
+/// each has a second thread, and their endless loops would be mistaken for waits.
+pub(crate) fn has_peers() -> bool {
     !own().program.is_empty() && (all().count() > 1 || life().living().count() > 1)
 }
 
-/// A thread can get no further before another has run. Unless `is_new`, it has changed nothing since it last said so.
+/// Blocks a spinning thread until another has run. Unless `is_new`, it has changed nothing since it last called this.
 pub(crate) fn spin(me: usize, is_new: bool) {
     if is_new {
-        has_run();
+        wake_spinners();
     }
     THREADS[me].rank.set(0);
     THREADS[me].state.set(State::Spins);
@@ -146,29 +147,29 @@ pub(crate) fn spin(me: usize, is_new: bool) {
 }
 
 fn suspend(me: usize, state: State, due_ns: Option<u64>) {
-    has_run();
+    wake_spinners();
     THREADS[me].due_ns.set(due_ns.map_or(0, |due| due.max(1)));
     THREADS[me].rank.set(0);
     THREADS[me].state.set(state);
     take_turns(me);
 }
 
-/// The running thread may have changed what others spin on.
-pub(super) fn has_run() {
+/// Wakes the spinning threads of the host, since the running thread may have changed what they wait for.
+pub(super) fn wake_spinners() {
     if life().has_spun() {
         ready_all(|state| state == State::Spins);
-        life().spread(news::MEMORY, Some(own()));
+        life().broadcast(news::MEMORY, Some(own()));
     }
 }
 
-fn ready_all(is_meant: impl Fn(State) -> bool) {
-    all().filter(|thread| is_meant(thread.state.get())).for_each(|thread| thread.ready(Cause::Other));
+fn ready_all(applies: impl Fn(State) -> bool) {
+    all().filter(|thread| applies(thread.state.get())).for_each(|thread| thread.make_ready(Cause::Other));
 }
 
-/// Lets others run first. If nobody can, a little time passes.
+/// Lets other threads run first. If none can, a little time passes.
 pub fn yields(me: usize) {
     let thread = &THREADS[me];
-    look_at_files();
+    poll_waiters();
     let count = thread.yields.change(|count| count.saturating_add(1));
     if count < YIELDS_MAX && all().any(|other| other.is(State::Ready)) {
         return suspend(me, State::Ready, None);
@@ -178,30 +179,30 @@ pub fn yields(me: usize) {
     delay(me, (1_000 << pauses).min(YIELD_NS_MAX));
 }
 
-/// Wakes up to `count` threads that wait for this word with one of these bits; how many that were.
+/// Wakes up to `count` threads that wait on this futex with one of these bits. Returns their number.
 pub fn wake(word: usize, bits: u32, count: usize) -> usize {
     let waits = |thread: &&Thread| matches!(thread.state.get(), State::Futex { word: its, bits: wanted, .. } if its == word && wanted & bits != 0);
-    let woken = all().filter(waits).take(count).map(|thread| thread.ready(Cause::Word));
+    let woken = all().filter(waits).take(count).map(|thread| thread.make_ready(Cause::Word));
     woken.fold(0, |count, ()| count + 1)
 }
 
-/// Other processes have the word at addresses of their own, but at the same place within a page.
-const fn kind_of(word: usize) -> u64 {
+/// Returns a futex's class, as one bit. It depends only on the offset within a page, which is the same in every process.
+const fn futex_bit(word: usize) -> u64 {
     1 << (word % 4_096 / 4 % 61)
 }
 
-/// Wakes the threads of other processes that may wait for this word; in how many processes. Programs expect to be woken
-/// for nothing now and then.
+/// Wakes the threads of other processes that may wait on this futex, and returns the number of those processes. Programs
+/// tolerate spurious wake-ups.
 pub(crate) fn wake_elsewhere(word: usize) -> usize {
-    let waiting = life().living().filter(|member| member.awaited_words.get() & kind_of(word) != 0);
+    let waiting = life().living().filter(|member| member.awaited_words.get() & futex_bit(word) != 0);
     let woken = waiting.inspect(|member| {
-        member.woken_words.change(|words| words | kind_of(word));
+        member.woken_words.change(|words| words | futex_bit(word));
         member.notify(news::OTHER);
     });
     woken.count()
 }
 
-/// Lets up to `count` threads that wait for one word wait for another.
+/// Moves up to `count` waiters from one futex to another. Returns their number.
 pub fn requeue(from: usize, to: usize, count: usize) -> usize {
     let moved = |thread: &Thread| match thread.state.get() {
         State::Futex { word, bits, is_lock, is_shared } if word == from => {
@@ -213,9 +214,9 @@ pub fn requeue(from: usize, to: usize, count: usize) -> usize {
     all().filter_map(moved).take(count).count()
 }
 
-/// Lets whoever is next run, until that is this thread.
+/// Switches to the next thread, and returns when this thread has the turn again.
 pub(super) fn take_turns(me: usize) {
-    let (rank, next) = next();
+    let (rank, next) = pick_next();
     let (old, new) = (&THREADS[me], &THREADS[next]);
     new.state.set(State::Runs);
     if new.rank.replace(rank) == 0 {
@@ -227,7 +228,7 @@ pub(super) fn take_turns(me: usize) {
     RUNNING.set(next);
     #[cfg(target_arch = "x86_64")]
     processor::shortcut::use_stack(new.library_stack.get());
-    old.pointer.set(processor::thread_pointer());
+    old.tls.set(processor::thread_pointer());
     let (stack, first) = match new.saved.get() {
         0 => (new.frame.get().map_or(0, processor::Frame::below), Some(births::first_turn as extern "C" fn() -> !)),
         saved => (saved, None),
@@ -235,32 +236,32 @@ pub(super) fn take_turns(me: usize) {
     // SAFETY: the new thread's code runs next, on the stack on which it was switched away, or on its own in the library.
     // `TurnCell` is laid out as its value, and nothing else uses `saved` of a thread that runs.
     unsafe {
-        processor::set_thread_pointer(new.pointer.get());
+        processor::set_thread_pointer(new.tls.get());
         processor::switch(core::ptr::from_ref(&old.saved).cast_mut().cast(), stack, first);
     }
 }
 
-fn next() -> (u64, usize) {
+fn pick_next() -> (u64, usize) {
     loop {
-        look_at_files();
+        poll_waiters();
         match first_ready() {
             Some(next) => return next,
-            None => rest(),
+            None => await_news(),
         }
     }
 }
 
-/// The ready thread with the highest priority: that, and its place.
+/// Returns the rank and the index of the ready thread with the highest priority.
 fn first_ready() -> Option<(u64, usize)> {
     let ready = THREADS[..USED.get()].iter().enumerate().filter(|(_, thread)| thread.is(State::Ready));
-    ready.map(|(place, thread)| (rank_of(thread), place)).min()
+    ready.map(|(index, thread)| (rank_of(thread), index)).min()
 }
 
 fn rank_of(thread: &Thread) -> u64 {
     super::rank(&life().page, &thread.rank, thread.number.get(), thread.runs.get())
 }
 
-fn look_at_files() {
+fn poll_waiters() {
     if !TOUCHED.replace(false) {
         return;
     }
@@ -272,12 +273,13 @@ fn look_at_files() {
     });
 }
 
-/// No thread of this process runs until it has news.
-pub(crate) fn rest() {
+/// Suspends this process until it has news, which is a reason to run.
+pub(crate) fn await_news() {
     own().rank.set(0);
     leave_turn();
 }
 
+/// Publishes what this process's threads wait for, passes the turn on, and waits until the turn comes back.
 fn leave_turn() {
     let member = own();
     let (mut wanted, mut locked, mut words, mut wake_ns) = (0, 0, 0, timers::due_ns().unwrap_or(u64::MAX));
@@ -287,7 +289,7 @@ fn leave_turn() {
         match thread.state.get() {
             State::Files(..) if descriptors::has_sockets() => wanted |= news::FILES | news::NETWORK,
             State::Files(..) => wanted |= news::FILES,
-            State::Futex { word, is_shared: true, .. } => words |= kind_of(word),
+            State::Futex { word, is_shared: true, .. } => words |= futex_bit(word),
             State::Futex { is_lock: true, .. } if due_ns == 0 => locked += 1,
             State::Spins => wanted |= news::MEMORY,
             _ => {}
@@ -297,8 +299,8 @@ fn leave_turn() {
     member.locked.set(locked);
     member.awaited_words.set(words);
     member.wake_ns.set(wake_ns.max(member.sleepers.not_before_ns.get()));
-    member.sleepers.note(now_ns(), all().map(|thread| thread.due_ns.get()));
-    match life().choose_runner().or_else(|| life().runs_ahead().then(|| life().choose_runner())?) {
+    member.sleepers.record(now_ns(), all().map(|thread| thread.due_ns.get()));
+    match life().choose_runner().or_else(|| life().try_run_ahead().then(|| life().choose_runner())?) {
         Some(next) if core::ptr::eq(next, member) => return take_news(member.news.replace(0)),
         Some(next) => next.wake(),
         None => life().wake_supervisor(),
@@ -306,7 +308,7 @@ fn leave_turn() {
     take_news(member.await_turn());
 }
 
-/// The process has got the turn.
+/// Called when the process has got the turn. Wakes the threads that its news concern.
 pub(crate) fn take_news(news: u32) {
     own().awaited_words.set(0);
     if news & (news::FILES | news::NETWORK | news::OTHER) != 0 {
@@ -316,14 +318,14 @@ pub(crate) fn take_news(news: u32) {
         ready_all(|state| state == State::Spins);
     }
     if let woken @ 1.. = own().woken_words.replace(0) {
-        ready_all(|state| matches!(state, State::Futex { word, is_shared: true, .. } if kind_of(word) & woken != 0));
+        ready_all(|state| matches!(state, State::Futex { word, is_shared: true, .. } if futex_bit(word) & woken != 0));
     }
     descriptors::refresh();
     if news & news::TIME != 0 {
         let now = now_ns();
         all()
             .filter(|thread| (1..=now.max(1)).contains(&thread.due_ns.get()))
-            .for_each(|thread| thread.ready(Cause::Time));
+            .for_each(|thread| thread.make_ready(Cause::Time));
         timers::expire(now);
     }
     signals::route();

@@ -1,5 +1,5 @@
-//! `inotify`. Its events are the kernel's, but for the cookies that pair the two halves of a rename: the kernel counts the
-//! renames of the whole real machine in those.
+//! `inotify`. The events come from the kernel, but the cookies that pair the two halves of a rename are replaced. The kernel's
+//! cookies count the renames of the whole real machine, and so differ between runs.
 
 use super::Kind;
 use crate::{
@@ -10,14 +10,14 @@ use crate::{
     waiting,
 };
 
-/// The latest rename that was read. Hosts run one at a time, so no other comes between its halves.
+/// The cookies of the latest rename that was read. Hosts run one at a time, so no other rename comes between its halves.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Cookie {
     real: u32,
     simulated: u32,
 }
 
-/// `inotify_add_watch`. Before the first, there is nothing to know of the descriptor.
+/// `inotify_add_watch`. The descriptor gets its description with the first watch, since it needs no state before that.
 ///
 /// # Safety
 /// The second argument is a C string.

@@ -1,5 +1,5 @@
-//! The kinds of open file descriptions, and all in which they differ. No match on a kind here has a wildcard, so the compiler
-//! names each decision that a new kind needs.
+//! The kinds of open file descriptions, and all behaviour that depends on the kind. No `match` on a kind here has a wildcard,
+//! so the compiler points out each decision that a new kind needs.
 
 mod inotify;
 pub(crate) mod netlink;
@@ -18,7 +18,7 @@ use crate::{
     timers::Timer,
 };
 
-/// What an open file description is, with its state. Zeros are a valid value, as everywhere in a life.
+/// The kind of an open file description, with its state. All zeros are a valid value, as everywhere in a `Life`.
 #[derive(Clone, Copy)]
 #[repr(u32)]
 pub(crate) enum Kind {
@@ -41,7 +41,7 @@ pub(crate) enum Kind {
     Terminal,
 }
 
-/// Answers a call that makes one of the kinds in this directory, or that concerns one.
+/// Handles a call that creates or uses one of the kinds in this directory. Returns `None` for any other call.
 ///
 /// # Safety
 /// As for [`calls::answer`](crate::calls::answer).
@@ -86,7 +86,7 @@ pub(crate) unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> O
 }
 
 impl Kind {
-    /// Returns whether the kernel has an `eventfd` in its place. The library makes that readable, so every way to poll works.
+    /// Whether the real descriptor is an `eventfd`. The library makes it readable when needed, so every polling call works.
     pub(super) const fn is_eventfd(self) -> bool {
         match self {
             Self::Timerfd(_) | Self::Signalfd { .. } | Self::Pidfd { .. } => true,
@@ -94,7 +94,7 @@ impl Kind {
         }
     }
 
-    /// Returns the time at which the processes that have it need a turn.
+    /// Returns when the description becomes ready by itself, so that the processes that have it need a turn.
     pub(super) fn due_ns(self) -> Option<u64> {
         match self {
             Self::Timerfd(timer) => timer.due_ns(),
@@ -129,7 +129,7 @@ impl Description {
     /// Runs before one of its descriptors is closed.
     pub(super) fn on_close(&self, fd: i32) {
         match self.kind.get() {
-            Kind::File => files::open::keep_time(fd, &self.file),
+            Kind::File => files::open::flush_mtime(fd, &self.file),
             Kind::Socket(socket) => sockets::flush(fd, socket.get(), !self.is_shared()),
             Kind::Inotify(_)
             | Kind::Netlink
@@ -159,7 +159,7 @@ impl Description {
     /// Runs before an `execve` that leaves the descriptor open.
     pub(super) fn on_exec(&self, fd: i32) {
         match self.kind.get() {
-            Kind::File => files::open::keep_time(fd, &self.file),
+            Kind::File => files::open::flush_mtime(fd, &self.file),
             Kind::Socket(_)
             | Kind::Inotify(_)
             | Kind::Netlink
@@ -188,9 +188,9 @@ impl Description {
     }
 }
 
-/// Returns a new descriptor of a kind that is an `eventfd` to the kernel, or an error.
+/// Opens a descriptor of a kind that is backed by a real `eventfd`. Returns it, or an error.
 fn open_eventfd(kind: Kind, flags: i32) -> isize {
-    match raw::counter(flags) {
+    match raw::eventfd(flags) {
         error @ ..0 => error,
         fd => install(fd as i32, kind).map_or_else(failed, |_| fd),
     }

@@ -1,4 +1,4 @@
-//! Sockets of `NETLINK_ROUTE`, as far as `getifaddrs` and its kin need them: the lists of interfaces and addresses. A container
+//! `NETLINK_ROUTE` sockets, as far as functions like `getifaddrs` need them: the lists of interfaces and addresses. A container
 //! can also ask for its routes, and for one interface or route, as `ip` does.
 //!
 //! Each is a Unix socket that is connected to itself, so a request is answered by writing to it.
@@ -26,10 +26,10 @@ const GET_ADDRESSES: u16 = 22;
 const NEW_ROUTE: u16 = 24;
 const GET_ROUTES: u16 = 26;
 
-/// `struct nlmsghdr`
-const HEAD: usize = 16;
+/// The size of `struct nlmsghdr`.
+const HEADER: usize = 16;
 
-/// So much of a request is read. The program's stack may be small.
+/// Only this much of a request is read, since the program's stack may be small.
 const REQUEST_BYTES: usize = 96;
 
 // These are attributes of links and routes.
@@ -60,7 +60,7 @@ pub(crate) fn open(kind: i32, protocol: usize) -> isize {
     }
 }
 
-/// Answers a call on such a socket, unless the Unix socket does the right thing.
+/// Handles a call on a netlink socket. Returns `None` if the underlying Unix socket already does the right thing.
 ///
 /// # Safety
 /// Every pointer among the arguments is valid and aligned for system call `number`.
@@ -73,11 +73,11 @@ pub(super) unsafe fn answer(
     unsafe {
         Some(match number {
             nr::GETSOCKNAME => write_name(own().number.get() as u32, second, third as *mut u32, 0),
-            nr::WRITEV => ask(fd as i32, parts(second, third)),
-            nr::SENDTO | nr::WRITE => ask(fd as i32, &[IoVec { base: second as *mut u8, len: third }]),
+            nr::WRITEV => handle_request(fd as i32, parts(second, third)),
+            nr::SENDTO | nr::WRITE => handle_request(fd as i32, &[IoVec { base: second as *mut u8, len: third }]),
             nr::SENDMSG => {
                 let message = &*(second as *const MsgHdr);
-                ask(fd as i32, parts(message.iov as usize, message.iov_len))
+                handle_request(fd as i32, parts(message.iov as usize, message.iov_len))
             }
             nr::RECVFROM => {
                 write_name(0, name, length as *mut u32, waiting::message(me, number, [fd, second, third, flags, 0, 0]))
@@ -95,7 +95,7 @@ pub(super) unsafe fn answer(
     }
 }
 
-/// Writes a `struct sockaddr_nl` with this port, unless `result` is an error; returns that.
+/// Writes a `struct sockaddr_nl` with this port, unless `result` is an error. Returns `result`.
 ///
 /// # Safety
 /// `out` is null, or has as many writable bytes as `length` says.
@@ -110,56 +110,56 @@ unsafe fn write_name(port: u32, out: usize, length: *mut u32, result: isize) -> 
 
 /// # Safety
 /// The parts are readable.
-unsafe fn ask(fd: i32, parts: &[IoVec]) -> isize {
+unsafe fn handle_request(fd: i32, parts: &[IoVec]) -> isize {
     let mut request = [0; REQUEST_BYTES];
     // SAFETY: the caller guarantees the bytes of each part.
     let bytes = parts.iter().flat_map(|part| (0..part.len).map(|at| unsafe { *part.base.add(at) }));
     request.iter_mut().zip(bytes).for_each(|(to, from)| *to = from);
-    let mut answer = Answer { bytes: [0; 512], length: 0, begun: 0, request };
-    let wants = |family: i32| [0, family as u8].contains(&request[HEAD]);
+    let mut reply = Reply { bytes: [0; 512], length: 0, last_start: 0, request };
+    let wants = |family: i32| [0, family as u8].contains(&request[HEADER]);
     match u16::from_ne_bytes([request[4], request[5]]) {
-        GET_LINKS if !answer.is_list() => answer.one_link(),
-        GET_ROUTES if !answer.is_list() => answer.one_route(),
-        GET_ROUTES if runtime::is_on() => routes::all().filter(|_| wants(abi::AF_INET)).for_each(|it| answer.route(it)),
-        GET_LINKS => Interface::all().iter().for_each(|interface| answer.link(interface)),
+        GET_LINKS if !reply.is_dump() => reply.one_link(),
+        GET_ROUTES if !reply.is_dump() => reply.one_route(),
+        GET_ROUTES if runtime::is_on() => routes::all().filter(|_| wants(abi::AF_INET)).for_each(|it| reply.route(it)),
+        GET_LINKS => Interface::all().iter().for_each(|interface| reply.link(interface)),
         GET_ADDRESSES => {
-            Interface::all().iter().filter(|_| wants(abi::AF_INET)).for_each(|interface| answer.address(interface));
+            Interface::all().iter().filter(|_| wants(abi::AF_INET)).for_each(|interface| reply.address(interface));
             if wants(abi::AF_INET6) {
-                answer.begin(NEW_ADDRESS, &[&[abi::AF_INET6 as u8, 128, 0x80, 254], &1_i32.to_ne_bytes()]);
-                answer.attribute(1, &[&1_u128.to_be_bytes()]);
+                reply.begin_message(NEW_ADDRESS, &[&[abi::AF_INET6 as u8, 128, 0x80, 254], &1_i32.to_ne_bytes()]);
+                reply.attribute(1, &[&1_u128.to_be_bytes()]);
             }
         }
         other => {
             process::refuses_number(b"netlink request", other.into(), errno::EOPNOTSUPP);
-            answer.error(errno::EOPNOTSUPP);
+            reply.error(errno::EOPNOTSUPP);
         }
     }
-    if answer.is_list() {
-        answer.begin(DONE, &[&[0; 4]]);
+    if reply.is_dump() {
+        reply.begin_message(DONE, &[&[0; 4]]);
     }
-    raw::send(fd, &answer.bytes[..answer.length]);
+    raw::send(fd, &reply.bytes[..reply.length]);
     parts.iter().map(|part| part.len as isize).sum()
 }
 
-/// Messages, one behind the other.
-struct Answer {
+/// The reply to a request: a sequence of netlink messages.
+struct Reply {
     bytes: [u8; 512],
     length: usize,
-    /// Where the last one begins.
-    begun: usize,
+    /// The offset of the last message.
+    last_start: usize,
     request: [u8; REQUEST_BYTES],
 }
 
-impl Answer {
-    /// Returns whether all entries of a kind are asked for. Outside of containers, each request is taken so.
-    fn is_list(&self) -> bool {
+impl Reply {
+    /// Whether the request asks for all entries of a kind. Outside of containers, every request is treated so.
+    fn is_dump(&self) -> bool {
         const DUMP: u16 = 0x300;
         !runtime::is_on() || u16::from_ne_bytes([self.request[6], self.request[7]]) & DUMP != 0
     }
 
-    /// Returns an attribute of the request, whose fixed part has so many bytes.
-    fn asked(&self, fixed_bytes: usize, kind: u16) -> Option<&[u8]> {
-        let mut rest = &self.request[HEAD + fixed_bytes..];
+    /// Returns an attribute of the request. The attributes follow a fixed part of `fixed_bytes`.
+    fn request_attribute(&self, fixed_bytes: usize, kind: u16) -> Option<&[u8]> {
+        let mut rest = &self.request[HEADER + fixed_bytes..];
         loop {
             let length = usize::from(u16::from_ne_bytes(*rest.first_chunk()?));
             let value = rest.get(4..length)?;
@@ -173,8 +173,8 @@ impl Answer {
     fn one_link(&mut self) {
         /// `struct ifinfomsg`
         const FIXED_BYTES: usize = 16;
-        let index = &self.request[HEAD + 4..HEAD + 8];
-        let name = self.asked(FIXED_BYTES, LINK_NAME).and_then(|name| name.split(|byte| *byte == 0).next());
+        let index = &self.request[HEADER + 4..HEADER + 8];
+        let name = self.request_attribute(FIXED_BYTES, LINK_NAME).and_then(|name| name.split(|byte| *byte == 0).next());
         match Interface::all().iter().find(|it| index == it.index.to_ne_bytes() || name == Some(it.name)) {
             Some(interface) => self.link(interface),
             None => self.error(errno::ENODEV),
@@ -184,7 +184,7 @@ impl Answer {
     fn one_route(&mut self) {
         /// `struct rtmsg`
         const FIXED_BYTES: usize = 12;
-        let address = self.asked(FIXED_BYTES, DESTINATION).and_then(|address| address.try_into().ok());
+        let address = self.request_attribute(FIXED_BYTES, DESTINATION).and_then(|address| address.try_into().ok());
         let Some(route) = address.map(u32::from_be_bytes).and_then(routes::to) else {
             return self.error(errno::ENETUNREACH);
         };
@@ -195,11 +195,11 @@ impl Answer {
     fn route(&mut self, route: Route) {
         const MAIN_TABLE: u8 = 254;
         const UNICAST: u8 = 1;
-        // Each pair says who has made a route, and how far it leads.
+        // Each pair is a route's protocol (who has added it) and scope (how far it leads).
         const BY_KERNEL_ON_LINK: (u8, u8) = (2, 253);
         const AT_BOOT_ANYWHERE: (u8, u8) = (3, 0);
-        let (protocol, scope) = if self.is_list() && route.gateway == 0 { BY_KERNEL_ON_LINK } else { AT_BOOT_ANYWHERE };
-        self.begin(
+        let (protocol, scope) = if self.is_dump() && route.gateway == 0 { BY_KERNEL_ON_LINK } else { AT_BOOT_ANYWHERE };
+        self.begin_message(
             NEW_ROUTE,
             &[&[abi::AF_INET as u8, route.prefix, 0, 0, MAIN_TABLE, protocol, scope, UNICAST], &[0; 4]],
         );
@@ -213,13 +213,13 @@ impl Answer {
 
     fn error(&mut self, error: i32) {
         let request = self.request;
-        self.begin(ERROR, &[&(-error).to_ne_bytes(), &request[..HEAD]]);
+        self.begin_message(ERROR, &[&(-error).to_ne_bytes(), &request[..HEADER]]);
     }
 
     fn link(&mut self, interface: &Interface) {
         let (kind, hardware) = interface.hardware();
         let flags = u32::from(interface.flags()).to_ne_bytes();
-        self.begin(NEW_LINK, &[&[0; 2], &kind.to_ne_bytes(), &interface.index.to_ne_bytes(), &flags, &[0; 4]]);
+        self.begin_message(NEW_LINK, &[&[0; 2], &kind.to_ne_bytes(), &interface.index.to_ne_bytes(), &flags, &[0; 4]]);
         self.attribute(LINK_NAME, &[interface.name, &[0]]);
         self.attribute(4, &[&interface.mtu().to_ne_bytes()]);
         self.attribute(1, &[&hardware]);
@@ -227,7 +227,7 @@ impl Answer {
 
     fn address(&mut self, interface: &Interface) {
         let scope = if interface.is_loopback() { 254 } else { 0 };
-        self.begin(NEW_ADDRESS, &[&[abi::AF_INET as u8, 8, 0x80, scope], &interface.index.to_ne_bytes()]);
+        self.begin_message(NEW_ADDRESS, &[&[abi::AF_INET as u8, 8, 0x80, scope], &interface.index.to_ne_bytes()]);
         self.attribute(1, &[&interface.address.to_be_bytes()]);
         self.attribute(2, &[&interface.address.to_be_bytes()]);
         if !interface.is_loopback() {
@@ -236,11 +236,11 @@ impl Answer {
         self.attribute(3, &[interface.name, &[0]]);
     }
 
-    fn begin(&mut self, kind: u16, body: &[&[u8]]) {
-        const ONE_OF_MANY: u16 = 2;
+    fn begin_message(&mut self, kind: u16, body: &[&[u8]]) {
+        const NLM_F_MULTI: u16 = 2;
         let (request, port) = (self.request, own().number.get().to_ne_bytes());
-        let flags = if self.is_list() { ONE_OF_MANY } else { 0 };
-        self.begun = self.length;
+        let flags = if self.is_dump() { NLM_F_MULTI } else { 0 };
+        self.last_start = self.length;
         self.push(&[&[0; 4], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &request[8..12], &port]);
         self.push(body);
     }
@@ -251,14 +251,14 @@ impl Answer {
         self.push(value);
     }
 
-    /// Adds to the last message, and fills it up to whole words.
+    /// Appends to the last message, pads it to whole words, and updates its length.
     fn push(&mut self, parts: &[&[u8]]) {
         for part in parts {
             self.bytes[self.length..][..part.len()].copy_from_slice(part);
             self.length += part.len();
         }
         self.length = self.length.next_multiple_of(4);
-        let length = (self.length - self.begun) as u32;
-        self.bytes[self.begun..][..4].copy_from_slice(&length.to_ne_bytes());
+        let length = (self.length - self.last_start) as u32;
+        self.bytes[self.last_start..][..4].copy_from_slice(&length.to_ne_bytes());
     }
 }

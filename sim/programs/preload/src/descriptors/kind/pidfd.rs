@@ -1,4 +1,4 @@
-//! `pidfd`. It is readable once its process has ended. A life never uses a process id twice, so the id is all its state.
+//! `pidfd`. It is readable once its process has ended. A host never reuses a process id, so the id is all its state.
 
 use super::{Kind, open_eventfd, set_readable};
 use crate::{
@@ -44,7 +44,7 @@ pub(super) fn send_signal([fd, signal, info, flags, ..]: Arguments) -> isize {
 /// `waitid` with `P_PIDFD`
 ///
 /// # Safety
-/// As for [`ends::wait_for_kind`].
+/// As for [`ends::waitid`].
 pub(super) unsafe fn wait(me: usize, [_, fd, out, options, usage, _]: Arguments) -> isize {
     const P_PID: usize = 1;
     const WNOHANG: usize = 1;
@@ -55,7 +55,7 @@ pub(super) unsafe fn wait(me: usize, [_, fd, out, options, usage, _]: Arguments)
     let mut info: Info = [0; 32];
     // SAFETY: `info` is a local `siginfo_t`, and the caller guarantees `usage` and `out`.
     unsafe {
-        let result = ends::wait_for_kind(me, [P_PID, pid as usize, &raw mut info as usize, all_options, usage, 0]);
+        let result = ends::waitid(me, [P_PID, pid as usize, &raw mut info as usize, all_options, usage, 0]);
         if result == 0 && out != 0 {
             (out as *mut Info).write_unaligned(info);
         }
@@ -72,7 +72,7 @@ pub(super) unsafe fn clone(me: usize, mut arguments: Arguments) -> isize {
     if flags & (abi::CLONE_THREAD | abi::CLONE_PARENT_SETTID) != 0 {
         return failed(errno::EINVAL);
     }
-    // The descriptor comes first, so that a failure leaves no child. Until there is one it names this process.
+    // The descriptor is opened first, so that a failure leaves no child. Until the child exists, it refers to this process.
     let fd = open_eventfd(Kind::Pidfd { pid: own().number.get() }, abi::CLOEXEC) as i32;
     if fd < 0 {
         return fd as isize;
@@ -92,7 +92,7 @@ pub(super) unsafe fn clone(me: usize, mut arguments: Arguments) -> isize {
     pid as isize
 }
 
-/// A process that ends wakes all that poll, so each of them comes here in time.
+/// Makes `fd` readable if its process has ended. An ending process wakes all that poll, so each of them gets here in time.
 pub(super) fn refresh(fd: i32, pid: i32) {
     if !life().member(pid).is_some_and(Member::is_alive) {
         set_readable(fd, true);

@@ -1,5 +1,5 @@
-//! `signalfd`. The kernel hears of no signal, so it is a counter of events, which is readable while one of its signals is
-//! pending.
+//! `signalfd`. Simulated signals never reach the kernel, so the real descriptor is an `eventfd`, which is kept readable while
+//! one of its signals is pending.
 
 use super::{Kind, open_eventfd, set_readable, wrong_kind};
 use crate::{
@@ -53,21 +53,21 @@ fn refresh(fd: i32, mask: u64) {
 /// `out` points to `length` writable bytes.
 pub(super) unsafe fn read(me: usize, [fd, out, length, ..]: Arguments) -> isize {
     type SignalInfo = [i32; 32];
-    let (signals, room) = (mask_of(fd as i32).unwrap_or(0), length / size_of::<SignalInfo>());
+    let (signals, capacity) = (mask_of(fd as i32).unwrap_or(0), length / size_of::<SignalInfo>());
     loop {
         let mut count = 0;
-        while count < room
+        while count < capacity
             && let Some((signal, origin)) = take_one(signals)
         {
             let mut info: SignalInfo = [0; 32];
             info[..5].copy_from_slice(&[signal, 0, origin.code, origin.process, origin.user as i32]);
             info[10] = origin.value as i32;
-            // SAFETY: the caller guarantees room for more than `count` of them.
+            // SAFETY: the caller guarantees room for more than `count` entries.
             unsafe { (out as *mut SignalInfo).add(count).write_unaligned(info) };
             count += 1;
         }
         match count {
-            0 if room == 0 => return failed(errno::EINVAL),
+            0 if capacity == 0 => return failed(errno::EINVAL),
             0 if !waiting::blocks(fd as i32) => return raw::WOULD_WAIT,
             0 => {}
             _ => return (count * size_of::<SignalInfo>()) as isize,
@@ -80,8 +80,8 @@ pub(super) unsafe fn read(me: usize, [fd, out, length, ..]: Arguments) -> isize 
 
 /// Gives an inherited descriptor an `eventfd` of its own, since each process reads its own signals from it.
 pub(super) fn unshare(fd: i32, mask: u64) {
-    let new = raw::counter(raw::flags(fd) as i32 & abi::NONBLOCK);
-    let flags = if raw::closes_at_exec(fd) { abi::CLOEXEC } else { 0 };
+    let new = raw::eventfd(raw::flags(fd) as i32 & abi::NONBLOCK);
+    let flags = if raw::is_cloexec(fd) { abi::CLOEXEC } else { 0 };
     // SAFETY: `dup3` takes numbers, and replaces an `eventfd` of this module by another.
     unsafe { raw::call(nr::DUP3, [new as usize, fd as usize, flags as usize, 0, 0, 0]) };
     raw::close(new as i32);

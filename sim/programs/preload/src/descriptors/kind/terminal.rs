@@ -1,7 +1,7 @@
 //! The terminal of a container with `tty`, and the input of one with `stdin_open`. Nobody ever types.
 //!
-//! No real terminal is used. What can be read is an empty pipe that is also open for writing, so it never ends, and every way
-//! to wait for it works. What is written goes to the host's output as it is. Settings are kept, and have no effect.
+//! No real terminal is used. The input is an empty pipe that is also open for writing, so it never ends, and every polling
+//! call works on it. What is written goes to the host's output unchanged. Settings are stored, but have no effect.
 
 use crate::{
     abi::{self, errno, nr},
@@ -50,19 +50,19 @@ pub(crate) struct Terminal {
     foreground: TurnCell<i32>,
 }
 
-/// Gives the first process of a life its standard descriptors.
+/// Sets up the standard descriptors of a host's first process.
 pub(crate) fn begin() {
     let (first, terminal) = (life().runtime.first.get(), &life().runtime.terminal);
     if first.has_terminal {
         terminal.settings.set(COOKED);
         terminal.size.set([24, 80, 0, 0]);
         terminal.foreground.set(1);
-        replace(0, open(abi::O_RDWR));
-        // libuv opens a terminal again in the mode that it finds, and must get the output then.
-        replace(1, open(abi::O_WRONLY));
-        replace(2, open(abi::O_WRONLY));
+        set_standard_fd(0, open(abi::O_RDWR));
+        // Write-only, because libuv reopens a terminal in the mode that it finds, and must then get the output.
+        set_standard_fd(1, open(abi::O_WRONLY));
+        set_standard_fd(2, open(abi::O_WRONLY));
     } else if first.has_open_input {
-        replace(0, open_idle_pipe(0));
+        set_standard_fd(0, open_idle_pipe(0));
     }
 }
 
@@ -80,21 +80,21 @@ fn is_output(fd: i32) -> bool {
 }
 
 pub(crate) fn open(flags: i32) -> Result<isize, i32> {
-    let kept = flags & (abi::CLOEXEC | abi::NONBLOCK);
+    let passed_flags = flags & (abi::CLOEXEC | abi::NONBLOCK);
     if flags & abi::O_WRONLY != 0 {
-        return done(system::open(paths::link_of(SAID_FD).as_text(), abi::O_WRONLY | abi::O_APPEND | kept, 0));
+        return done(system::open(paths::link_of(SAID_FD).as_text(), abi::O_WRONLY | abi::O_APPEND | passed_flags, 0));
     }
-    let fd = open_idle_pipe(kept)?;
+    let fd = open_idle_pipe(passed_flags)?;
     descriptors::install(fd as i32, Kind::Terminal)?;
     Ok(fd)
 }
 
-/// Makes a status that of the terminal. `ttyname` compares those of a descriptor and of the path.
+/// Changes a status to that of the terminal. `ttyname` compares the status of a descriptor with that of the path.
 pub(crate) fn describe(status: &mut Status) {
     const DEVPTS: u64 = 0x18;
     const FIRST_PSEUDOTERMINAL: u32 = 136 << 8;
     status.set_mode(MODE);
-    status.set_itself(FIRST_PSEUDOTERMINAL);
+    status.set_rdev(FIRST_PSEUDOTERMINAL);
     status.set_links(1);
     (status.device, status.number, status.size, status.blocks, status.block) = (DEVPTS, 3, 0, 0, 1_024);
 }
@@ -129,7 +129,7 @@ pub(crate) unsafe fn control(command: u32, place: usize) -> isize {
             TIOCGPGRP => number.write_unaligned(terminal.foreground.get()),
             TIOCSPGRP => terminal.foreground.set(number.read_unaligned()),
             TIOCGSID => number.write_unaligned(1),
-            // These drain, flush, claim or leave it.
+            // These drain, flush, claim or give up the terminal, and have no effect.
             TCSBRK..=TIOCSCTTY | TIOCNOTTY => {}
             _ => return failed(errno::ENOTTY),
         }
@@ -143,12 +143,12 @@ fn open_idle_pipe(flags: i32) -> Result<isize, i32> {
     done(unsafe { raw::call(nr::PIPE2, [&raw mut ends as usize, 0, 0, 0, 0, 0]) })?;
     // The result gets the lowest free number, as that of any `open` does.
     raw::close(ends[0]);
-    let both = system::open(paths::link_of(ends[1]).as_text(), abi::O_RDWR | flags, 0);
+    let read_write = system::open(paths::link_of(ends[1]).as_text(), abi::O_RDWR | flags, 0);
     raw::close(ends[1]);
-    done(both)
+    done(read_write)
 }
 
-fn replace(standard: usize, opened: Result<isize, i32>) {
+fn set_standard_fd(standard: usize, opened: Result<isize, i32>) {
     let fd = opened.expect("a new process has free descriptors");
     descriptors::duplicate(nr::DUP3, [fd as usize, standard, 0, 0, 0, 0]);
     descriptors::close(fd as i32);

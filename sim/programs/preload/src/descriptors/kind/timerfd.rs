@@ -28,14 +28,14 @@ pub unsafe fn set_or_get(number: usize, [fd, flags, new, old, ..]: Arguments) ->
     let Some(timer) = (unsafe { timer.exchange(flags, new, old) }) else { return 0 };
     set_readable(fd, false);
     update(fd, description, timer);
-    // Other processes have gone to sleep without this time, and this one may close the timer before it is due.
+    // Other processes have gone to sleep without knowing this deadline, and this one may close the timer before it is due.
     if let Some(due_ns) = description.kind.get().due_ns().filter(|_| description.is_shared()) {
         life().living().for_each(|process| _ = process.wake_ns.change(|wake_ns| wake_ns.min(due_ns)));
     }
     0
 }
 
-/// Counts the expirations of a timer until now, and stores it.
+/// Adds the timer's expirations until now to its `eventfd`, and stores the timer.
 pub(super) fn update(fd: i32, description: &Description, mut timer: Timer) {
     let count = timer.expire(threads::now_ns());
     description.kind.set(Kind::Timerfd(timer));
