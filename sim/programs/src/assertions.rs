@@ -1,4 +1,4 @@
-//! Assertions inside programs, in the JSON lines of Antithesis's SDKs. Each counts as a property.
+//! Parses and judges the assertions that programs write as JSON lines of Antithesis's SDKs. Each counts as a property.
 
 use std::collections::BTreeMap;
 
@@ -13,30 +13,30 @@ pub(crate) use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Judged, Violation};
 use serde_json::Value;
 
-/// The variables by which an SDK, and a program without one, find where to write.
+/// The environment variables that tell an SDK, or a program without one, where to write its assertions.
 pub(crate) const VARIABLES: [(&str, &str); 2] =
     [("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS), ("ANTITHESIS_OUTPUT_DIR", "/run")];
 
-/// Of the name of a property, which is part of the names of files.
+/// The longest name of a property. It is limited because it becomes part of file names.
 const NAME_CHARS_MAX: usize = 48;
 const DETAILS_CHARS_MAX: usize = 400;
 
-/// A line of an SDK.
+/// A message that an SDK has written.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Line {
     Assertion(Assertion),
     /// The program's set-up is complete.
     SetUp,
-    /// Versions, and hints for a search.
+    /// The SDK's version, or hints for a search. These are ignored.
     Other,
     /// An assertion that cannot be judged, and why.
     Unreadable(String),
-    /// It begins as an assertion, and is no JSON.
+    /// Text that begins like an assertion, but is not valid JSON.
     Damaged,
 }
 
-/// Reads all that an SDK has put on a line: two threads may share one. Words without an end of line may stand before it.
-pub(crate) fn read(line: &str) -> Vec<Line> {
+/// Parses all SDK messages on a line, since two threads may share one. Other output without a newline may precede them.
+pub(crate) fn parse(line: &str) -> Vec<Line> {
     let (mut found, mut rest) = (Vec::new(), line);
     while let Some(at) = rest.find("\"antithesis_") {
         let begin = rest[..at].trim_end().strip_suffix('{').map(str::len);
@@ -46,7 +46,7 @@ pub(crate) fn read(line: &str) -> Vec<Line> {
             let mut values = serde_json::Deserializer::from_str(&text).into_iter();
             match values.next() {
                 Some(Ok(value)) => {
-                    found.extend(of_value(&value));
+                    found.extend(parse_message(&value));
                     end = begin + values.byte_offset();
                 }
                 _ => found.extend(rest[at..].starts_with("\"antithesis_assert\"").then_some(Line::Damaged)),
@@ -57,7 +57,7 @@ pub(crate) fn read(line: &str) -> Vec<Line> {
     found
 }
 
-/// Puts texts of the same length in the place of the numbers that JSON lacks, as Python and C++ write them.
+/// Replaces the non-finite numbers that Python and C++ write, and JSON lacks, with strings of the same length.
 fn with_finite_numbers(json: &str) -> String {
     const WORDS: [(&str, &str); 7] = [
         ("-Infinity", "\"-inf\"   "),
@@ -71,7 +71,7 @@ fn with_finite_numbers(json: &str) -> String {
     let (mut text, mut is_quoted, mut is_escaped) = (String::with_capacity(json.len()), false, false);
     while let Some(letter) = json[text.len()..].chars().next() {
         match WORDS.iter().find(|(word, _)| !is_quoted && json[text.len()..].starts_with(word)) {
-            Some((_, stand_in)) => text.push_str(stand_in),
+            Some((_, replacement)) => text.push_str(replacement),
             None => text.push(letter),
         }
         is_quoted ^= letter == '"' && !is_escaped;
@@ -80,32 +80,32 @@ fn with_finite_numbers(json: &str) -> String {
     text
 }
 
-fn of_value(value: &Value) -> Option<Line> {
+fn parse_message(value: &Value) -> Option<Line> {
     let (kind, content) = value.as_object()?.iter().next()?;
     match kind.as_str() {
-        "antithesis_assert" => Some(assertion(content).map_or_else(Line::Unreadable, Line::Assertion)),
+        "antithesis_assert" => Some(parse_assertion(content).map_or_else(Line::Unreadable, Line::Assertion)),
         "antithesis_setup" if content["status"] == "complete" => Some(Line::SetUp),
         "antithesis_setup" | "antithesis_sdk" | "antithesis_guidance" => Some(Line::Other),
         _ => None,
     }
 }
 
-fn assertion(line: &Value) -> Result<Assertion, String> {
+fn parse_assertion(line: &Value) -> Result<Assertion, String> {
     let text = |field: &str| line[field].as_str().filter(|text| !text.is_empty());
     let flag = |field: &str| line[field].as_bool().ok_or_else(|| format!("its {field:?} is neither true nor false"));
     let id = text("id").or(text("message")).ok_or("it has neither an \"id\" nor a \"message\"")?;
-    let (is_hit, is_due) = (flag("hit")?, flag("must_hit")?);
+    let (is_hit, must_hit) = (flag("hit")?, flag("must_hit")?);
     let met_or = |otherwise| Ok::<_, String>(if is_hit && flag("condition")? { Evaluation::Met } else { otherwise });
     let (kind, evaluation) = match text("assert_type") {
         Some("always") => ("always", met_or(Evaluation::Violated)?),
         Some("sometimes") => ("sometimes", met_or(Evaluation::Unmet)?),
-        Some("reachability") if is_due => ("reachable", Evaluation::Met),
+        Some("reachability") if must_hit => ("reachable", Evaluation::Met),
         Some("reachability") => ("unreachable", Evaluation::Violated),
         _ => return Err("its \"assert_type\" is not \"always\", \"sometimes\" or \"reachability\"".to_owned()),
     };
     let mut assertion = Assertion::default();
-    (assertion.name, assertion.message) = (name(id), text("message").unwrap_or(id).to_owned());
-    (assertion.kind, assertion.is_due) = (kind.to_owned(), is_due);
+    (assertion.name, assertion.message) = (property_name(id), text("message").unwrap_or(id).to_owned());
+    (assertion.kind, assertion.is_due) = (kind.to_owned(), must_hit);
     if is_hit {
         assertion.evaluation = evaluation;
     }
@@ -119,8 +119,8 @@ fn assertion(line: &Value) -> Result<Assertion, String> {
     Ok(assertion)
 }
 
-/// `balance_is_never_negative`. A name that has lost what may tell it from another ends with a hash.
-fn name(id: &str) -> String {
+/// Turns an id into a name like `balance_is_never_negative`. If that may lose what makes the id unique, a hash is appended.
+fn property_name(id: &str) -> String {
     let words = id.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
     let name = words.collect::<Vec<_>>().join("_").to_lowercase();
     let is_plain = id.chars().all(|c| c.is_alphanumeric() || " _-.,:;'\"`/".contains(c));
@@ -135,19 +135,18 @@ fn name(id: &str) -> String {
 pub(crate) struct Assertions(BTreeMap<&'static str, Judged>);
 
 impl Assertions {
-    /// Takes one that a host has declared or evaluated at a step.
-    pub(crate) fn see(&mut self, host: &NodeName, step: u64, assertion: &Assertion) -> Option<Violation> {
+    /// Records an assertion that a host declared or evaluated at `step`. Returns the violation, if it is one.
+    pub(crate) fn observe(&mut self, host: &NodeName, step: u64, assertion: &Assertion) -> Option<Violation> {
         let Assertion { name, message, kind, evaluation, place, details, .. } = assertion;
         let (name, sentence) = (intern(name), intern(message));
         let new = || Judged { name, sentence, source: "the program", checks: 0, sometimes: Vec::new() };
-        // That an `unreachable` is declared is all that a good run hears of it.
+        // A correct run only ever declares an `unreachable`, so the declaration counts as its check.
         let is_checked = matches!(evaluation, Evaluation::Met | Evaluation::Violated) || kind == "unreachable";
         self.0.entry(name).or_insert_with(new).checks += u64::from(is_checked);
         (*evaluation == Evaluation::Violated).then(|| {
-            let given =
-                |words: &str, text: &str| if text.is_empty() { String::new() } else { format!("{words}{text}") };
+            let part = |words: &str, text: &str| if text.is_empty() { String::new() } else { format!("{words}{text}") };
             let how = if kind == "always" { "is false" } else { "was reached" };
-            let message = format!("{host}: the `{kind}`{} {how}{}", given(" at ", place), given(", with ", details));
+            let message = format!("{host}: the `{kind}`{} {how}{}", part(" at ", place), part(", with ", details));
             Violation { property: name, sentence, step, message, steps: Vec::new() }
         })
     }
@@ -176,7 +175,7 @@ mod tests {
             let found = [(false, false), (true, false), (true, true)].map(|(hit, condition)| {
                 let line =
                     json!({ "id": "m", "assert_type": kind, "must_hit": must_hit, "hit": hit, "condition": condition });
-                let Some(Line::Assertion(it)) = read(&format!("loading… {{ \"antithesis_assert\": {line}}}")).pop()
+                let Some(Line::Assertion(it)) = parse(&format!("loading… {{ \"antithesis_assert\": {line}}}")).pop()
                 else {
                     panic!("{line}")
                 };
@@ -190,12 +189,12 @@ mod tests {
     #[test]
     fn other_output_stays_output_and_a_broken_assertion_is_named() {
         assert_eq!(
-            [r#"writes "antithesis_assert""#, r#"{"antithesis_x":1}"#, r#"{"antithesis_assert":"#].map(read),
+            [r#"writes "antithesis_assert""#, r#"{"antithesis_x":1}"#, r#"{"antithesis_assert":"#].map(parse),
             [vec![], vec![], vec![Line::Damaged]]
         );
-        assert_eq!(read(r#"{"antithesis_setup":{"status":"complete"}}"#), [Line::SetUp]);
+        assert_eq!(parse(r#"{"antithesis_setup":{"status":"complete"}}"#), [Line::SetUp]);
         assert!(
-            matches!(read(r#"{"antithesis_assert":{"id":"m"}}"#).pop(), Some(Line::Unreadable(why)) if why.contains("hit"))
+            matches!(parse(r#"{"antithesis_assert":{"id":"m"}}"#).pop(), Some(Line::Unreadable(why)) if why.contains("hit"))
         );
     }
 
@@ -203,7 +202,7 @@ mod tests {
     fn assertions_are_read_behind_others_and_with_numbers_that_json_lacks() {
         let line = r#"{"antithesis_assert":{"id":"é \" NaN","assert_type":"always","must_hit":true,"hit":true,"condition":false,"details":{"a":[NaN,-Infinity]}}}"#;
         let [Line::Assertion(first), Line::Damaged, Line::Assertion(last)] =
-            &read(&[line, &line[..22], line].concat())[..]
+            &parse(&[line, &line[..22], line].concat())[..]
         else {
             panic!("two are whole")
         };
@@ -212,8 +211,8 @@ mod tests {
 
     #[test]
     fn assertions_that_differ_have_different_names() {
-        assert_eq!(name("Balance is never negative."), "balance_is_never_negative");
-        assert_ne!(name("x < 0"), name("x > 0"));
-        assert_ne!(name(&"long ".repeat(20)), name(&"long ".repeat(21)));
+        assert_eq!(property_name("Balance is never negative."), "balance_is_never_negative");
+        assert_ne!(property_name("x < 0"), property_name("x > 0"));
+        assert_ne!(property_name(&"long ".repeat(20)), property_name(&"long ".repeat(21)));
     }
 }

@@ -1,26 +1,26 @@
-//! What the console of a replay and its supervisor tell each other.
+//! The messages between the console of an interactive replay and its supervisor. To *hold* a run is to pause it for inspection.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// How a person attends a run.
+/// The settings of a run that a person controls from a console.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Attendance {
-    /// The console's real process.
+    /// The real process id of the console.
     pub(crate) console: u32,
     pub(crate) hold: Option<Target>,
-    /// The lines that pdb gets without a question, after which it is told to continue. None: the person is asked.
+    /// Lines that are fed to pdb without asking, after which it is told to continue. With `None`, the person is asked.
     pub(crate) typed: Option<Vec<String>>,
 }
 
-/// Where a run holds.
+/// The point at which a run holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Target {
-    /// When all is done that is due until this time of the plan, in microseconds.
+    /// After everything that is scheduled up to this time of the plan, in microseconds.
     Time(u64),
     Step(u64),
-    /// At that step, or before it if a process crashes at its time.
+    /// At `step`, or earlier if a process crashes at `at_us`.
     Violation {
         step: u64,
         at_us: u64,
@@ -32,7 +32,7 @@ pub(crate) enum Target {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Stop {
     Held(HoldState),
-    /// pdb wants a command, after this output of its host.
+    /// pdb waits for a command. `output` is what its host has printed before that.
     Prompt {
         host: String,
         at_us: u64,
@@ -53,22 +53,22 @@ pub(crate) struct HoldState {
 pub(crate) struct HeldHost {
     pub(crate) name: String,
     pub(crate) service: String,
-    /// Its real processes, beginning with the one that ran last.
+    /// The ids of its real processes, beginning with the one that ran last.
     pub(crate) processes: Vec<u32>,
 }
 
-/// Hosts are named by their places.
+/// A command from the console to the supervisor. Hosts are identified by their indices.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Order {
     Continue(Option<Target>),
-    /// Runs these words, which may begin with variables. The three standard descriptors come with it.
+    /// Runs a command line on a host. It may begin with variables. Its stdin, stdout and stderr are passed with the message.
     Exec(usize, Vec<String>),
-    /// Ctrl-C, for that command.
+    /// Sends Ctrl-C to the command of `Exec`.
     Interrupt,
     Copy(usize, PathBuf),
     /// A line for pdb.
     Type(String),
 }
 
-/// The answer to `Exec` and `Copy`: an exit code or an error, and the hosts as they are now.
+/// The reply to `Exec` and `Copy`: an exit code or an error, and the current state of the hosts.
 pub(crate) type Reply = (Result<u8, String>, Vec<HeldHost>);

@@ -1,4 +1,4 @@
-//! The certificate authority of a simulation. It vouches for the services that stand in for public names.
+//! The certificate authority of a simulation. It signs the certificates of the services that mock public host names.
 //!
 //! Keys and signatures are the same on every machine, so that runs repeat. So the keys are no secret, and only simulated
 //! hosts ever trust them.
@@ -18,70 +18,71 @@ use crate::system::HostSpec;
 pub(crate) const CA_FILE: &str = "/etc/dacapo/ca.pem";
 const JAVA_FILE: &str = "/etc/dacapo/ca.jks";
 
-/// The system's lists of authorities. No server of a simulation has a certificate of the real ones.
+/// The system's CA bundles. They are replaced, since no server in a simulation has a certificate from a real authority.
 const BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
-/// The variables of libraries that may bring a list of their own.
+/// The environment variables that name a CA bundle, for libraries that may ship their own.
 #[rustfmt::skip]
 pub(crate) const VARIABLES: [&str; 8] = [
     "AWS_CA_BUNDLE", "CURL_CA_BUNDLE", "DENO_CERT", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "HTTPLIB2_CA_CERTS", "NODE_EXTRA_CA_CERTS",
     "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE",
 ];
 
+/// The message of each `expect` here: the reason why it cannot fail.
 const FIXED: &str = "the keys are constant, and names are checked when they are read";
 
-/// Whether any of these hosts stands in for a public name.
+/// Whether any of these hosts mocks a public name.
 pub(crate) fn is_needed(hosts: &[HostSpec]) -> bool {
     hosts.iter().any(|host| !host.network.public_names.is_empty())
 }
 
-/// Makes a host trust the authority, and gives a stand-in its certificate.
-pub(crate) fn furnish(HostSpec { program, .. }: &mut HostSpec) {
-    let own = parameters().self_signed(&Key::of_authority()).expect(FIXED);
-    let lists = [CA_FILE].iter().chain(&BUNDLES).map(PathBuf::from).chain(program.network.ca_files.clone());
-    program.files.extend(lists.map(|file| (file, pem("CERTIFICATE", own.der()))));
-    program.files.push((JAVA_FILE.into(), java_store(own.der())));
+/// Makes a host trust the authority. A host that mocks public names also gets its certificate and key.
+pub(crate) fn install_certificates(HostSpec { program, .. }: &mut HostSpec) {
+    let ca = ca_params().self_signed(&Key::for_ca()).expect(FIXED);
+    let bundles = [CA_FILE].iter().chain(&BUNDLES).map(PathBuf::from).chain(program.network.ca_files.clone());
+    program.files.extend(bundles.map(|file| (file, pem("CERTIFICATE", ca.der()))));
+    program.files.push((JAVA_FILE.into(), java_store(ca.der())));
     if !program.network.public_names.is_empty() {
         program
             .files
             .push(("/etc/dacapo/cert.pem".into(), pem("CERTIFICATE", &certificate(&program.network.public_names))));
-        program.files.push(("/etc/dacapo/key.pem".into(), pem("PRIVATE KEY", &Key::of_servers().pkcs8)));
+        program.files.push(("/etc/dacapo/key.pem".into(), pem("PRIVATE KEY", &Key::for_server().pkcs8)));
     }
     for name in VARIABLES {
-        if program.variables.iter().all(|(own, _)| own != name) {
+        if program.variables.iter().all(|(ca, _)| ca != name) {
             program.variables.push((name.to_owned(), CA_FILE.to_owned()));
         }
     }
     let (name, option) = ("JAVA_TOOL_OPTIONS", format!("-Djavax.net.ssl.trustStore={JAVA_FILE}"));
-    match program.variables.iter_mut().find(|(own, _)| own == name) {
-        Some((_, own)) => *own = format!("{option} {own}"),
+    match program.variables.iter_mut().find(|(ca, _)| ca == name) {
+        Some((_, ca)) => *ca = format!("{option} {ca}"),
         None => program.variables.push((name.to_owned(), option)),
     }
 }
 
-/// A certificate for these names in DER. It is valid at every date of a run.
+/// Returns a certificate for these names, in DER. It is valid at every date of a run.
 pub(crate) fn certificate(names: &[String]) -> Vec<u8> {
-    let mut own = CertificateParams::new(names).expect(FIXED);
-    own.distinguished_name.push(DnType::CommonName, "Dacapo stand-in");
-    (own.use_authority_key_identifier_extension, own.is_ca) = (true, IsCa::ExplicitNoCa);
-    own.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    own.signed_by(&Key::of_servers(), &Issuer::new(parameters(), Key::of_authority())).expect(FIXED).der().to_vec()
+    let mut leaf = CertificateParams::new(names).expect(FIXED);
+    leaf.distinguished_name.push(DnType::CommonName, "Dacapo stand-in");
+    (leaf.use_authority_key_identifier_extension, leaf.is_ca) = (true, IsCa::ExplicitNoCa);
+    leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    leaf.signed_by(&Key::for_server(), &Issuer::new(ca_params(), Key::for_ca())).expect(FIXED).der().to_vec()
 }
 
-fn parameters() -> CertificateParams {
-    let mut own = CertificateParams::default();
-    own.distinguished_name.push(DnType::CommonName, "Dacapo simulation: never trust elsewhere");
-    (own.is_ca, own.key_usages) = (IsCa::Ca(BasicConstraints::Unconstrained), vec![KeyUsagePurpose::KeyCertSign]);
-    own
+fn ca_params() -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "Dacapo simulation: never trust elsewhere");
+    (params.is_ca, params.key_usages) = (IsCa::Ca(BasicConstraints::Unconstrained), vec![KeyUsagePurpose::KeyCertSign]);
+    params
 }
 
-/// Random numbers that are all this byte.
+/// Returns a "random" source that yields only this byte.
 #[expect(deprecated, reason = "the trait is sealed, and `ring` has no other source that repeats")]
-pub(crate) fn constant(byte: u8) -> impl SecureRandom {
+pub(crate) fn fixed_rng(byte: u8) -> impl SecureRandom {
     ring::test::rand::FixedByteRandom { byte }
 }
 
-/// A key on P-256, which every client knows.
+/// An ECDSA key on P-256, which every client supports.
 #[derive(Debug)]
 pub(crate) struct Key {
     pair: EcdsaKeyPair,
@@ -89,22 +90,22 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    fn of_authority() -> Self {
-        Self::of(1)
+    fn for_ca() -> Self {
+        Self::from_seed(1)
     }
 
-    pub(crate) fn of_servers() -> Self {
-        Self::of(2)
+    pub(crate) fn for_server() -> Self {
+        Self::from_seed(2)
     }
 
-    fn of(byte: u8) -> Self {
-        let pkcs8 = EcdsaKeyPair::generate_pkcs8(&ALGORITHM, &constant(byte)).expect(FIXED).as_ref().to_vec();
-        Self { pair: EcdsaKeyPair::from_pkcs8(&ALGORITHM, &pkcs8, &constant(byte)).expect(FIXED), pkcs8 }
+    fn from_seed(byte: u8) -> Self {
+        let pkcs8 = EcdsaKeyPair::generate_pkcs8(&ALGORITHM, &fixed_rng(byte)).expect(FIXED).as_ref().to_vec();
+        Self { pair: EcdsaKeyPair::from_pkcs8(&ALGORITHM, &pkcs8, &fixed_rng(byte)).expect(FIXED), pkcs8 }
     }
 
     pub(crate) fn signature(&self, message: &[u8]) -> Option<Vec<u8>> {
-        // Once in four billion times, a number does not fit a message.
-        (1..4).find_map(|byte| self.pair.sign(&constant(byte), message).ok()).map(|it| it.as_ref().to_vec())
+        // Once in four billion times, a fixed nonce cannot sign a message, so up to three are tried.
+        (1..4).find_map(|byte| self.pair.sign(&fixed_rng(byte), message).ok()).map(|it| it.as_ref().to_vec())
     }
 }
 
@@ -129,7 +130,7 @@ fn pem(label: &str, der: &[u8]) -> Vec<u8> {
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n")).into()
 }
 
-/// A store of the format JKS with one trusted certificate. Without a password, Java does not look at its digest.
+/// Builds a JKS trust store with one certificate. Without a password, Java does not check the store's digest.
 fn java_store(der: &[u8]) -> Vec<u8> {
     let (magic, version, entries, trusted, date, digest) = (0xfeed_feed, 2, 1, 2, [0; 8], [0; 20]);
     let head = [magic, version, entries, trusted].map(u32::to_be_bytes);

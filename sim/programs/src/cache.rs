@@ -1,7 +1,7 @@
-//! Folders that are kept between invocations, in the user's cache.
+//! Manages folders that persist between invocations, in the user's cache directory.
 //!
-//! An entry is a folder `KEY-N`. It is made under another name and never changes. Whoever uses one holds a shared lock on it,
-//! so that nobody removes it. A lock for the key lets one process make it while the others wait.
+//! An entry is a folder `KEY-N`. It is built under another name and never changes. Each user of an entry holds a shared lock on
+//! it, so that it is not removed. An exclusive lock for the key lets one process build it while the others wait.
 
 use std::{
     fs::{self, DirBuilder, File},
@@ -12,11 +12,11 @@ use std::{
 
 use rustix::fs::{FlockOperation, Timespec, Timestamps, UTIME_NOW, flock, futimens};
 
-/// Keys share so many files for their locks, which are never removed.
-const LOCKS: u64 = 256;
+/// The number of lock files that all keys share. These files are never removed.
+const LOCK_FILES: u64 = 256;
 
-/// The folder of all entries of a kind: in the user's cache, or else among the temporary files.
-pub(crate) fn of_kind(kind: &str, what: &str) -> io::Result<PathBuf> {
+/// Returns the directory for all entries of a kind: in the user's cache, or else among the temporary files.
+pub(crate) fn directory(kind: &str, what: &str) -> io::Result<PathBuf> {
     let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let home = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
     let temporary = std::env::temp_dir().join(format!("dacapo-{kind}-{}", rustix::process::geteuid().as_raw()));
@@ -28,15 +28,15 @@ pub(crate) fn of_kind(kind: &str, what: &str) -> io::Result<PathBuf> {
     })
 }
 
-/// Waits until no other process works on this key. Others then wait until the file is closed.
-pub(crate) fn take_turn(cache: &Path, key: u64) -> io::Result<File> {
-    let turn = File::create(cache.join(format!("lock-{:02x}", key % LOCKS)))?;
+/// Waits for the exclusive lock on this key. It is held until the returned file is closed.
+pub(crate) fn lock_key(cache: &Path, key: u64) -> io::Result<File> {
+    let lock = File::create(cache.join(format!("lock-{:02x}", key % LOCK_FILES)))?;
     // Without locks the work may be done twice, which does no harm.
-    let _ = flock(&turn, FlockOperation::LockExclusive);
-    Ok(turn)
+    let _ = flock(&lock, FlockOperation::LockExclusive);
+    Ok(lock)
 }
 
-/// Marks an entry as used now. It is not removed until the file is closed.
+/// Marks an entry as just used, and protects it from removal until the returned file is closed.
 pub(crate) fn hold(folder: &Path) -> io::Result<File> {
     let file = File::open(folder)?;
     // Where these fail, the entry is only removed too early or too late.
@@ -57,7 +57,7 @@ pub(crate) fn make_private(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, fs::Permissions::from_mode(0o700))
 }
 
-/// The folders in the cache, the one that was used last first. Those that killed processes have left are among them.
+/// Lists the folders in the cache, most recently used first. Folders that killed processes left behind are included.
 pub(crate) fn folders(cache: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(cache).into_iter().flatten().flatten();
     let folders = entries.filter_map(|entry| Some((entry.metadata().ok().filter(fs::Metadata::is_dir)?, entry.path())));
@@ -66,11 +66,11 @@ pub(crate) fn folders(cache: &Path) -> Vec<PathBuf> {
     folders.into_iter().rev().map(|(_, path)| path).collect()
 }
 
-pub(crate) fn is_named(folder: &Path, name: &str) -> bool {
+pub(crate) fn has_prefix(folder: &Path, name: &str) -> bool {
     folder.file_name().is_some_and(|found| found.as_encoded_bytes().starts_with(name.as_bytes()))
 }
 
-/// Makes an empty folder `NAME-N` that nobody else has.
+/// Creates an empty folder `NAME-N` with an unused number.
 pub(crate) fn new_folder(cache: &Path, name: &str) -> io::Result<PathBuf> {
     // The supervisor of a process that was killed may still write to that one's folder.
     let mut number = u64::from(std::process::id());
@@ -78,22 +78,22 @@ pub(crate) fn new_folder(cache: &Path, name: &str) -> io::Result<PathBuf> {
         let folder = cache.join(format!("{name}-{number:010}"));
         match fs::create_dir(&folder) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            made => return made.map(|()| folder),
+            result => return result.map(|()| folder),
         }
     }
 }
 
-/// Gives a folder a name `NAME-N` that no other has.
-pub(crate) fn renamed(cache: &Path, folder: &Path, name: &str) -> io::Result<PathBuf> {
-    let place = new_folder(cache, name)?;
-    fs::rename(folder, &place).map(|()| place)
+/// Renames a folder to `NAME-N` with an unused number, and returns its new path.
+pub(crate) fn rename_unique(cache: &Path, folder: &Path, name: &str) -> io::Result<PathBuf> {
+    let target = new_folder(cache, name)?;
+    fs::rename(folder, &target).map(|()| target)
 }
 
-/// Removes a folder under another name, so that half of it is never taken for a result.
+/// Removes a folder unless it is locked. It is renamed first, so that a half-removed folder is never taken for an entry.
 pub(crate) fn remove_unless_used(cache: &Path, folder: &Path) {
     let Ok(file) = File::open(folder) else { return };
     if flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok() {
-        // What is left is tried again later.
-        let _ = renamed(cache, folder, "old").and_then(fs::remove_dir_all);
+        // If this fails, a later clean-up tries again.
+        let _ = rename_unique(cache, folder, "old").and_then(fs::remove_dir_all);
     }
 }

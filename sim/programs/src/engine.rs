@@ -1,4 +1,4 @@
-//! Carries plans out: sends them to a supervisor, and judges the records that come back.
+//! Runs plans: sends each to a supervisor process, and judges the records that come back.
 
 mod branches;
 mod bytecode;
@@ -39,7 +39,7 @@ use crate::{
     prepared::Variant,
     refusals::Refusals,
     run_request::{Audit, Ending, Exit, Line, Listener, RunRequest, SecondStart, Task, can_lose_power, fold_report},
-    script::{ParsedPlan, REST_US, Script, ScriptRun, Way, trunk},
+    script::{ParsedPlan, REST_US, Script, ScriptRun, SendMode, trunk},
     supervisor::supervise,
     system::SystemSpec,
     tables::fixtures::{Dump, RawReading},
@@ -49,16 +49,16 @@ use crate::{
 pub(crate) struct Engine<S> {
     pub(crate) scenario: S,
     pub(crate) system: SystemSpec,
-    /// Processes that wait for a run.
-    servers: Mutex<Vec<ForkServer>>,
-    /// The result of the steps of preparation, or why there is none. They run before the first run of each variant.
-    prepared: Mutex<BTreeMap<Variant, Result<preparing::Basis, String>>>,
-    fixtures: Arc<fixtures::KeptFixtures>,
-    bytecode: Arc<bytecode::KeptBytecode>,
+    /// The idle fork servers.
+    idle_servers: Mutex<Vec<ForkServer>>,
+    /// The result of the preparation steps for each variant, or their error. They run before the variant's first run.
+    prepared: Mutex<BTreeMap<Variant, Result<preparing::PreparedBase, String>>>,
+    fixtures: Arc<fixtures::FixtureCache>,
+    bytecode: Arc<bytecode::BytecodeCache>,
     pub(crate) branches: Arc<Branches>,
 }
 
-/// Who gets what a supervisor tells.
+/// The consumers of the lines that a supervisor sends.
 struct Receivers<'a, 'l> {
     recorder: &'a mut Recorder,
     calls: &'a mut Calls,
@@ -67,14 +67,14 @@ struct Receivers<'a, 'l> {
 }
 
 impl<S: Scenario> Engine<S> {
-    /// Starts the process in which runs are made.
+    /// Starts the first fork server.
     pub(crate) fn start(scenario: S, system: SystemSpec) -> Result<Self, ForkServerError> {
-        let servers = Mutex::new(vec![ForkServer::start(supervise)?]);
+        let idle_servers = Mutex::new(vec![ForkServer::start(supervise)?]);
         let (prepared, fixtures, bytecode, branches) = Default::default();
-        Ok(Self { scenario, system, servers, prepared, fixtures, bytecode, branches })
+        Ok(Self { scenario, system, idle_servers, prepared, fixtures, bytecode, branches })
     }
 
-    /// Lets it use the snapshots, fixtures and bytecode of another engine of its system.
+    /// Makes this engine share the snapshots, fixtures and bytecode of another engine for the same system.
     pub(crate) fn sharing<T>(self, other: &Engine<T>) -> Self {
         Self {
             branches: Arc::clone(&other.branches),
@@ -84,28 +84,29 @@ impl<S: Scenario> Engine<S> {
         }
     }
 
-    fn servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn idle_servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
+        self.idle_servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn request(&self, plan: ParsedPlan, options: &RunOptions) -> RunRequest {
-        let (mut system, preparation) = self.beginning(&plan);
+    fn build_request(&self, plan: ParsedPlan, options: &RunOptions) -> RunRequest {
+        let (mut system, preparation) = self.starting_state(&plan);
         if let Some((service, count)) = plan.trial().and_then(|trial| trial.replicas.as_ref()) {
             system.set_replicas(service, *count);
         }
         let plan = plan.with_seed_of_trial();
-        let script = plan.trial().filter(|it| !it.tried.is_empty()).map(|it| Script::of(it, Way::AsTried, REST_US));
+        let script =
+            plan.trial().filter(|it| !it.tried.is_empty()).map(|it| Script::of(it, SendMode::AsTried, REST_US));
         RunRequest {
             inspections: phases::inspections(&self.scenario, &plan),
             branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
-            attendance: hold::of_comparison(),
+            attendance: hold::for_comparison(),
             bytecode: self.bytecode(&plan),
             can_lose_power: can_lose_power(&plan),
             ..RunRequest::plain(plan, system, preparation, script.map_or(Task::Workload, Task::Play))
         }
     }
 
-    /// How a program ends with an error if the plan has no faults; none if none does.
+    /// Runs the plan without its faults, and returns how a program exits with an error there, if one does.
     fn exit_without_faults(&self, plan: &ParsedPlan) -> Result<Option<Exit>, ForkServerError> {
         let mut details = plan.details().clone();
         details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
@@ -114,38 +115,38 @@ impl<S: Scenario> Engine<S> {
         }
         let mut faultless = Plan { faults: Vec::new(), ..Plan::clone(plan) };
         faultless.set_details(&details);
-        let run = self.run_unjudged(&self.request(ParsedPlan::new(faultless), &RunOptions::default()), None)?;
+        let run = self.run_unjudged(&self.build_request(ParsedPlan::new(faultless), &RunOptions::default()), None)?;
         Ok(if let Some(Ending::Exited(exit)) = run.ending { Some(exit) } else { None })
     }
 
-    /// Makes a run whose records nobody keeps or judges.
+    /// Runs a request without keeping or judging its records.
     fn run_unjudged(&self, request: &RunRequest, listener: Option<Listener<'_>>) -> Result<Run, ForkServerError> {
         let recorder = &mut Recorder::new(Judge::without_bus(Vec::new()), Keep::None, None, None);
-        self.carry_out(request, Receivers { recorder, calls: &mut Calls::default(), folds: None, listener })
+        self.execute(request, Receivers { recorder, calls: &mut Calls::default(), folds: None, listener })
     }
 
-    /// Sends the request, and gives each record to the recorder, which may have seen enough before the end.
-    fn carry_out(&self, request: &RunRequest, receivers: Receivers<'_, '_>) -> Result<Run, ForkServerError> {
+    /// Runs a request, from a snapshot if possible, and passes each record to the recorder. The recorder may stop it early.
+    fn execute(&self, request: &RunRequest, receivers: Receivers<'_, '_>) -> Result<Run, ForkServerError> {
         if let Some((lines, receipt)) = self.branches.run(request) {
-            let mut run = self.follow(request, &mut lines.as_bytes(), None, receivers)?;
+            let mut run = self.read_lines(request, &mut lines.as_bytes(), None, receivers)?;
             run.evidence.receipt = receipt;
             self.finish_readings(&request.plan, &mut run);
             return Ok(run);
         }
-        let server = self.servers().pop();
+        let server = self.idle_servers().pop();
         let server = server.map_or_else(|| ForkServer::start(supervise), Ok)?;
-        let mut socket = server.begin()?;
+        let mut socket = server.begin_run()?;
         request.send(&mut socket.stream)?;
         let console = request.attendance.as_ref().map(|_| socket.stream.try_clone()).transpose()?;
-        let mut run = self.follow(request, &mut BufReader::new(socket), console.as_ref(), receivers)?;
+        let mut run = self.read_lines(request, &mut BufReader::new(socket), console.as_ref(), receivers)?;
         drop(console);
-        self.servers().push(server);
+        self.idle_servers().push(server);
         self.finish_readings(&request.plan, &mut run);
         Ok(run)
     }
 
-    /// Takes the lines of a supervisor. A person who attends the run answers it over `console`.
-    fn follow(
+    /// Reads and dispatches the lines of a supervisor. A person who controls the run replies over `console`.
+    fn read_lines(
         &self,
         request: &RunRequest,
         lines: &mut dyn BufRead,
@@ -163,6 +164,7 @@ impl<S: Scenario> Engine<S> {
             _ => request.plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
         };
         let keeps_output = matches!(&request.task, Task::Play(script) if script.is_traced());
+        // Set if the run has a trunk, the part that runs share through snapshots. A trunk lacks the details of the trial.
         let beyond_trunk = trunk::split(request).and_then(|_| request.plan.trial());
         let mut forward = |line| listener.as_mut().map_or(Ok(()), |listener| listener(line));
         while !recorder.is_closed() {
@@ -175,11 +177,11 @@ impl<S: Scenario> Engine<S> {
                     if let Some(trial) = beyond_trunk {
                         trunk::complete(&mut what, trial);
                     }
-                    if request.is_of_test() {
-                        run.evidence.see(Moment { step: recorder.step() + 1, at }, &mut what, &secrets);
+                    if request.is_test_run() {
+                        run.evidence.observe(Moment { step: recorder.step() + 1, at }, &mut what, &secrets);
                     }
                     if keeps_output {
-                        run.evidence.output.see(at.0, &node, &what);
+                        run.evidence.output.feed(at.0, &node, &what);
                     }
                     if let (Task::Record, What::Said { .. }) = (&request.task, &what) {
                         let output = Record { step, at, node: node.clone(), what: what.clone() };
@@ -190,7 +192,7 @@ impl<S: Scenario> Engine<S> {
                     calls.checkpoint();
                     let violation = match &what {
                         What::Program(InProgram::Assertion(assertion)) if !request.prepares() => {
-                            run.assertions.see(&node, recorder.step() + 1, assertion)
+                            run.assertions.observe(&node, recorder.step() + 1, assertion)
                         }
                         _ => None,
                     };
@@ -203,11 +205,11 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Step(at_us, host, text) => {
-                    reports.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
+                    reports.on_line(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                 }
                 Line::Fold(at_us, host, text) => {
                     if observer.is_some() {
-                        reports.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
+                        reports.on_line(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                     }
                     let Some(folds) = &mut folds else { continue };
                     let (host, report) = (&request.system.hosts[host], fold_report(&text).map_err(io::Error::from)?);
@@ -230,7 +232,7 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Advice(sentence) => crate::prepared::announce_once(&sentence),
-                Line::Refused(sentence) => run.refusals.suspect(sentence),
+                Line::Refused(sentence) => run.refusals.add_suspect(sentence),
                 line @ (Line::Packet(..)
                 | Line::Activity(_)
                 | Line::Hook(..)
@@ -239,12 +241,12 @@ impl<S: Scenario> Engine<S> {
                 | Line::NoteOnRows(_)
                 | Line::Store(..)
                 | Line::ServiceDisk(_)) => {
-                    if let Err(why) = forward(line) {
-                        run.ending = Some(Ending::Unusable(why));
+                    if let Err(reason) = forward(line) {
+                        run.ending = Some(Ending::Unusable(reason));
                         break;
                     }
                 }
-                Line::Probed(probed) => run.evidence.take(probed),
+                Line::Probed(probed) => run.evidence.add_report(probed),
                 Line::Hosts(reports) => run.evidence.hosts = reports,
                 Line::ReadModelBegun => run.read_models += 1,
                 Line::FaultBegun => run.evidence.fault_step = Some(recorder.step()),
@@ -258,27 +260,27 @@ impl<S: Scenario> Engine<S> {
                 Line::Moment(moment) => run.evidence.moments.push(moment),
                 Line::Seen(at_us, observation) => {
                     if let Some(observer) = &mut observer {
-                        observer.see(at_us, observation);
+                        observer.observe(at_us, observation);
                     }
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
                 Line::Report(report) => run.evidence.reports.push(report),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
                 Line::SecondStart(found) => run.second_start = Some(found),
-                Line::Unloaded(id, why) => drop(run.evidence.unloaded.insert(id, why)),
-                Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
+                Line::Unloaded(id, reason) => drop(run.evidence.unloaded.insert(id, reason)),
+                Line::Stop(stop) => hold::handle_stop(stop, console.ok_or(ForkServerError::Ended)?)?,
                 Line::Frozen(_) | Line::BranchPoint(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),
                 Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),
-                // A trunk does not know that.
+                // A trunk runs without `allows_exits`, so it still reports exits. They are ignored here.
                 Line::End(_, Ending::Exited(_)) if request.allows_exits => {}
                 Line::End(at_us, ending) => {
-                    // Most runs have some fault. It excuses no exit that happens without it, too.
+                    // Most runs have some fault. A fault does not excuse an exit that also happens without faults.
                     if let Ending::Exited(exit @ Exit { after_fault: true, .. }) = &ending {
                         if without_faults.is_none() {
                             without_faults = Some(self.exit_without_faults(&request.plan)?);
                         }
-                        if !without_faults.iter().flatten().any(|other| is_alike(exit, other)) {
+                        if !without_faults.iter().flatten().any(|other| is_same_exit(exit, other)) {
                             continue;
                         }
                     }
@@ -298,14 +300,14 @@ impl<S: Scenario> Engine<S> {
     }
 }
 
-/// Whether two exits are the same but for numbers, such as times and ids.
-fn is_alike(one: &Exit, other: &Exit) -> bool {
+/// Whether two exits are equal except for digits, such as times and ids.
+fn is_same_exit(one: &Exit, other: &Exit) -> bool {
     let words = |exit: &Exit| exit.said.replace(|letter: char| letter.is_ascii_digit(), "");
     (&one.service, one.code, words(one)) == (&other.service, other.code, words(other))
 }
 
-/// A program that ends more often is the likely reason why nothing is answered.
-const EXITS_OFTEN: u64 = 5;
+/// A program that exits more often than this is the likely reason why requests get no response.
+const FREQUENT_EXITS: u64 = 5;
 
 /// What is known of a run besides its records.
 #[derive(Debug, Default)]
@@ -313,15 +315,15 @@ pub(crate) struct Run {
     pub(crate) now_us: u64,
     pub(crate) ending: Option<Ending>,
     /// Operations that have begun and not ended.
-    open: BTreeMap<u64, Open>,
+    in_flight: BTreeMap<u64, InFlight>,
     ended: BTreeSet<u64>,
     succeeded: u64,
     refused: u64,
     skipped: u64,
     events: u64,
-    /// Lives of new releases in a rolling update.
+    /// The number of incarnations of a new release that have started in a rolling update.
     replaced_instances: u64,
-    /// How often each host has ended with an error, and how it did so last.
+    /// For each host, how often it has exited with an error, and the description of its last exit.
     exits: BTreeMap<String, (u64, String)>,
     pub(crate) refusals: Refusals,
     assertions: Assertions,
@@ -335,10 +337,10 @@ pub(crate) struct Run {
 }
 
 #[derive(Debug, Default)]
-struct Open {
+struct InFlight {
     request: String,
     attempts: u32,
-    /// What became of the last attempt that has ended.
+    /// The error of the last attempt that has ended.
     error: Option<String>,
 }
 
@@ -346,14 +348,14 @@ impl Run {
     fn count(&mut self, what: &What, node: &str) {
         match what {
             What::OperationSent { operation, attempt, method, path, .. } => {
-                let open = self.open.entry(*operation).or_default();
+                let open = self.in_flight.entry(*operation).or_default();
                 (open.request, open.attempts) = (format!("{method} {path}"), *attempt);
             }
             What::OperationUnknown { operation, error, .. } => {
-                self.open.entry(*operation).or_default().error = error.lines().next().map(str::to_owned);
+                self.in_flight.entry(*operation).or_default().error = error.lines().next().map(str::to_owned);
             }
             What::OperationAnswered { operation, status, .. } => {
-                self.open.remove(operation);
+                self.in_flight.remove(operation);
                 self.ended.insert(*operation);
                 if (200..300).contains(status) { self.succeeded += 1 } else { self.refused += 1 }
             }
@@ -370,28 +372,28 @@ impl Run {
         }
     }
 
-    /// Why a run has ended before it has told what it was made for.
-    fn why_it_ended(&self) -> String {
+    /// Returns why a run ended before it reported the result that it was started for.
+    fn end_reason(&self) -> String {
         match &self.ending {
             Some(Ending::Unusable(why) | Ending::Broken(why)) => why.clone(),
             _ => "it does not keep running".to_owned(),
         }
     }
 
-    /// Why not everything has ended; `locks` says which hosts wait for what.
-    fn stuck(&self, request: &RunRequest, locks: &str) -> String {
-        let often =
-            self.exits.iter().filter(|(_, (times, _))| *times > EXITS_OFTEN).max_by_key(|(_, (times, _))| times);
-        let often = often.map(|(host, (times, how))| format!("{host} has ended {times} times, and {how}"));
-        // Within quotation marks, what the last attempt met makes no other kind of failure.
-        let open = self.open.iter().next().map(|(id, Open { request, attempts, error })| {
+    /// Describes why not all operations have ended. `locks` says which hosts wait for which locks.
+    fn describe_stuck(&self, request: &RunRequest, locks: &str) -> String {
+        let crashing =
+            self.exits.iter().filter(|(_, (times, _))| *times > FREQUENT_EXITS).max_by_key(|(_, (times, _))| times);
+        let crashing = crashing.map(|(host, (times, how))| format!("{host} has ended {times} times, and {how}"));
+        // The last error is quoted, so that it does not affect which kind of failure this counts as.
+        let open = self.in_flight.iter().next().map(|(id, InFlight { request, attempts, error })| {
             let last = error.as_ref().map(|error| format!(" (the last: {error:?})")).unwrap_or_default();
             format!("operation {id} has no answer after {attempts} attempts at {request}{last}")
         });
         let all = request.plan.operations.iter().chain(&request.inspections).map(|operation| operation.id);
-        let never =
+        let untried =
             || all.clone().find(|id| !self.ended.contains(id)).map(|id| format!("operation {id} was never tried"));
         let locks = Some(locks.to_owned()).filter(|locks| !locks.is_empty());
-        often.into_iter().chain(open.or_else(never)).chain(locks).collect::<Vec<_>>().join("; ")
+        crashing.into_iter().chain(open.or_else(untried)).chain(locks).collect::<Vec<_>>().join("; ")
     }
 }

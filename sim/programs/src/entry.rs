@@ -1,30 +1,30 @@
-//! Functions that another process of this very program can call.
+//! Passes functions to other processes of this executable, as offsets from its base address.
 
 use std::{pin::Pin, process::Termination, ptr::NonNull};
 
 use dacapo_properties::Operation;
 
-use crate::program::code_of;
+use crate::program::exit_code;
 
 /// A function that a host can run.
 pub(crate) type Entry = fn() -> i32;
 
-/// Where `main` is in this program, whichever process asks.
+/// Returns the offset of an `Entry` that calls the given `main` function. It is valid in every process of this executable.
 pub(crate) fn of<M: Fn() -> T + Copy + Send + 'static, T: Termination>(_: M) -> usize {
     const { assert!(size_of::<M>() == 0, "a program is a function, or a closure that captures nothing") };
-    offset(calls::<M, T>)
+    offset(call_main::<M, T>)
 }
 
-/// Whatever went wrong.
+/// An error of any type.
 pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// An answer that is under way.
-pub(crate) type Answering = Pin<Box<dyn Future<Output = Result<(u16, String), AnyError>>>>;
+/// A pending response: its status and body.
+pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<(u16, String), AnyError>>>>;
 
-/// Does an operation at a host.
-pub(crate) type Client = fn(String, Operation) -> Answering;
+/// Sends an operation to a host.
+pub(crate) type Client = fn(String, Operation) -> ResponseFuture;
 
-/// Where `client` is in this program, whichever process asks.
+/// Returns the offset of a `Client` that calls the given function. It is valid in every process of this executable.
 pub(crate) fn of_client<C, A>(_: C) -> usize
 where
     C: Fn(String, Operation) -> A + Copy + Send + 'static,
@@ -40,7 +40,7 @@ where
     client as usize - dacapo_preload::begin::beginning()
 }
 
-/// The client at such a place.
+/// Returns the client at an offset from `of_client`.
 pub(crate) fn client(offset: usize) -> Client {
     // SAFETY: the only caller passes an offset that `of_client` took from a `Client` in another process of the same
     // executable. That needs the function to be in the executable itself, not in a shared library.
@@ -48,20 +48,20 @@ pub(crate) fn client(offset: usize) -> Client {
 }
 
 /// Calls a function that is named by its type alone.
-fn calls<M: Fn() -> T + Copy, T: Termination>() -> i32 {
+fn call_main<M: Fn() -> T + Copy, T: Termination>() -> i32 {
     // SAFETY: only `of` names this function. It asserts that `M` has no size, so the aligned dangling pointer reads
     // nothing, and it was given a value of `M`, which is `Copy`.
     let main: M = unsafe { NonNull::dangling().read() };
-    code_of(main())
+    exit_code(main())
 }
 
-/// Where a function is, as an offset from the program's beginning in memory.
+/// Returns a function's offset from the executable's base address.
 pub(crate) fn offset(entry: Entry) -> usize {
     entry as usize - dacapo_preload::begin::beginning()
 }
 
-/// Calls the function at such a place.
-pub(crate) fn call(offset: usize) -> i32 {
+/// Calls the `Entry` at this offset.
+pub(crate) fn call_at(offset: usize) -> i32 {
     // SAFETY: the only caller passes an offset that `of` took from an `Entry` in another process of the same
     // executable. That needs the function to be in the executable itself, not in a shared library.
     let entry: Entry = unsafe { std::mem::transmute(dacapo_preload::begin::beginning() + offset) };

@@ -1,59 +1,59 @@
-//! Why programs cannot be simulated.
+//! The errors that say why a program cannot be simulated.
 
 use std::{io, path::PathBuf};
 
 /// Why a file cannot be run in a simulation.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// There is none.
+    /// The file does not exist.
     #[error("{0} does not exist; build the program first, or correct the path")]
     Missing(PathBuf),
-    /// A name without a slash is a command, as in a shell.
+    /// A name without a slash is a command, as in a shell, and it was not found in `PATH`.
     #[error("there is no command {0} in PATH; write ./{0} for a file in the current directory")]
     NoCommand(String),
-    /// A folder, a device.
+    /// The path is a folder or a device.
     #[error("{0} is not a file; name the program in it")]
     NoFile(PathBuf),
-    /// Nobody may run it.
+    /// The file has no execute permission.
     #[error("{0} is not executable; allow it with `chmod +x {0}`")]
     NotExecutable(PathBuf),
     /// It cannot be read.
     #[error("cannot read {path}: {error}; allow this user to read it")]
     Unreadable {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         error: io::Error,
     },
-    /// Not returned any more: such a program runs, without those rights.
+    /// Never returned: a setuid program runs, but without its owner's rights.
     #[error("{0} runs with the rights of its owner (setuid), so no library can be loaded into it; use a copy without")]
     OtherRights(PathBuf),
     /// Neither a program nor a script.
     #[error("{0} is neither a Linux program nor a script that begins with #!; name the program that runs it")]
     NoProgram(PathBuf),
-    /// Not returned any more: static programs run.
+    /// Never returned: statically linked programs can be run.
     #[error("{0} is linked statically; link it dynamically")]
     Static(PathBuf),
     /// Its C library is not installed.
     #[error("{path} needs the loader {loader}, which this machine does not have; install it, or link statically")]
     OtherLibrary {
-        /// Which.
+        /// The program.
         path: PathBuf,
-        /// What loads it.
+        /// The dynamic loader that it needs.
         loader: String,
     },
-    /// For 32 bits.
+    /// The program is built for 32 bits.
     #[error("{0} is a 32-bit program; build it for 64 bits")]
     Narrow(PathBuf),
-    /// For another processor.
+    /// The program is built for another processor.
     #[error("{path} is built for another processor ({machine}); build it for {}", std::env::consts::ARCH)]
     OtherProcessor {
-        /// Which.
+        /// The program.
         path: PathBuf,
-        /// The one that it is for.
+        /// The processor that it is built for.
         machine: String,
     },
-    /// A script in a folder that simulated machines have for themselves.
+    /// The script is in a temporary folder, of which each simulated machine has its own.
     #[error(
         "{0} cannot be read on a simulated machine, whose temporary directories are its own; start the run in \
          the directory of the script, or move it elsewhere"
@@ -74,16 +74,16 @@ pub enum FileError {
 /// Why the fork server, the process in which runs are made, cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ForkServerError {
-    /// Not on this system.
+    /// This operating system or processor is not supported.
     #[error(
         "programs are simulated on Linux with glibc on x86-64 and aarch64 only; this program was built for something \
          else"
     )]
     Unsupported,
-    /// The program could not be started once more.
+    /// This executable could not be started again as the fork server.
     #[error("cannot start this program once more, for the simulation: {0}")]
     Start(#[from] io::Error),
-    /// It has ended.
+    /// The fork server has ended.
     #[error("the simulation's process has ended; its output stands above")]
     Ended,
 }

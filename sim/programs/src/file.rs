@@ -1,4 +1,4 @@
-//! Which files can be run, and with which interpreter: looked at before anything starts.
+//! Checks, before anything starts, whether a file can be run, and finds its interpreter if it is a script.
 
 use std::{
     fs::File,
@@ -18,63 +18,64 @@ pub(crate) use crate::error::FileError;
 /// The longest first line of a script that the system reads.
 const FIRST_LINE_MAX: u64 = 255;
 
-/// Scripts that are the interpreters of scripts, as in Linux.
+/// The longest chain of scripts that are interpreters of scripts, as in Linux.
 const SCRIPTS_MAX: usize = 4;
 
 /// Each simulated machine has these folders for itself, and they are empty at first.
-const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/dev/shm", "/run"];
+const TEMP_FOLDERS: [&str; 4] = ["/tmp", "/var/tmp", "/dev/shm", "/run"];
 
-/// A program that can be started: its file, and what comes before the arguments of the user.
+/// A program that can be started: its file, and the arguments that come before those of the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Start {
     pub(crate) path: PathBuf,
     pub(crate) arguments: Vec<String>,
 }
 
-/// What is started for this file: the file itself, or the interpreter that its first line names. What `env`
-/// would start is looked for here, since a simulated program has no `PATH`.
+/// Returns what to start for a file: the file itself, or the interpreter that its first line names. The command of an
+/// `env` line is looked up here, since a simulated program has no `PATH`.
 pub(crate) fn start(file: &Path) -> Result<Start, FileError> {
-    let first = located(file)?;
+    let first = locate(file)?;
     let (mut path, mut arguments) = (first.clone(), Vec::new());
     for _ in 0..=SCRIPTS_MAX {
         let Some((interpreter, before)) = interpreter(&path)? else {
-            check(&path)?;
+            check_elf(&path)?;
             return Ok(Start { path, arguments });
         };
         if is_hidden(&path, &std::env::current_dir().unwrap_or_default()) {
             return Err(FileError::Hidden(path));
         }
         arguments = before.into_iter().chain([path.to_string_lossy().into_owned()]).chain(arguments).collect();
-        path = located(Path::new(&interpreter))?;
+        path = locate(Path::new(&interpreter))?;
     }
     Err(FileError::Wrapped { script: first, interpreter: path })
 }
 
-/// Whether simulated machines do not see a file: it is in a temporary folder, and not in what the run is started in.
+/// Whether simulated machines cannot see a file: it is in a temporary folder, and outside the run's working directory `start`.
 fn is_hidden(path: &Path, start: &Path) -> bool {
-    let work = |path: &Path, folder| path.strip_prefix(folder).ok()?.iter().next().map(ToOwned::to_owned);
-    let is_elsewhere = |folder| work(path, folder).is_some_and(|found| Some(found) != work(start, folder));
-    TEMPORARY.into_iter().any(is_elsewhere) && !path.starts_with(start)
+    // The first component of `path` below `folder`.
+    let top_entry = |path: &Path, folder| path.strip_prefix(folder).ok()?.iter().next().map(ToOwned::to_owned);
+    let is_elsewhere = |folder| top_entry(path, folder).is_some_and(|found| Some(found) != top_entry(start, folder));
+    TEMP_FOLDERS.into_iter().any(is_elsewhere) && !path.starts_with(start)
 }
 
 /// Whether a folder is one of those that each simulated machine has for itself.
 pub(crate) fn is_temporary(folder: &Path) -> bool {
-    TEMPORARY.iter().any(|temporary| folder == Path::new(temporary))
+    TEMP_FOLDERS.iter().any(|temporary| folder == Path::new(temporary))
 }
 
 /// The absolute path of a file, or of a command.
-fn located(file: &Path) -> Result<PathBuf, FileError> {
+fn locate(file: &Path) -> Result<PathBuf, FileError> {
     let name = file.to_string_lossy();
     if !name.contains('/') {
         let folders = std::env::var_os("PATH").unwrap_or_default();
         let found = std::env::split_paths(&folders).map(|folder| folder.join(file)).find(|path| path.is_file());
         return found.ok_or_else(|| FileError::NoCommand(name.into_owned()));
     }
-    // The simulation starts it from elsewhere.
+    // The path must be absolute, since the simulation starts the program from another directory.
     Ok(std::path::absolute(file).unwrap_or_else(|_| file.to_owned()))
 }
 
-/// What the first line of a script names: the interpreter, and its arguments. None for anything but a script.
+/// Returns the interpreter and arguments from the `#!` line of a script, or `None` if the file is not a script.
 fn interpreter(path: &Path) -> Result<Option<(String, Vec<String>)>, FileError> {
     let metadata = path.metadata().map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => FileError::Missing(path.to_owned()),
@@ -100,8 +101,8 @@ fn interpreter(path: &Path) -> Result<Option<(String, Vec<String>)>, FileError> 
     Ok(words.next().map(|command| (command, words.collect())))
 }
 
-/// Whether the library can load this program.
-fn check(path: &Path) -> Result<(), FileError> {
+/// Checks that the preload library can load this ELF program.
+fn check_elf(path: &Path) -> Result<(), FileError> {
     let unreadable = |error| FileError::Unreadable { path: path.to_owned(), error };
     let file = File::open(path).map_err(unreadable)?;
     let data = ReadCache::new(file);
@@ -113,8 +114,8 @@ fn check(path: &Path) -> Result<(), FileError> {
     };
     let endian = header.endian().map_err(no_program)?;
     let machine = header.e_machine(endian);
-    if machine != OURS {
-        return Err(FileError::OtherProcessor { path: path.to_owned(), machine: name(machine) });
+    if machine != OWN_MACHINE {
+        return Err(FileError::OtherProcessor { path: path.to_owned(), machine: machine_name(machine) });
     }
     let segments = header.program_headers(endian, &data).map_err(no_program)?;
     for segment in segments {
@@ -129,9 +130,9 @@ fn check(path: &Path) -> Result<(), FileError> {
 }
 
 /// The processor that this was compiled for.
-const OURS: Machine = if cfg!(target_arch = "aarch64") { EM_AARCH64 } else { EM_X86_64 };
+const OWN_MACHINE: Machine = if cfg!(target_arch = "aarch64") { EM_AARCH64 } else { EM_X86_64 };
 
-fn name(machine: Machine) -> String {
+fn machine_name(machine: Machine) -> String {
     match machine {
         EM_X86_64 => "x86_64".to_owned(),
         EM_AARCH64 => "aarch64".to_owned(),
@@ -192,7 +193,7 @@ mod tests {
     fn what_cannot_be_run_is_refused_with_what_to_do() {
         assert!(refusal("plain", 0o644, b"#!/bin/sh\n").contains("chmod +x"));
         assert!(refusal("text", 0o755, b"hello").contains("name the program that runs it"));
-        assert!(refusal("empty", 0o755, &header(2, OURS.0)).contains("neither a Linux program"));
+        assert!(refusal("empty", 0o755, &header(2, OWN_MACHINE.0)).contains("neither a Linux program"));
         assert!(refusal("narrow", 0o755, &header(1, 3)).contains("32-bit"));
         assert!(refusal("other", 0o755, &header(2, 243)).contains("another processor"));
         let missing = start(Path::new("./nowhere/shop")).expect_err("it is not there").to_string();

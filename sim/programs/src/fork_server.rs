@@ -1,6 +1,6 @@
-//! The fork server, in which runs are made: this very program once more, with the library loaded, at fixed addresses.
+//! The fork server: a second process of this executable, with the preload library loaded and fixed addresses.
 //!
-//! It stands still between two runs, so that all begin alike. For each run it splits off a supervisor.
+//! It does nothing between runs, so that all runs begin from the same state. For each run it forks a supervisor.
 
 pub(crate) mod heap;
 mod placement;
@@ -31,23 +31,23 @@ use rustix::{
 use self::placement::Placement;
 pub(crate) use crate::error::ForkServerError;
 
-/// Where the fork server finds the socket over which it is told of runs.
+/// The descriptor of the socket over which the fork server receives the socket of each run.
 const REQUESTS_FD: RawFd = LIBRARY_FD + 1;
 
-/// Where the library is, for the loader of the system.
+/// The path of the preload library, for the system's dynamic loader.
 const PRELOAD: &str = "/proc/self/fd/1003";
 
 /// What a supervisor does with its end of a run's socket.
 pub(crate) type Supervise = fn(UnixStream);
 
-/// See the module.
+/// A handle to a fork server process.
 #[derive(Debug)]
 pub(crate) struct ForkServer {
     process: Child,
     requests: OwnedFd,
 }
 
-/// Our end of a run's socket. The run has its processor for as long as this lives, and is looked after while this is read.
+/// Our end of a run's socket. The run keeps its processor while this exists, and reading this also monitors that placement.
 #[derive(Debug)]
 pub(crate) struct RunSocket {
     pub(crate) stream: UnixStream,
@@ -55,8 +55,8 @@ pub(crate) struct RunSocket {
 }
 
 impl RunSocket {
-    /// Gives the processor of a frozen run to others.
-    pub(crate) fn rest(&mut self) {
+    /// Releases the processor of a frozen run, so that other runs can use it.
+    pub(crate) fn release_cpu(&mut self) {
         self.placement = None;
     }
 }
@@ -64,7 +64,7 @@ impl RunSocket {
 impl Read for RunSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while let Some(placement) = &mut self.placement {
-            match poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&placement.look())) {
+            match poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&placement.rebalance())) {
                 Ok(0) | Err(Errno::INTR) => {}
                 _ => break,
             }
@@ -85,12 +85,12 @@ impl ForkServer {
         let kind = SocketType::SEQPACKET;
         let pair = socketpair(AddressFamily::UNIX, kind, SocketFlags::CLOEXEC, None).map_err(io::Error::from)?;
         let (requests, theirs) = pair;
-        // Both are of this program, which is somewhere else in memory there.
+        // Both functions are passed as offsets, since the executable has another base address in the server.
         let entry = serve as *const () as usize - dacapo_preload::begin::beginning();
-        let what = supervise as usize - dacapo_preload::begin::beginning();
+        let supervisor = supervise as usize - dacapo_preload::begin::beginning();
         let mut command = Command::new(std::env::current_exe()?);
         command.env_clear().env("LD_PRELOAD", PRELOAD).env("TMPDIR", std::env::temp_dir());
-        command.env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
+        command.env(VARIABLE, format!("call:{entry}")).env(SUPERVISE_VAR, supervisor.to_string());
         // To give memory back, this allocator reads the clock. In a simulated fork, that would depend on the inherited heap.
         command.env("MIMALLOC_PURGE_DELAY", "-1");
         // Ctrl-C is for the caller, which may still want to finish its run. The server ends when its socket does.
@@ -116,20 +116,20 @@ impl ForkServer {
         Ok(Self { process: command.spawn()?, requests })
     }
 
-    /// Gives a processor to a run that has [rested](RunSocket::rest).
+    /// Assigns a processor again to a run that has [released its own](RunSocket::release_cpu).
     pub(crate) fn resume(&self, socket: &mut RunSocket) {
-        socket.placement = Placement::of(Pid::from_child(&self.process)).inspect(Placement::bind_descendants);
+        socket.placement = Placement::new(Pid::from_child(&self.process)).inspect(Placement::bind_descendants);
     }
 
-    /// Splits off a supervisor.
-    pub(crate) fn begin(&self) -> Result<RunSocket, ForkServerError> {
-        let placement = Placement::of(Pid::from_child(&self.process));
+    /// Makes the server fork a supervisor, and returns the socket to it.
+    pub(crate) fn begin_run(&self) -> Result<RunSocket, ForkServerError> {
+        let placement = Placement::new(Pid::from_child(&self.process));
         let (ours, theirs) = UnixStream::pair()?;
         let fds = [theirs.as_fd()];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut beside = SendAncillaryBuffer::new(&mut space);
-        beside.push(SendAncillaryMessage::ScmRights(&fds));
-        let sent = sendmsg(&self.requests, &[io::IoSlice::new(b"run")], &mut beside, SendFlags::NOSIGNAL);
+        let mut ancillary = SendAncillaryBuffer::new(&mut space);
+        ancillary.push(SendAncillaryMessage::ScmRights(&fds));
+        let sent = sendmsg(&self.requests, &[io::IoSlice::new(b"run")], &mut ancillary, SendFlags::NOSIGNAL);
         sent.map_err(|_| ForkServerError::Ended)?;
         Ok(RunSocket { stream: ours, placement })
     }
@@ -137,7 +137,7 @@ impl ForkServer {
 
 impl Drop for ForkServer {
     fn drop(&mut self) {
-        // It ends after its last supervisor. So that one's disks are gone by then, and `time` counts its run.
+        // The server ends after its last supervisor. Waiting for it ensures that the disks are gone, and that `time` counts the run.
         if shutdown(&self.requests, Shutdown::Both).is_err() {
             let _ = self.process.kill();
         }
@@ -145,19 +145,19 @@ impl Drop for ForkServer {
     }
 }
 
-/// The variable that says where [`Supervise`] is.
-const SUPERVISE: &str = "DACAPO_SUPERVISOR";
+/// The environment variable that holds the offset of the [`Supervise`] function.
+const SUPERVISE_VAR: &str = "DACAPO_SUPERVISOR";
 
-/// What the program does there instead of its `main`.
+/// The main loop of the fork server, which runs in place of the executable's `main`.
 extern "C" fn serve() -> libc::c_int {
-    let place = std::env::var(SUPERVISE).ok().and_then(|place| place.parse::<usize>().ok());
-    let Some(place) = place else { return 75 };
+    let offset = std::env::var(SUPERVISE_VAR).ok().and_then(|offset| offset.parse::<usize>().ok());
+    let Some(offset) = offset else { return 75 };
     // SAFETY: `ForkServer::start` set the variable to the offset of a `Supervise` in this same executable.
-    let supervise: Supervise = unsafe { transmute(dacapo_preload::begin::beginning() + place) };
+    let supervise: Supervise = unsafe { transmute(dacapo_preload::begin::beginning() + offset) };
     // SAFETY: `ForkServer::start` put the socket at this number before `exec`. `serve` runs once, and nothing else in
     // this process owns the number.
     let requests = unsafe { OwnedFd::from_raw_fd(REQUESTS_FD) };
-    while let Some(socket) = next(&requests) {
+    while let Some(socket) = receive_socket(&requests) {
         // SAFETY: the program's `main` never ran here and `serve` starts no thread, so no other thread holds a lock
         // that the child needs. This assumes that no constructor of the executable or its libraries has started one.
         match unsafe { libc::fork() } {
@@ -181,14 +181,14 @@ extern "C" fn serve() -> libc::c_int {
     0
 }
 
-/// The socket of the next run; none when nobody is left to ask for one.
-fn next(requests: &OwnedFd) -> Option<OwnedFd> {
+/// Receives the socket of the next run. Returns `None` once the other end is closed.
+fn receive_socket(requests: &OwnedFd) -> Option<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-    let mut beside = RecvAncillaryBuffer::new(&mut space);
-    let mut word = [0; 8];
-    let received = recvmsg(requests, &mut [io::IoSliceMut::new(&mut word)], &mut beside, RecvFlags::CMSG_CLOEXEC);
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+    let mut payload = [0; 8];
+    let received = recvmsg(requests, &mut [io::IoSliceMut::new(&mut payload)], &mut ancillary, RecvFlags::CMSG_CLOEXEC);
     received.ok().filter(|message| message.bytes > 0)?;
-    beside.drain().find_map(|message| match message {
+    ancillary.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
         _ => None,
     })
@@ -208,7 +208,7 @@ mod tests {
         });
         let Ok(server) = server else { return dacapo_testkit::skip("programs cannot be simulated here") };
         let mut supervisor = [0; 4];
-        server.begin().unwrap().read_exact(&mut supervisor).unwrap();
+        server.begin_run().unwrap().read_exact(&mut supervisor).unwrap();
         drop(server);
         assert!(!std::fs::exists(format!("/proc/{}", u32::from_ne_bytes(supervisor))).unwrap());
     }

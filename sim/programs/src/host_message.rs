@@ -1,4 +1,4 @@
-//! What the parts of the simulator that run as hosts, the customers and the bus, tell their supervisor.
+//! The messages to the supervisor from those parts of the simulator that run as hosts: the customers and the bus.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use crate::{
     script::{Part, RunResponse, Stage, databases::Question},
 };
 
-/// One such message. The supervisor gives each record its step and its time.
+/// A message to the supervisor, which adds the step and the time to each record.
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(clippy::unsafe_derive_deserialize, reason = "sending one assumes nothing about its value")]
 pub(crate) enum HostMessage {
@@ -23,35 +23,35 @@ pub(crate) enum HostMessage {
     Bus(OfBus),
 }
 
-/// What the customers have found besides their records.
+/// What the customers report besides their records. The *player* is the customer that sends the requests of a test's script.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Note {
-    /// The probe of the host at this place has succeeded.
+    /// The probe of the host at this index has succeeded.
     Ready(usize),
-    /// The host at this place seems to speak something else than HTTP: what it did.
+    /// The host at this index does not seem to speak HTTP. The text says what it did.
     NotHttp(usize, String),
-    /// A host of a rolling update has failed at a request.
+    /// A request to a host of a rolling update has failed.
     Failed(FailedRequest),
-    /// The tables are to be read before the player runs again.
+    /// The supervisor must read the tables before the player continues.
     ReadTables(Part),
-    /// The servers of SQL are to be asked before the player runs again.
+    /// The supervisor must query the SQL servers before the player continues.
     Ask(Question),
     /// The player waits for the rest of its script.
     BranchPoint,
-    /// The fixture of this request is to be loaded before the player runs again.
+    /// The supervisor must load the fixture of this request before the player continues.
     Load(u32),
-    /// How the process has fared that loads a file of SQLite.
+    /// The result of the process that loads an SQLite file.
     Written(Result<(), String>),
-    /// The run cannot go on.
+    /// The run cannot continue.
     End(Ending),
     /// This is added to the seeds of all programs.
     Reseed(u64),
-    /// No request comes for so many microseconds, so the time may leap.
+    /// No request comes for this many microseconds, so the time may jump.
     Pass(u64),
-    /// An attempt at the request with this id begins, and ends.
+    /// An attempt at the request with this id begins. `Answered` marks its end.
     Sending(Part, u32),
     Answered(Part, u32),
-    /// A request of a trial has its answer.
+    /// A request of a trial has received its response.
     Response(RunResponse),
     Stage(Stage),
 }
@@ -64,7 +64,7 @@ pub(crate) struct FailedRequest {
     /// Its method and path.
     pub(crate) line: String,
     pub(crate) error: String,
-    /// How many attempts at this host have failed without a break.
+    /// The number of consecutive attempts at this host that have failed.
     pub(crate) in_a_row: u32,
 }
 
@@ -72,19 +72,19 @@ pub(crate) struct FailedRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum OfBus {
     Record(#[serde(serialize_with = "write_record", deserialize_with = "read_record")] Record),
-    /// The store is given the commit of this record. It may become durable at any moment from now on.
+    /// The commit of this record was handed to the store. It may become durable at any moment from now on.
     Committing(#[serde(serialize_with = "write_record", deserialize_with = "read_record")] Record),
-    /// That commit is durable.
+    /// The commit of the last `Committing` is durable.
     Durable,
-    /// The connection of this number comes from there.
+    /// The connection with this number comes from this address.
     Peer(u64, SocketAddr),
 }
 
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 impl HostMessage {
-    /// Sends it with one system call, so that no kill and no other thread comes in its middle.
+    /// Sends the message with one system call, so that neither a kill nor another thread can interrupt it.
     pub(crate) fn send(&self) {
-        // The other end is memory.
+        // The write goes to memory, so its result can be ignored.
         let _ = rustix::io::write(Self::channel(), &serde_json::to_vec(self).expect("messages are plain data"));
     }
 

@@ -1,11 +1,11 @@
-//! Kinds of faults that are left out, for all hosts or for some. They are taken out of a drawn plan, so its other faults stay.
+//! Removes the kinds of faults that are left out, for all hosts or for some. This is done after drawing, so other faults stay.
 
 use dacapo_core::NodeName;
 use dacapo_harness::{Family, Fault, Harm, Plan, simulation::planned};
 
 use crate::system::HostSpec;
 
-/// Whether this kind is among those, or is a form of one of them.
+/// Whether `kind` is in `left_out`, or is a special form of a kind that is.
 fn is_among(kind: Family, left_out: &[Family]) -> bool {
     let general = match kind {
         Family::SectorNoise | Family::UnorderedNames => Family::PowerCut,
@@ -29,29 +29,29 @@ pub(crate) fn leave_out(plan: &mut Plan, hosts: &[HostSpec]) {
     plan.mask.retain(|kind, _| plan.faults.iter().any(|fault| fault.family == *kind));
 }
 
-/// Keeps a fault away from the hosts that are without its kind. Returns whether anything is left of it.
+/// Narrows a fault so that it spares the hosts that exclude its kind. Returns whether anything is left of the fault.
 pub(crate) fn narrow(fault: &mut Fault, hosts: &[HostSpec]) -> bool {
     let kind = fault.family;
-    let is_without = |host: &HostSpec| is_among(kind, &host.without);
-    let meets = |name: &NodeName| !hosts.iter().any(|host| host.name == *name && is_without(host));
+    let is_exempt = |host: &HostSpec| is_among(kind, &host.without);
+    let may_hit = |name: &NodeName| !hosts.iter().any(|host| host.name == *name && is_exempt(host));
     // All hosts of a machine lose their power together.
     let may_lose_power = |name: &NodeName| {
         let own = hosts.iter().find(|host| host.name == *name);
         let mut neighbours = hosts.iter().filter(|host| own.is_some_and(|own| own.shares_power(host)));
-        !neighbours.any(|host| is_without(host) || host.without.contains(&Family::PowerCut))
+        !neighbours.any(|host| is_exempt(host) || host.without.contains(&Family::PowerCut))
     };
     let keep = |names: &mut Vec<NodeName>| {
-        names.retain(meets);
+        names.retain(may_hit);
         !names.is_empty()
     };
     match &mut fault.what {
-        _ if hosts.iter().all(is_without) => false,
+        _ if hosts.iter().all(is_exempt) => false,
         Harm::PowerCut { host, .. } => may_lose_power(host),
         // To the unaware host it looks as if the other had lost its power.
-        Harm::HalfOpen { unaware, other } => meets(unaware) && may_lose_power(other),
+        Harm::HalfOpen { unaware, other } => may_hit(unaware) && may_lose_power(other),
         Harm::Crash { host, silent } => {
             *silent &= may_lose_power(host);
-            meets(host)
+            may_hit(host)
         }
         Harm::CrashSeveral { hosts, silent } => {
             let is_left = keep(hosts);
@@ -60,10 +60,10 @@ pub(crate) fn narrow(fault: &mut Fault, hosts: &[HostSpec]) -> bool {
         }
         Harm::RollingRestart { hosts, .. } => keep(hosts),
         Harm::Partition { a, b } | Harm::PartitionOneWay { from: a, to: b } => keep(a) && keep(b),
-        // It slows all links.
-        Harm::Delay { .. } => !hosts.iter().any(is_without),
-        // Trouble of disks names no host. The supervisor keeps that away.
-        other => other.hosts().into_iter().all(meets),
+        // A delay slows all links, so it cannot spare single hosts.
+        Harm::Delay { .. } => !hosts.iter().any(is_exempt),
+        // Disk faults name no host. The supervisor keeps those away from exempt hosts.
+        other => other.hosts().into_iter().all(may_hit),
     }
 }
 

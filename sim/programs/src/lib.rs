@@ -1,4 +1,4 @@
-//! Any service, unmodified, under simulated network, time, disk and faults.
+//! Runs any service, unmodified, under simulated network, time, disk and faults.
 //!
 //! ```no_run
 //! use dacapo_programs::prelude::*;
@@ -70,7 +70,7 @@ mod warning;
 #[cfg(feature = "lua")]
 pub mod lua;
 
-// What simulates, and what stands in for it on other systems. The name `elsewhere` lets a test compile that here.
+// The simulator, and its placeholder on other systems. The cfg `elsewhere` lets a test compile the placeholder on Linux.
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod assertions;
 #[cfg(all(target_os = "linux", not(elsewhere)))]

@@ -1,4 +1,4 @@
-//! The programs that a simulation runs.
+//! `Program`, the builder that describes one program of a simulation, and `ProgramSpec`, the description itself.
 
 use std::{
     net::Ipv4Addr,
@@ -33,85 +33,85 @@ pub struct Program {
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct ProgramSpec {
     pub(crate) service: ServiceName,
-    /// Its name in a compose file, if plans have another.
+    /// Its name in a compose file, if plans use another name for it.
     pub(crate) written_name: Option<ServiceName>,
     pub(crate) instances: usize,
-    /// Its project says that several instances will run at once, however many it has.
+    /// Whether its project says that several instances will run in production, however many it has here.
     pub(crate) will_have_replicas: bool,
     pub(crate) presence: Presence,
     pub(crate) code: CodeSpec,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) former: Option<FormerRelease>,
-    /// Calls to it meet the faults of external services.
+    /// Set if it is a mock. Calls to it then get the faults of external services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mock: Option<MockKind>,
-    /// Its steps of preparation.
+    /// Its preparation steps.
     pub(crate) steps: Vec<CodeSpec>,
     pub(crate) first_start: FirstStart,
-    /// The image that its root belongs to, which this keeps in the cache.
+    /// The image that its root belongs to. Holding this keeps the image in the cache.
     #[serde(skip)]
     pub(crate) image: Option<Arc<Image>>,
     pub(crate) variables: Vec<(String, String)>,
-    /// What is on its disk before the run.
+    /// The files on its disk before the run, as (path, content).
     pub(crate) files: Vec<(PathBuf, Vec<u8>)>,
-    /// Files and folders of the real machine that are copied there: to where, and from where.
+    /// Files and folders of the real machine that are copied to its disk, as (destination, source).
     pub(crate) copies: Vec<(PathBuf, PathBuf)>,
-    /// Where it starts; none: at the root.
+    /// Its working directory. `None` means `/`.
     pub(crate) directory: Option<PathBuf>,
-    /// A path that it answers with a 2xx when it is ready; none: it is ready when it listens.
+    /// A path for which it responds with a 2xx when it is ready. With `None`, it is ready when it listens.
     pub(crate) probe: Option<String>,
-    /// Where it takes requests of customers; none: at the lowest port at which it listens.
+    /// The port for customers' requests. `None` means the lowest port on which it listens.
     pub(crate) port: Option<u16>,
-    /// Whether it is meant to end with an error now and then.
+    /// Whether it is expected to exit with an error now and then.
     pub(crate) may_exit: bool,
-    /// It takes one request at a time in production too, so no race is demanded of it.
+    /// Whether it takes one request at a time in production too, so that its routes need not be raced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_one_at_a_time: bool,
     /// The signal that asks it to end.
     pub(crate) stop_signal: u32,
-    /// It is the bus, whose records are part of the trace.
+    /// Whether it is the bus, whose records are part of the trace.
     pub(crate) is_bus: bool,
-    /// It starts when the time of the plan begins, prints a history, and ends.
+    /// Whether it is a client, which starts when the time of the plan begins, prints a history, and ends.
     pub(crate) is_client: bool,
-    /// It is a test that is being recorded. The run ends with it.
+    /// Whether it is a test that is being recorded. The run ends when it does.
     pub(crate) is_test: bool,
-    /// The ports at which a test finds it at `localhost`, each with its own port.
+    /// Its published ports, as (port on a test's `localhost`, its own port).
     pub(crate) published: Vec<(u16, u16)>,
-    /// No drawn fault names it, and its disk has no trouble.
+    /// Whether it is exempt from drawn faults and from disk faults.
     pub(crate) is_spared: bool,
-    /// Kinds of faults that it meets in no form, unless they are planned.
+    /// The kinds of faults that never hit it, in any form, unless they are planned.
     pub(crate) without: Vec<Family>,
-    /// It is ready when it says that its set-up is complete.
+    /// Whether it is ready only once it reports that its set-up is complete.
     pub(crate) awaits_setup: bool,
     /// A command that succeeds on its host when it is ready.
     pub(crate) health: Option<Vec<String>>,
     /// That command with the `SHELL` of its image, if it is a script. Older plans do not use it.
     pub(crate) health_in_shell: Option<Vec<String>>,
     pub(crate) health_times: HealthTimes,
-    /// What its first start waits for.
+    /// The services that its first start waits for, each with the condition to be met.
     pub(crate) needs: Vec<(ServiceName, Condition)>,
     pub(crate) restart: Restart,
-    /// What it calls itself, and other names under which it is found.
+    /// The host name that it sees as its own. `aliases` holds further names under which others find it.
     pub(crate) hostname: Option<String>,
     pub(crate) aliases: Vec<String>,
-    /// Names that only it knows, with their addresses. They hide hosts of the same names.
+    /// Names that only it can resolve, with their addresses. They hide hosts of the same names.
     pub(crate) extra_hosts: Vec<(String, Ipv4Addr)>,
     pub(crate) network: NetworkSpec,
-    /// The user and the group as which it starts.
+    /// The user id and group id with which it starts.
     pub(crate) user: Option<[u32; 2]>,
-    /// The further groups of that user.
+    /// The supplementary groups of that user.
     pub(crate) groups: Vec<u32>,
-    /// The image in which it runs; none: it sees the files of the real machine.
+    /// The image in which it runs. With `None`, it sees the files of the real machine.
     pub(crate) root: Option<Root>,
     pub(crate) mounts: Vec<MountSpec>,
     pub(crate) runtime: RuntimeSpec,
-    /// Its volumes with `driver_opts`, as they are without those.
+    /// Its volumes that have `driver_opts`, as they would be mounted without those options.
     pub(crate) plain_volumes: Vec<MountSpec>,
-    /// It does not share `/tmp` with the other hosts of its machine.
+    /// Whether it has its own `/tmp`, rather than sharing that of the other hosts of its machine.
     pub(crate) has_own_tmp: bool,
     /// Folders that hide those of the real machine.
     pub(crate) volumes: Vec<PathBuf>,
-    /// Symbolic links on its disk, each with where it leads.
+    /// Symbolic links on its disk, as (link, target).
     pub(crate) links: Vec<(PathBuf, PathBuf)>,
     /// Names of folders that are left out where something is copied to its disk.
     pub(crate) uncopied: Vec<String>,
@@ -126,26 +126,26 @@ impl ProgramSpec {
 
     /// The names under which others find it, besides those of its hosts.
     pub(crate) fn network_names(&self) -> impl Iterator<Item = &str> {
-        let further = self.aliases.iter().chain(&self.hostname).chain(&self.network.containers);
-        further.map(String::as_str).chain([self.service.as_str()])
+        let others = self.aliases.iter().chain(&self.hostname).chain(&self.network.containers);
+        others.map(String::as_str).chain([self.service.as_str()])
     }
 
-    /// All that its hosts may run: its steps of preparation, and its releases.
+    /// Every command that its hosts may run: its preparation steps, and its releases.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &CodeSpec> + Clone {
         self.steps.iter().chain([&self.code]).chain(self.former.as_ref().map(|former| &former.code))
     }
 
-    /// Its own port behind one of `localhost`.
-    pub(crate) fn published_as(&self, port: u16) -> Option<u16> {
+    /// Returns its own port that is published as `port` on `localhost`.
+    pub(crate) fn port_behind(&self, port: u16) -> Option<u16> {
         self.published.iter().find(|(outer, _)| *outer == port).map(|(_, own)| *own)
     }
 
-    /// Whether it gets bytecode in a plan that names these services. An image has its own from its prepared first start.
+    /// Whether it gets precompiled bytecode in a plan that names these services. An image has its own, from its first start.
     pub(crate) fn is_precompiled(&self, services: &std::collections::BTreeSet<ServiceName>) -> bool {
         self.root.is_none() && !self.is_test && services.contains(&self.service)
     }
 
-    /// A server that starts at once, and again whenever it ends.
+    /// Describes a server that starts at once, and restarts whenever it ends.
     pub(crate) fn new(service: ServiceName, instances: usize, code: CodeSpec) -> Self {
         Self {
             service,
@@ -206,17 +206,17 @@ impl ProgramSpec {
 /// [`variable`](Program::variable).
 ///
 /// # Panics
-/// When the name is no name of a service.
+/// If `name` is not a valid service name.
 #[track_caller]
 pub fn program<M: Fn() -> T + Copy + Send + 'static, T: Termination>(name: &str, instances: usize, main: M) -> Program {
     Program::new(name, instances, CodeSpec::Function(crate::entry::of(main)))
 }
 
-/// A finished program in a file, such as `env!("CARGO_BIN_EXE_shop")`, or a script that begins with `#!`. It may start
+/// A built program in a file, such as `env!("CARGO_BIN_EXE_shop")`, or a script that begins with `#!`. It may start
 /// other programs. A name without a slash is looked for in `PATH`.
 ///
 /// # Panics
-/// When the name is no name of a service, or the file cannot be run.
+/// If `name` is not a valid service name, or the file cannot be run.
 #[track_caller]
 pub fn executable(name: &str, instances: usize, file: impl AsRef<Path>) -> Program {
     match try_executable(name, instances, file) {
@@ -228,18 +228,18 @@ pub fn executable(name: &str, instances: usize, file: impl AsRef<Path>) -> Progr
 /// Like [`executable`], but returns why the file cannot be run.
 ///
 /// # Panics
-/// When the name is no name of a service.
+/// If `name` is not a valid service name.
 #[track_caller]
 pub fn try_executable(name: &str, instances: usize, file: impl AsRef<Path>) -> Result<Program, FileError> {
     Ok(Program::new(name, instances, command(file.as_ref(), Vec::new())?))
 }
 
-/// What is started for a file with these arguments.
+/// Returns the command that runs a file with these arguments.
 fn command(file: &Path, arguments: Vec<String>) -> Result<CodeSpec, FileError> {
     let mut start = if dacapo_preload::LIBRARY.is_some() {
         file::start(file)?
     } else {
-        // Nothing can be simulated here, which the simulation says.
+        // Nothing can be simulated on this system. The simulation reports that later.
         Start { path: file.to_owned(), arguments: Vec::new() }
     };
     start.arguments.extend(arguments);
@@ -257,7 +257,7 @@ impl Program {
         self.spec.service.as_str()
     }
 
-    /// Its name as the user has written it. Plans call a few services of compose files otherwise.
+    /// Its name as the user has written it. Plans use other names for a few services of compose files.
     #[doc(hidden)]
     pub fn written_name(&self) -> &str {
         self.spec.written_name().as_str()
@@ -284,7 +284,7 @@ impl Program {
         self
     }
 
-    /// No drawn fault names it, and its disk has no trouble.
+    /// Exempts it from all drawn faults, and from disk faults.
     #[must_use]
     pub fn spared(mut self) -> Self {
         self.spec.is_spared = true;
@@ -299,7 +299,7 @@ impl Program {
         self.spared()
     }
 
-    /// No drawn fault of these kinds strikes it, in any form. Without [`Family::PowerCut`], its crashes are only kills.
+    /// Exempts it from drawn faults of these kinds, in any form. Without [`Family::PowerCut`], its crashes are only kills.
     #[must_use]
     pub fn without(mut self, kinds: impl IntoIterator<Item = Family>) -> Self {
         self.spec.without.extend(kinds);
@@ -378,18 +378,18 @@ impl Program {
     /// Like [`prepare`](Self::prepare), but returns why the file cannot be run.
     #[doc(hidden)]
     pub fn try_prepare(mut self, file: &Path, arguments: Vec<String>) -> Result<Self, FileError> {
-        self.spec.steps.push(self.further_command(file, arguments)?);
+        self.spec.steps.push(self.extra_command(file, arguments)?);
         Ok(self)
     }
 
-    /// Gives it a former release, with which runs begin. Programs are updated in the order of their turns.
+    /// Gives it an old release, with which runs begin. A rolling update replaces programs in the order of `turn`.
     #[doc(hidden)]
     pub fn try_former(mut self, turn: usize, file: &Path, arguments: Vec<String>) -> Result<Self, FileError> {
-        self.spec.former = Some(FormerRelease { code: self.further_command(file, arguments)?, turn });
+        self.spec.former = Some(FormerRelease { code: self.extra_command(file, arguments)?, turn });
         Ok(self)
     }
 
-    fn further_command(&self, file: &Path, arguments: Vec<String>) -> Result<CodeSpec, FileError> {
+    fn extra_command(&self, file: &Path, arguments: Vec<String>) -> Result<CodeSpec, FileError> {
         if self.has_image() {
             return Ok(CodeSpec::Command([file.display().to_string()].into_iter().chain(arguments).collect()));
         }
@@ -463,12 +463,12 @@ impl Program {
         self
     }
 
-    /// Its hosts.
+    /// Returns one host for each instance.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostSpec> {
         let mut program = self.spec.clone();
         program.directory = program
             .directory
-            .or_else(|| (self.spec.root.is_none() && self.names_something_here()).then(|| absolute(Path::new("."))));
+            .or_else(|| (self.spec.root.is_none() && self.has_relative_path()).then(|| absolute(Path::new("."))));
         let start = program.directory.clone().unwrap_or_else(|| "/".into());
         let paths = program.files.iter_mut().map(|(path, _)| path);
         paths.chain(program.copies.iter_mut().map(|(path, _)| path)).for_each(|path| *path = start.join(&path));
@@ -485,7 +485,7 @@ impl Program {
     }
 
     /// Whether an argument, or the value in one such as `--data=folder`, is a relative path to something that exists.
-    fn names_something_here(&self) -> bool {
+    fn has_relative_path(&self) -> bool {
         let arguments = self.spec.commands().flat_map(|code| match code {
             CodeSpec::Program(_, arguments) | CodeSpec::Command(arguments) => arguments.as_slice(),
             CodeSpec::Function(_) => &[],
@@ -504,16 +504,16 @@ pub(crate) fn has_bus(programs: &[Program]) -> bool {
     programs.iter().any(|program| program.spec.is_bus)
 }
 
-/// The names of those of these programs that are so.
-pub(crate) fn names(programs: &[Program], is_so: impl Fn(&ProgramSpec) -> bool) -> Vec<ServiceName> {
-    programs.iter().filter(|program| is_so(&program.spec)).map(|program| program.spec.service.clone()).collect()
+/// Returns the names of the programs that satisfy the predicate.
+pub(crate) fn names_where(programs: &[Program], filter: impl Fn(&ProgramSpec) -> bool) -> Vec<ServiceName> {
+    programs.iter().filter(|program| filter(&program.spec)).map(|program| program.spec.service.clone()).collect()
 }
 
 fn absolute(path: &Path) -> PathBuf {
     path.canonicalize().or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
 }
 
-/// The code with which a program ends whose `main` returned this.
-pub(crate) fn code_of(returned: impl Termination) -> i32 {
+/// Returns the exit code of a program whose `main` returned this value.
+pub(crate) fn exit_code(returned: impl Termination) -> i32 {
     i32::from(returned.report() != ExitCode::SUCCESS)
 }

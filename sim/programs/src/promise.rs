@@ -1,4 +1,4 @@
-//! Properties made from closures, over what programs answer and say.
+//! Defines properties by closures, which observe the responses, output and messages of programs.
 
 use dacapo_core::{Event, NodeName};
 use dacapo_harness::simulation::{self, Always, Answer, Eventually, Exchange, Observation};

@@ -1,4 +1,4 @@
-//! What the simulator has refused in a run, in words, and whether a failure of that run may be its doing.
+//! Describes what the simulator has refused to do in a run, and tracks whether a refusal may have caused the run's failure.
 
 use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_preload::message::Refusal;
@@ -28,7 +28,7 @@ pub fn is_refused_filter(record: &Record) -> bool {
     matches!(&record.what, What::Program(InProgram::Refused { call }) if *call == describe(Refusal::Filter, ""))
 }
 
-/// Says what to do about a refusal that programs have no usual way around; none if libraries fall back by themselves.
+/// Returns advice for a refusal that programs usually cannot work around, or `None` if libraries fall back by themselves.
 pub(crate) fn remedy(kind: Refusal) -> Option<&'static str> {
     Some(match kind {
         Refusal::Folder => "make it in the program, or give it (--directory, --file, `.directory(…)`)",
@@ -43,17 +43,17 @@ pub(crate) fn remedy(kind: Refusal) -> Option<&'static str> {
     })
 }
 
-/// So many different refusals of a run are kept.
+/// At most this many different refusals of a run are recorded.
 const SUSPECTS_MAX: usize = 256;
 
-/// The refusals of a run that may be the cause of what follows, as sentences in their order.
+/// The refusals that may have caused a later failure of the run, as sentences in the order of their occurrence.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Refusals(Vec<String>);
 
 impl Refusals {
-    /// Takes a refusal that has a [`remedy`].
-    pub(crate) fn suspect(&mut self, sentence: String) {
-        if self.0.len() < SUSPECTS_MAX && !self.has(&sentence) {
+    /// Records a refusal that has a [`remedy`].
+    pub(crate) fn add_suspect(&mut self, sentence: String) {
+        if self.0.len() < SUSPECTS_MAX && !self.contains(&sentence) {
             self.0.push(sentence);
         }
     }
@@ -62,18 +62,18 @@ impl Refusals {
         self.0.is_empty()
     }
 
-    /// No longer suspects what a run without a failure was refused too.
-    pub(crate) fn clear_those_of(&mut self, baseline: &Self) {
-        self.0.retain(|sentence| !baseline.has(sentence));
+    /// Drops the refusals that also occurred in a run without a failure.
+    pub(crate) fn drop_shared_with(&mut self, baseline: &Self) {
+        self.0.retain(|sentence| !baseline.contains(sentence));
     }
 
-    /// Why this failure decides nothing, if that is so.
+    /// If a refusal may have caused this failure, returns a sentence that says so. The failure then proves nothing.
     pub(crate) fn excuse(&self, failure: &str) -> Option<String> {
         Some(format!("{}. The run then failed, perhaps for that reason: {failure}", self.0.first()?))
     }
 
-    /// Numbers do not count, since they are those of instances and processes.
-    fn has(&self, sentence: &str) -> bool {
+    /// Digits are ignored, since they are the numbers of instances and processes.
+    fn contains(&self, sentence: &str) -> bool {
         let is_no_digit = |byte: &u8| !byte.is_ascii_digit();
         self.0.iter().any(|own| own.bytes().filter(is_no_digit).eq(sentence.bytes().filter(is_no_digit)))
     }
@@ -87,9 +87,9 @@ mod tests {
     fn only_what_no_baseline_was_refused_excuses_a_failure() {
         let baseline = Refusals(vec!["app-0 was refused /run/7".to_owned()]);
         let mut run = Refusals::default();
-        run.suspect("app-1 was refused /run/12".to_owned());
-        run.suspect("app-1 was refused /recovery".to_owned());
-        run.clear_those_of(&baseline);
+        run.add_suspect("app-1 was refused /run/12".to_owned());
+        run.add_suspect("app-1 was refused /recovery".to_owned());
+        run.drop_shared_with(&baseline);
         assert!(run.excuse("lost").is_some_and(|excuse| excuse.starts_with("app-1 was refused /recovery.")));
     }
 }

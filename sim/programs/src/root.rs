@@ -1,4 +1,4 @@
-//! The files that a container begins with: the folder of its image, and what is mounted over that.
+//! Describes a container's initial file system: the folder of its image, and what is mounted over that.
 
 use std::{
     ffi::OsString,
@@ -8,19 +8,19 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// Symbolic links that are followed for one path, as in Linux.
+/// At most this many symbolic links are followed for one path, as in Linux.
 const LINKS_MAX: usize = 40;
 
 /// An unpacked image. It has to be sealed before a host runs in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Root {
-    /// All its layers in one, without whiteouts, devices and pipes. The path has no links.
+    /// The folder with all layers merged, without whiteouts, devices and pipes. Its path contains no symbolic links.
     pub(crate) folder: PathBuf,
-    /// The file that has the attributes of all in the folder. It lies outside of that.
+    /// The file that holds the attributes of every entry in `folder`. It lies outside that folder.
     pub(crate) index: PathBuf,
 }
 
-/// What an image says of a file.
+/// The attributes that an image gives a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Attributes {
     pub(crate) user: u32,
@@ -44,7 +44,7 @@ pub(crate) struct MountSpec {
     pub(crate) target: PathBuf,
     pub(crate) source: MountSource,
     pub(crate) is_read_only: bool,
-    /// A volume that is empty gets the content and the owner that the image has at the target.
+    /// Whether an empty volume gets the content and the owner that the image has at the target.
     pub(crate) copies_image: bool,
 }
 
@@ -66,12 +66,12 @@ pub(crate) enum MountSource {
 }
 
 impl Root {
-    /// Returns the file that has each [`Pipe`], as JSON.
-    pub(crate) fn list_of_pipes(&self) -> PathBuf {
+    /// Returns the path of the JSON file that lists each [`Pipe`].
+    pub(crate) fn pipes_file(&self) -> PathBuf {
         self.index.with_extension("pipes")
     }
 
-    /// Returns the real path of one in the image. Links are followed inside the image.
+    /// Translates a path inside the image into a real path. Links are followed inside the image.
     pub(crate) fn resolve(&self, inside: &Path) -> PathBuf {
         let resolved = follow_links(inside, |path| fs::read_link(below(&self.folder, path)).ok());
         resolved.map(|path| below(&self.folder, &path)).unwrap_or_default()
@@ -88,7 +88,7 @@ impl MountSpec {
         Self { target: target.into(), source, is_read_only: false, copies_image: true }
     }
 
-    /// Whether what is written through one of the two can be seen through the other.
+    /// Whether what is written through one of the two mounts can be seen through the other.
     pub(crate) fn shares_with(&self, other: &Self) -> bool {
         use MountSource::{Bind, Volume};
         match (&self.source, &other.source) {
@@ -99,14 +99,14 @@ impl MountSpec {
     }
 }
 
-/// Returns an absolute path below a folder.
+/// Appends an absolute `path` to `root`.
 pub(crate) fn below(root: &Path, path: &Path) -> PathBuf {
     root.components().chain(path.components().filter(|part| *part != Component::RootDir)).collect()
 }
 
 /// Returns a path without `.` and `..`. Links are not followed.
-pub(crate) fn normal(whole: &Path) -> PathBuf {
-    whole.components().fold(PathBuf::new(), |mut path, part| {
+pub(crate) fn normalise(original: &Path) -> PathBuf {
+    original.components().fold(PathBuf::new(), |mut path, part| {
         if part == Component::ParentDir {
             path.pop();
         } else {
@@ -116,22 +116,22 @@ pub(crate) fn normal(whole: &Path) -> PathBuf {
     })
 }
 
-/// Returns an absolute path without links and `..`; none if links lead in a circle. `link` is asked only about paths whose
-/// folders have no links.
-pub(crate) fn follow_links(path: &Path, mut link: impl FnMut(&Path) -> Option<PathBuf>) -> Option<PathBuf> {
+/// Returns an absolute path without links and `..`, or `None` if the links form a loop. `read_link` is called only with paths
+/// whose parent folders contain no links.
+pub(crate) fn follow_links(path: &Path, mut read_link: impl FnMut(&Path) -> Option<PathBuf>) -> Option<PathBuf> {
     let parts = |path: &Path| path.iter().rev().map(ToOwned::to_owned).collect::<Vec<_>>();
-    let (mut done, mut left, mut links) = (PathBuf::from("/"), parts(path), 0);
-    while let Some(part) = left.pop() {
+    let (mut resolved, mut remaining, mut links) = (PathBuf::from("/"), parts(path), 0);
+    while let Some(part) = remaining.pop() {
         if part == ".." {
-            done.pop();
+            resolved.pop();
         } else if part != "." {
-            done.push(part);
-            if let Some(target) = link(&done) {
+            resolved.push(part);
+            if let Some(target) = read_link(&resolved) {
                 links = Some(links + 1).filter(|links| *links <= LINKS_MAX)?;
-                done.pop();
-                left.extend(parts(&target));
+                resolved.pop();
+                remaining.extend(parts(&target));
             }
         }
     }
-    Some(done)
+    Some(resolved)
 }

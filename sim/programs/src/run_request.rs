@@ -1,4 +1,4 @@
-//! What a supervisor is told of a run, and what it tells back.
+//! The protocol between the engine and a supervisor: the `RunRequest` that starts a run, and the `Line`s that come back.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,38 +32,38 @@ use crate::{
     },
 };
 
-/// A run, as it is to be carried out.
+/// Everything that a supervisor needs to carry out one run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
     #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
     pub(crate) plan: ParsedPlan,
     pub(crate) system: SystemSpec,
-    /// What customers ask at the end.
+    /// The final reads, which customers send at the end.
     pub(crate) inspections: Vec<Operation>,
-    /// Draw with another seed from a step on: the last step before that, and the seed.
+    /// Switches to another seed during the run, as (last step with the old seed, new seed).
     pub(crate) branch: Option<(u64, u64)>,
     pub(crate) preparation: Preparation,
     pub(crate) bytecode: Bytecode,
     pub(crate) audit: Audit,
     pub(crate) attendance: Option<Attendance>,
-    /// Each [`Packet`] is told.
+    /// Whether each [`Packet`] is reported.
     pub(crate) captures: bool,
     pub(crate) task: Task,
-    /// The disks keep journals.
+    /// Whether a machine may lose its power. The disks then keep journals.
     pub(crate) can_lose_power: bool,
-    /// Every program may exit, since another run is judged for that.
+    /// Whether every program may exit, because another run is judged for exits.
     pub(crate) allows_exits: bool,
-    /// The run is frozen at a branch point, and further requests follow.
+    /// If set, the run is frozen at a branch point, and further requests follow.
     pub(crate) freeze: Option<Freeze>,
 }
 
-/// What a run does about the services that its plan names as precompiled. A folder has one for each of them.
+/// How a run treats the bytecode of the services that its plan names as precompiled. Each folder has a subfolder per service.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Bytecode {
     None,
-    /// What they compile is saved in this folder.
+    /// What the services compile is saved in this folder.
     Collect(PathBuf),
-    /// They begin with what is in this one.
+    /// The services begin with the bytecode in this folder.
     Given(PathBuf),
 }
 
@@ -74,15 +74,15 @@ pub(crate) struct Freeze {
     pub(crate) point: usize,
     /// The most memory that its snapshot may hold.
     pub(crate) bytes_max: u64,
-    /// Plants a mistake in the rollback.
+    /// Plants a bug in the rollback, for tests.
     #[cfg(test)]
     pub(crate) forgets_contents: bool,
 }
 
-/// Why a run is not frozen that would take too much memory.
+/// The reason given when a run is not frozen because its snapshot would take too much memory.
 pub(crate) const SNAPSHOTS_ARE_FULL: &str = "there is no room for one more; DACAPO_SNAPSHOT_MB sets their memory";
 
-/// Whether a fault of the plan takes the power of a machine.
+/// Whether a fault of the plan cuts the power of a machine.
 pub(crate) fn can_lose_power(plan: &Plan) -> bool {
     plan.faults.iter().any(|fault| {
         matches!(
@@ -92,7 +92,7 @@ pub(crate) fn can_lose_power(plan: &Plan) -> bool {
     })
 }
 
-/// Who asks the programs.
+/// Who sends requests to the programs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// The customers and clients of the plan.
@@ -107,7 +107,7 @@ pub(crate) enum Task {
     StartAgain,
 }
 
-/// What is told of the system calls of programs.
+/// What is reported about the system calls of programs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Audit {
     /// Nothing.
@@ -116,22 +116,22 @@ pub(crate) enum Audit {
     Hash,
     /// Their hashes, and each call.
     List,
-    /// Their hashes, and what is [`Observation`].
+    /// Their hashes, and each [`Observation`].
     Detail,
 }
 
-/// What a request has to do with the steps of preparation.
+/// How a run relates to the preparation steps.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Preparation {
-    /// There are none.
+    /// There are no preparation steps.
     None,
-    /// They are run instead of the plan, and their result is saved in this folder.
+    /// The steps are run instead of the plan, and their result is saved in this folder.
     Make(PathBuf),
     /// The run begins from the result in this folder.
     Made(PathBuf),
 }
 
-/// The hosts that take part in the preparation: all up to the last one that has a step or a first start there.
+/// Returns the hosts that take part in the preparation: all up to the last with a step, a prepared first start or a compiler.
 pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
     let has_work =
         |it: &HostSpec| !it.steps.is_empty() || it.first_start.is_prepared || it.first_start.compiler.is_some();
@@ -139,7 +139,7 @@ pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
 }
 
 impl RunRequest {
-    /// A run that nobody watches, and in which no machine loses its power.
+    /// Creates the request for a run without auditing or a console, in which no machine loses its power.
     pub(crate) const fn plain(plan: ParsedPlan, system: SystemSpec, preparation: Preparation, task: Task) -> Self {
         Self {
             plan,
@@ -158,7 +158,7 @@ impl RunRequest {
         }
     }
 
-    /// Sends it to a supervisor.
+    /// Sends the request to a supervisor, as length-prefixed JSON.
     pub(crate) fn send(&self, socket: &mut dyn io::Write) -> io::Result<()> {
         let text = serde_json::to_vec(self)?;
         socket.write_all(&(text.len() as u64).to_le_bytes())?;
@@ -173,8 +173,8 @@ impl RunRequest {
         self
     }
 
-    /// Gives the programs the volumes that the plan was found with.
-    pub(crate) fn with_volumes_of_plan(mut self) -> Self {
+    /// Ignores the `driver_opts` of volumes if the plan was recorded by a version that did not support them.
+    pub(crate) fn with_plan_volumes(mut self) -> Self {
         if self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty()) && !self.plan.behaviour().compose_keys {
             self.system.hosts.iter_mut().for_each(|host| host.program.ignore_drivers());
         }
@@ -185,9 +185,9 @@ impl RunRequest {
     pub(crate) fn behaviour(&self) -> dacapo_harness::plan::Behaviour {
         let mut behaviour = self.plan.behaviour();
         let mut roots = self.system.hosts.iter().filter_map(|host| host.root.as_ref()).peekable();
-        // One preparation of installed programs serves plans of any age, so it has today's names.
+        // One preparation of installed programs serves plans of any age, so it uses the current names.
         behaviour.compose_keys |= self.prepares() && roots.peek().is_none();
-        // A plan from before there were images can be given some.
+        // A plan from a version without images may still be run with images.
         behaviour.direct_exec = behaviour.direct_exec || roots.any(|root| !root.has_command("env", "/usr/bin"));
         behaviour
     }
@@ -198,7 +198,7 @@ impl RunRequest {
     }
 
     /// Whether a test is recorded or played.
-    pub(crate) fn is_of_test(&self) -> bool {
+    pub(crate) fn is_test_run(&self) -> bool {
         !matches!(self.task, Task::Workload | Task::StartAgain)
     }
 
@@ -207,69 +207,69 @@ impl RunRequest {
     }
 }
 
-/// It takes the lines from which a test is recorded: output, packets, hooks and rows. An error ends the run.
+/// Receives the lines from which a test is recorded: output, packets, hooks and rows. An error ends the run.
 pub(crate) type Listener<'a> = &'a mut dyn FnMut(Line) -> Result<(), String>;
 
-/// How the text of a [`Line::Hook`] begins.
+/// The prefix of the text of a [`Line::Hook`].
 pub(crate) const HOOK_LINE: &str = r#"{"dacapo_test":"#;
 
-/// How the text of a [`Observation::Announced`] begins.
+/// The prefix of the text of an [`Observation::Announced`].
 pub(crate) const STACK_LINE: &str = r#"{"dacapo_stack":"#;
 
-/// What the supervisor tells.
+/// A message from the supervisor to the engine.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Line {
-    /// A record of the trace. Its step does not count: the recorder numbers them.
+    /// A record of the trace. Its step is ignored, since the recorder numbers the records.
     #[serde(skip)]
     Record(Record),
     /// The run is over at this time, in microseconds.
     End(u64, Ending),
-    /// The run is frozen in so many bytes, and waits for the request of a branch.
+    /// The run is frozen in a snapshot of this many bytes, and waits for the request of a branch.
     Frozen(u64),
-    /// A run that is to be frozen, or a branch, is at the branch point of this number.
+    /// A run that is to be frozen, or a branch, has reached the branch point with this number.
     BranchPoint(usize),
-    /// A program has made further system calls: a hash of all that its life has made.
+    /// A program has made further system calls. Holds the hash of all calls of its incarnation.
     Calls(u64),
     /// A system call: its time in microseconds, its host, and its text.
     Call(u64, NodeName, String),
-    /// The report of a handler or decision: its time in microseconds, its host's place, and its line.
+    /// The report of a handler or decision: its time in microseconds, its host's index, and its line.
     Step(u64, usize, String),
-    /// A [`fold_report`]: its time in microseconds, its host's place, and its line.
+    /// A [`fold_report`]: its time in microseconds, its host's index, and its line.
     Fold(u64, usize, String),
     /// A program has begun to report on a read model.
     ReadModelBegun,
-    /// The host at this place begins a life, of its former release or not.
+    /// The host at this index begins an incarnation. `is_former` says whether it runs the old release.
     Release {
         host: usize,
         is_former: bool,
     },
-    /// The simulator has refused something that may be the cause of a later failure: a sentence, with what to do.
+    /// The simulator has refused something that may cause a later failure. Holds a sentence with advice.
     Refused(String),
     /// The Python of this program has found no bytecode for many modules, one of them at this path.
     Uncompiled(String, String),
-    /// A sentence that the user is to read once.
+    /// A sentence that is shown to the user once.
     Advice(String),
-    /// The supervisor waits for the person who attends the run.
+    /// The supervisor waits for the person who controls the run from a console.
     Stop(Stop),
     Tables(RawReading),
     Report(databases::Report),
     Fixtures(Dump),
     SecondStart(SecondStart),
     Activity(Activity),
-    /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.
+    /// The tables of a recorded test that have changed. `NoteOnRows` is a sentence on those that cannot be read.
     Rows(Vec<TableRows>),
     NoteOnRows(String),
     ServiceDisk(ServiceDisk),
     /// What a recorded test keeps outside of SQL, with the time in microseconds.
     Store(u64, StoreNews),
-    /// The fixture of this request was not loaded whole.
+    /// The fixture of this request was not loaded completely.
     Unloaded(u32, LoadFailure),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
     /// The hook of a test has written this line at this time, in microseconds.
     Hook(u64, String),
     Probed(ProbeReport),
-    /// The last record is that of a call to a provider which is made to fail.
+    /// The last record is a call to a provider that is made to fail.
     FaultBegun,
     Hosts(Vec<HostReport>),
     Response(RunResponse),
@@ -278,25 +278,25 @@ pub(crate) enum Line {
     Seen(u64, Observation),
 }
 
-/// See [`Line::Store`]. Files are those of the test's host.
+/// What a recorded test stores outside of SQL; see [`Line::Store`]. The files are on the test's host.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum StoreNews {
     /// A dump of Redis, or why it has failed.
     Keys(redis::Address, Result<redis::Changes, String>),
     FileMade(String),
     FileRead(String),
-    /// SQLite has locked it, so fixtures have its rows.
+    /// SQLite has locked this file, so fixtures contain its rows.
     FileIsDatabase(String),
 }
 
-/// What the prepared services have done when they started again. Hosts are their places.
+/// What the prepared services did when they started a second time. Hosts are identified by their indices.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SecondStart {
     /// What the start of a host has done, such as `adds to /data/notes`.
     pub(crate) effects: BTreeMap<usize, String>,
-    /// Each caller with a host that it has reached.
+    /// Each pair is a caller and a host that it has reached.
     pub(crate) calls: BTreeSet<[usize; 2]>,
-    /// The rows of each database, after the hosts that may have written them.
+    /// The rows of each database, as (hosts that may have written them, rows).
     pub(crate) readings: Vec<(Vec<usize>, RawReading)>,
 }
 
@@ -314,7 +314,7 @@ pub(crate) struct ProbeReport {
 }
 
 impl Line {
-    /// One line, without its end. Records and plans go through the functions of their own crates: their derived code is
+    /// Encodes the message as one line, without a newline. Records and plans use their own crates' functions: their derived code is
     /// large, and would be compiled here again.
     pub(crate) fn encode(&self) -> serde_json::Result<String> {
         match self {
@@ -350,48 +350,48 @@ fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ParsedPlan, D
     Plan::from_json(&String::deserialize(deserializer)?).map(ParsedPlan::new).map_err(D::Error::custom)
 }
 
-/// How a run ended.
+/// How a run ended. Each text describes the problem for the user.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Ending {
     /// Everything was done.
     Done,
-    /// Something was not done in time: what is known of the programs.
+    /// Something did not finish in time. Holds what is known of the programs.
     Stuck(String),
-    /// A program panicked or aborted: who and how.
+    /// A program panicked or aborted. Holds its host and a description.
     Panicked(NodeName, String),
-    /// A program that was ready has ended with an error. The run goes on, unless its socket is closed.
+    /// A program that was ready has exited with an error. The run continues, unless its socket is closed.
     Exited(Exit),
-    /// An assertion of a client has failed: whose, and how.
+    /// An assertion of a client has failed.
     Asserted(String),
-    /// The test that was to be recorded has failed: how.
+    /// The test that was to be recorded has failed.
     TestFailed(String),
-    /// A program that was ready once cannot start again: which, and how.
+    /// A program that was ready once cannot start again.
     DoesNotRestart(String),
-    /// A read model keeps failing, or stays behind: which, and how.
+    /// A read model keeps failing, or stays behind.
     StaleReadModel(String),
-    /// The failures of a former release have parked a key: which, and why.
+    /// The failures of an old release have parked a key.
     ParkedByUpdate(String),
-    /// A former release keeps failing at a request: which, and how.
+    /// An old release keeps failing at a request.
     FormerRouteFails(String),
-    /// A step has emitted an event after its end: which, and where.
+    /// A step has emitted an event after its end.
     EmittedLate(String),
-    /// A handler keeps asking for a call that can only fail: which.
+    /// A handler keeps asking for a call that can only fail.
     CallsForEver(String),
-    /// The programs cannot be tested like this: why, and what to do.
+    /// The programs cannot be tested like this. The text says why, and what to do.
     Unusable(String),
-    /// The run has met a limit of the simulator: which, and what to do.
+    /// The run has reached a limit of the simulator. The text says which, and what to do.
     BeyondLimits(String),
-    /// The simulator itself has failed: why, and what to do.
+    /// The simulator itself has failed. The text says why, and what to do.
     Broken(String),
 }
 
-/// An exit with an error that nobody had asked for.
+/// An unexpected exit with an error.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exit {
     pub(crate) host: NodeName,
     pub(crate) service: ServiceName,
     pub(crate) code: i32,
-    /// The line of its last output that says most.
+    /// The most informative line of its last output.
     pub(crate) said: String,
     /// Whether any fault had begun.
     pub(crate) after_fault: bool,

@@ -1,4 +1,4 @@
-//! What campaigns, shrinking and blame need, for those who are no test: a scenario of their own, and its programs.
+//! Runs and draws plans for programs outside a Rust test, given a scenario. Campaigns, shrinking and blame build on this.
 
 use std::{
     panic::{RefUnwindSafe, UnwindSafe},
@@ -17,18 +17,18 @@ use crate::{
     left_out,
     program::Program,
     run_request::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
-    simulation::ASKED_FOR,
+    simulation::ONLY_ON_REQUEST,
     swarm::{self, FAMILIES},
     system::SystemSpec,
     trials::{Runs, TrialRunner},
 };
 
-/// What is checked in every run of programs, besides the properties of its scenario: names and sentences.
+/// The properties that every run of programs checks besides those of its scenario, as (name, sentence).
 #[doc(hidden)]
 pub const BUILT_IN_PROPERTIES: [(&str, &str); 4] =
     [("no_panic", "no program panics or aborts"), KEEPS_RUNNING, STARTS_AGAIN, EVERYTHING_ENDS];
 
-/// Whether programs can meet faults of this kind.
+/// Whether faults of this kind can be injected into programs.
 pub fn can_meet(family: Family) -> bool {
     FAMILIES.contains(&family)
 }
@@ -36,13 +36,13 @@ pub fn can_meet(family: Family) -> bool {
 /// Carries out the plans of a scenario whose hosts are programs. Tests use [`Simulation`](crate::Simulation).
 pub struct ProgramRunner<S>(TrialRunner<S>);
 
-// Released programs may rely on these. The scenario of the baselines would take them away, although no run changes it.
+// Released code may rely on these traits. The baselines' scenario would remove them, although no run changes it.
 impl<S: UnwindSafe> UnwindSafe for ProgramRunner<S> {}
 impl<S: RefUnwindSafe> RefUnwindSafe for ProgramRunner<S> {}
 
 impl<S: Scenario> ProgramRunner<S> {
-    /// Starts the process in which runs are made. When all operations of a run have ended, it goes on for as long as
-    /// `settling`, for what programs do by themselves. The scenario's [cast](Scenario::cast) is these programs.
+    /// Starts the fork server. When all operations of a run have ended, the run continues for `settling`, so that programs can
+    /// finish their background work. The scenario's [cast](Scenario::cast) is these programs.
     pub fn start(scenario: S, programs: &[Program], settling: Duration) -> Result<Self, ForkServerError> {
         Self::start_recovering(scenario, programs, settling, Duration::ZERO)
     }
@@ -80,8 +80,8 @@ impl<S: Scenario> Runner for ProgramRunner<S> {
     }
 }
 
-/// Draws the plan of a seed for programs; none if they can meet no fault of this profile. The profile `swarm` is
-/// without disks that are full or fail, which most programs do not survive, and need not.
+/// Draws the plan of a seed for programs, or returns `None` if no fault of this profile applies to them. The profile `swarm`
+/// leaves out full and failing disks, which most programs do not survive, and need not.
 pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Plan> {
     try_draw(scenario, &[], seed, profile).map(|drawn| drawn.unwrap_or_else(|mistake| panic!("{mistake}")))
 }
@@ -97,16 +97,16 @@ pub fn try_draw(
 ) -> Option<Result<Plan, String>> {
     let profile = for_programs(profile);
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
-    let is_met =
+    let applies =
         |kind: &Family| swarm::is_met(*kind, scenario) || swarm::operations::is_met(*kind, scenario, &hosts, &profile);
-    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(is_met);
-    if meets_none || profile.is_of_cluster() {
+    let none_apply = !profile.families.is_empty() && !profile.families.keys().any(applies);
+    if none_apply || profile.is_of_cluster() {
         return None;
     }
     Some(swarm::draw(scenario, &hosts, seed, &profile))
 }
 
-/// A kind of fault that a saved plan has, and that a campaign of these programs with this profile leaves out.
+/// Returns a kind of fault that a saved plan has, but that a campaign of these programs with this profile leaves out.
 #[doc(hidden)]
 pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Option<Family> {
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
@@ -123,7 +123,7 @@ pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Opti
             return Some(fault.family);
         }
     }
-    // Providers fail where resets are allowed.
+    // Failures of providers count as resets: they are injected only where resets are allowed.
     let call = match &trial.aim {
         Some(Aim::Unavailable(call) | Aim::Silence(call)) => call,
         Some(Aim::Hold(hold)) if hold.lead_us > 0 => &hold.step,
@@ -139,7 +139,7 @@ pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Opti
 fn for_programs(profile: &Profile) -> Profile {
     let mut profile = profile.clone();
     if swarm::is_default(&profile.name) && !profile.name.contains(":faults=") {
-        profile.families.retain(|family, _| !ASKED_FOR.contains(family));
+        profile.families.retain(|family, _| !ONLY_ON_REQUEST.contains(family));
         profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
     }
     profile

@@ -15,7 +15,7 @@ use crate::{
     warning::{NoWarning, Warning},
 };
 
-/// See the module. Tests use [`Simulation`](crate::Simulation).
+/// The scenario of programs that are named at the command line. Tests use [`Simulation`](crate::Simulation).
 #[doc(hidden)]
 pub struct ProgramScenario {
     name: &'static str,
@@ -27,8 +27,8 @@ pub struct ProgramScenario {
 }
 
 impl ProgramScenario {
-    /// `workload` has the requests of customers, and properties of its own. Those of its services that are hosted here are
-    /// among the programs.
+    /// `workload` supplies the requests of customers, and properties of its own. Any of its services that are hosted here must
+    /// be among `programs`.
     pub fn of(name: &str, programs: &[Program], checkers: &[Checker], workload: Option<Box<dyn Scenario>>) -> Self {
         Self {
             name: intern(name),
@@ -40,19 +40,19 @@ impl ProgramScenario {
         }
     }
 
-    /// Says which of the programs run services of ours, whose routes are known.
+    /// Declares which of the programs run Dacapo services, whose routes are known.
     #[must_use]
     pub fn hosting(self, hosted: Vec<ServiceSpec>) -> Self {
         Self { hosted, ..self }
     }
 
-    /// Makes these warnings violations.
+    /// Turns these warnings into violations.
     #[must_use]
     pub fn forbidding(self, forbidden: Vec<Warning>) -> Self {
         Self { forbidden, ..self }
     }
 
-    fn of_workload<T>(&self, part: impl FnOnce(&dyn Scenario) -> Vec<T>) -> Vec<T> {
+    fn list_from_workload<T>(&self, part: impl FnOnce(&dyn Scenario) -> Vec<T>) -> Vec<T> {
         self.workload.as_deref().map(part).unwrap_or_default()
     }
 }
@@ -74,11 +74,11 @@ impl Scenario for ProgramScenario {
         program::cast_of(&self.programs)
     }
 
-    /// Only a run shows which program calls which mock, so any may.
+    /// Assumes that any program may call any mock, since only a run shows which does.
     fn calls(&self) -> Vec<(ServiceName, ServiceName)> {
-        let mocks = program::names(&self.programs, |it| it.mock.is_some());
+        let mocks = program::names_where(&self.programs, |it| it.mock.is_some());
         let mut calls = Vec::new();
-        for caller in program::names(&self.programs, |it| it.mock.is_none() && !it.is_bus && !it.is_client) {
+        for caller in program::names_where(&self.programs, |it| it.mock.is_none() && !it.is_bus && !it.is_client) {
             calls.extend(mocks.iter().map(|mock| (caller.clone(), mock.clone())));
         }
         calls
@@ -97,19 +97,19 @@ impl Scenario for ProgramScenario {
     }
 
     fn clients(&self) -> Vec<ServiceName> {
-        program::names(&self.programs, |it| it.is_client)
+        program::names_where(&self.programs, |it| it.is_client)
     }
 
     fn spared(&self) -> Vec<ServiceName> {
-        program::names(&self.programs, |it| it.is_spared)
+        program::names_where(&self.programs, |it| it.is_spared)
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        self.of_workload(|it| it.workload(draw, customers, operations, duration_us))
+        self.list_from_workload(|it| it.workload(draw, customers, operations, duration_us))
     }
 
     fn inspections(&self, operations: &[Operation], seed: u64) -> Vec<Operation> {
-        self.of_workload(|it| it.inspections(operations, seed))
+        self.list_from_workload(|it| it.inspections(operations, seed))
     }
 
     fn try_workload(
@@ -146,7 +146,7 @@ impl Scenario for ProgramScenario {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        let mut properties = self.of_workload(|it| it.properties());
+        let mut properties = self.list_from_workload(|it| it.properties());
         if !self.calls().is_empty() {
             properties.extend(outside::properties());
         }
@@ -160,18 +160,18 @@ impl Scenario for ProgramScenario {
     }
 
     fn action_paths(&self) -> Vec<String> {
-        self.of_workload(|it| it.action_paths())
+        self.list_from_workload(|it| it.action_paths())
     }
 
     fn untested(&self) -> Vec<String> {
-        self.of_workload(|it| it.untested())
+        self.list_from_workload(|it| it.untested())
     }
 
     fn planned(&self) -> Vec<Value> {
-        self.of_workload(|it| it.planned())
+        self.list_from_workload(|it| it.planned())
     }
 
     fn situations(&self) -> Vec<&'static str> {
-        self.of_workload(|it| it.situations())
+        self.list_from_workload(|it| it.situations())
     }
 }

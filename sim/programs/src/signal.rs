@@ -1,9 +1,9 @@
 //! The signals with which a program can be asked to end.
 
-/// The signal that asks a program to end, unless it has another.
+/// The default signal for asking a program to end.
 pub(crate) const TERM: u32 = 15;
 
-/// The signal that does not ask.
+/// The signal that ends a program by force.
 pub(crate) const KILL: u32 = 9;
 
 /// The names of Linux's signals from number 1 on. They are the same on x86-64 and aarch64.
@@ -16,10 +16,10 @@ const NAMES: [&str; 31] = [
 /// These suspend a process instead of ending it.
 const SUSPENDING: [&str; 4] = ["STOP", "TSTP", "TTIN", "TTOU"];
 
-/// The number of `INT`, `SIGINT` or `2`. The error says what to use instead.
+/// Parses a signal such as `INT`, `SIGINT` or `2` into its number. The error says what to use instead.
 pub(crate) fn number(text: &str) -> Result<u32, String> {
-    let capitals = text.to_ascii_uppercase();
-    let wanted = capitals.strip_prefix("SIG").unwrap_or(&capitals);
+    let uppercase = text.to_ascii_uppercase();
+    let wanted = uppercase.strip_prefix("SIG").unwrap_or(&uppercase);
     let found = (1..).zip(NAMES).find(|(number, name)| *name == wanted || text.parse() == Ok(*number));
     found.filter(|(_, name)| !SUSPENDING.contains(name)).map(|(number, _)| number).ok_or_else(|| {
         format!("{text:?} is no signal that ends a program; use a name such as TERM, INT or QUIT, or its number")

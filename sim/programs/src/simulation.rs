@@ -1,4 +1,4 @@
-//! The definition of a simulation test of programs.
+//! `Simulation`, the builder with which a Rust test defines and checks a simulation of programs.
 
 mod images;
 mod trials;
@@ -33,11 +33,11 @@ use crate::{
     trials::{Test, TrialRunner},
 };
 
-/// What programs do by themselves when all is over has this long.
-const SETTLE: Duration = Duration::from_secs(5);
+/// How long a run continues by default after all operations have ended, for the background work of programs.
+const DEFAULT_SETTLING: Duration = Duration::from_secs(5);
 
-/// Faults that most programs do not survive, and need not: they are there for those who ask for them.
-pub(crate) const ASKED_FOR: [Family; 3] = [Family::FsyncFails, Family::ReadError, Family::DiskFull];
+/// Faults that most programs do not survive, and need not. They are injected only on request.
+pub(crate) const ONLY_ON_REQUEST: [Family; 3] = [Family::FsyncFails, Family::ReadError, Family::DiskFull];
 
 /// Programs, customers and properties. [`check`](Self::check) runs them, and reports what is missing.
 #[derive(Clone)]
@@ -45,21 +45,22 @@ pub(crate) const ASKED_FOR: [Family; 3] = [Family::FsyncFails, Family::ReadError
 pub struct Simulation {
     definition: Definition,
     programs: Vec<Program>,
-    settle: Duration,
+    settling: Duration,
     recovery: Duration,
-    /// Whether runs may be longer than its profile says.
+    /// Whether runs may be longer than the profile says.
     may_lengthen: bool,
-    /// Whether the clients of such a run may get more operations.
+    /// Whether the clients of a lengthened run may get more operations.
     may_add_operations: bool,
-    /// The kinds of faults that no program meets.
+    /// The kinds of faults that are left out for all programs.
     without: Vec<Family>,
+    /// The offset of the function given to `client`, from `entry::of_client`.
     client: Option<usize>,
     details: PlanDetails,
     untested: Vec<String>,
     test: Test,
-    /// What its compose files were read with.
+    /// The options with which its compose files were read.
     origin: Option<Origin>,
-    /// What runs in the place of images that failed to come, in sentences.
+    /// A sentence for each image that could not be obtained, which says what runs instead.
     substitutes: Vec<String>,
 }
 
@@ -69,7 +70,7 @@ impl Simulation {
         let simulation = Self {
             definition: Definition::named("programs"),
             programs: programs.into_iter().collect(),
-            settle: SETTLE,
+            settling: DEFAULT_SETTLING,
             recovery: Duration::ZERO,
             may_lengthen: false,
             may_add_operations: false,
@@ -81,13 +82,13 @@ impl Simulation {
             origin: None,
             substitutes: Vec::new(),
         };
-        let mut simulation = simulation.faults(Faults::swarm().without(ASKED_FOR));
+        let mut simulation = simulation.faults(Faults::swarm().without(ONLY_ON_REQUEST));
         simulation.definition.profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
         simulation.operations(40).lasting(Duration::from_secs(5))
     }
 
-    /// Begins with the services of a compose file, and with the clients, checks, faults and sizes under its `x-dacapo`. What
-    /// the file has and the simulation ignores is printed.
+    /// Begins with the services of a compose file, and with the clients, checks, faults and sizes under its `x-dacapo`. Prints
+    /// the parts of the file that the simulation ignores.
     pub fn of_compose(compose: &Compose) -> Self {
         for line in compose.runs().iter().cloned().chain(compose.notes().iter().map(|note| format!("note: {note}"))) {
             #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
@@ -152,7 +153,7 @@ impl Simulation {
         self
     }
 
-    /// A passing test in the place of a workload and of clients: `"pytest e2e"`, or a [`Test`]. It needs no property, since each
+    /// Uses a passing test instead of a workload and clients: `"pytest e2e"`, or a [`Test`]. It needs no property, since each
     /// race and each crash of its requests must end as some baseline does. Seeds are the numbers of these trials, the likeliest
     /// first; `seeds(1_000)` runs all, if there are fewer.
     ///
@@ -212,7 +213,7 @@ impl Simulation {
         self
     }
 
-    /// A finding that fails no check. Seeds that it cuts short are counted apart, and have not passed.
+    /// Accepts a finding, so that it fails no check. Seeds that it cuts short are counted separately, and not as passed.
     ///
     /// # Panics
     /// If it has no reason, no word of a message, or an unknown kind of fault.
@@ -232,13 +233,13 @@ impl Simulation {
     }
 
     /// An older form: [`declare`](Self::declare) a workflow instead. This fails the check if faults make a workflow end in a
-    /// way that the code does not know, such as with a step doubled. It misses most bugs, and may accuse correct code.
+    /// way that the code does not handle, such as with a step doubled. It misses most bugs, and may report correct code.
     pub fn ends_as_in_baseline(mut self) -> Self {
         self.definition.demands.baseline_endings = true;
         self
     }
 
-    /// Paths whose requests are all meant to be refused; a `*` at the end stands for any rest. Otherwise a check is
+    /// Paths whose requests are all expected to be refused; a `*` at the end matches any suffix. Otherwise a check is
     /// inconclusive if it has requests that change something, and none of them succeeds.
     pub fn untested<'a>(mut self, paths: impl IntoIterator<Item = &'a str>) -> Self {
         self.untested.extend(paths.into_iter().map(str::to_owned));
@@ -249,25 +250,25 @@ impl Simulation {
     /// were made today are valid. The default is the beginning of 2026. A saved plan keeps its own.
     ///
     /// # Panics
-    /// If it is no date from 1980 to 2199.
+    /// If it is not a date from 1980 to 2199.
     #[track_caller]
     pub fn date(mut self, date: &str) -> Self {
         match parse_date(date) {
             Ok(us) => self.details.date_us = Some(us),
-            Err(why) => panic!("{why}"),
+            Err(reason) => panic!("{reason}"),
         }
         self
     }
 
-    /// How long a customer waits for an answer before it asks again, during the time of [`lasting`](Self::lasting). By
-    /// default that is 1.5 seconds where a fault meets the request, and a minute where none does.
+    /// How long a customer waits for a response before it retries, during the time of [`lasting`](Self::lasting). By
+    /// default that is 1.5 seconds if a fault hits the request, and a minute if none does.
     pub fn patience(mut self, duration: Duration) -> Self {
         self.details.patience_us = Some(duration.as_micros() as u64);
         self
     }
 
-    /// How long faults and requests wait for the programs that customers ask to be [ready](Program::ready_when); then
-    /// they begin anyway. With zero, faults can meet the first start. The default is a minute, and zero with
+    /// How long faults and requests wait until the programs that get requests are [ready](Program::ready_when); then they
+    /// begin anyway. With zero, faults can hit the first start. The default is a minute, and zero with
     /// [`planned`](Self::planned) faults.
     pub fn ready_within(mut self, duration: Duration) -> Self {
         self.details.ready_within_us = Some(duration.as_micros() as u64);
@@ -281,7 +282,7 @@ impl Simulation {
         self
     }
 
-    /// The kinds of faults; those that only a bus has count for nothing. The default is [`Faults::swarm`] without a disk
+    /// The kinds of faults; those that apply only to a bus are ignored. The default is [`Faults::swarm`] without a disk
     /// that is full or fails. A kind that is [left out](Faults::without) happens in no form.
     pub fn faults(mut self, faults: Faults) -> Self {
         self.without = faults.left_out().to_vec();
@@ -319,10 +320,10 @@ impl Simulation {
         self
     }
 
-    /// How long a run goes on when all operations have ended, for what programs do by themselves; the default is 5
+    /// How long a run continues after all operations have ended, for the background work of programs; the default is 5
     /// simulated seconds.
     pub fn settling(mut self, duration: Duration) -> Self {
-        self.settle = duration;
+        self.settling = duration;
         self
     }
 
@@ -391,10 +392,10 @@ impl Simulation {
         if self.test.is_named() {
             definition.demands.mix = Mix::Off;
         }
-        let of_bus = of_programs::PROMISES.iter().filter(|_| program::has_bus(&self.programs));
-        definition.validate(&cast, of_bus.map(|promise| promise.name).collect())?;
+        let bus_promises = of_programs::PROMISES.iter().filter(|_| program::has_bus(&self.programs));
+        definition.validate(&cast, bus_promises.map(|promise| promise.name).collect())?;
         let programs: Vec<Program> = self.programs.iter().map(|it| it.clone().without(self.without.clone())).collect();
-        let system = SystemSpec { client: self.client, ..SystemSpec::of(&programs, self.settle, self.recovery) };
+        let system = SystemSpec { client: self.client, ..SystemSpec::of(&programs, self.settling, self.recovery) };
         let runner = match TrialRunner::start(HarnessAdapter(self.clone()), system.clone()) {
             Ok(runner) => runner,
             Err(ForkServerError::Unsupported) => {
@@ -438,7 +439,7 @@ impl Simulation {
     }
 }
 
-/// A simulation as what the harness takes.
+/// Presents a `Simulation` to the harness as a `Scenario`.
 struct HarnessAdapter(Simulation);
 
 impl Scenario for HarnessAdapter {
@@ -481,11 +482,11 @@ impl Scenario for HarnessAdapter {
     }
 
     fn clients(&self) -> Vec<ServiceName> {
-        program::names(&self.0.programs, |it| it.is_client)
+        program::names_where(&self.0.programs, |it| it.is_client)
     }
 
     fn spared(&self) -> Vec<ServiceName> {
-        program::names(&self.0.programs, |it| it.is_spared)
+        program::names_where(&self.0.programs, |it| it.is_spared)
     }
 
     fn demands_baseline_endings(&self) -> bool {

@@ -1,4 +1,4 @@
-//! The one description of a system under test. Flags, compose files and the builder in Rust all end here.
+//! `SystemSpec`, the description of a system under test. Flags, compose files and the Rust builder all produce it.
 
 use std::{collections::BTreeSet, fmt, ops::Deref, path::PathBuf, time::Duration};
 
@@ -10,28 +10,28 @@ use crate::{
     program::{Program, ProgramSpec},
 };
 
-/// Where programs find the bus.
+/// The environment variable through which programs find the bus, and its value.
 pub(crate) const BUS_ADDRESS: (&str, &str) = ("DACAPO_BUS", "http://bus:7171");
 
-/// The variables by which a life of the bus is told of a planted bug, and of the last commit if its outcome is unknown.
+/// Environment variables of the bus. They name a planted bug, and the last commit if its outcome is unknown.
 pub(crate) const BUG_VARIABLE: &str = "DACAPO_BUG";
 pub(crate) const DOUBT_VARIABLE: &str = "DACAPO_DOUBTFUL_COMMIT";
-/// The directory of the bus's store. After a restore, the first variable names another, and the second the last term of the
-/// replaced store.
+/// The directory of the bus's store. After a restore, `FOLDER_VARIABLE` names another directory, and `TERM_VARIABLE` holds
+/// the last term of the replaced store.
 pub(crate) const STORE_FOLDER: &str = "/var/lib/dacapo";
 pub(crate) const FOLDER_VARIABLE: &str = "DACAPO_STORE_FOLDER";
 pub(crate) const TERM_VARIABLE: &str = "DACAPO_USED_TERM";
-/// Is set if the commits of the bus may wait for publishers.
+/// Set if the commits of the bus may wait for publishers.
 pub(crate) const COMMIT_WAIT_VARIABLE: &str = "DACAPO_COMMIT_WAIT";
-/// It is set if the bus tells couriers what it knows of a call's earlier deliveries.
+/// Set if the bus tells couriers what it knows of a call's earlier deliveries.
 pub(crate) const CALL_HISTORY_VARIABLE: &str = "DACAPO_CALL_HISTORY";
-/// It is set if the bus has its [routines](dacapo_harness::plan::Behaviour::bus_routines).
+/// Set if the bus runs its [routines](dacapo_harness::plan::Behaviour::bus_routines).
 pub(crate) const ROUTINES_VARIABLE: &str = "DACAPO_ROUTINES";
-/// The services that have asked a former life of the bus to retry their parked keys, as a list in JSON.
+/// The services that asked a previous incarnation of the bus to retry their parked keys, as a JSON list.
 pub(crate) const PROBED_VARIABLE: &str = "DACAPO_PROBED";
 
-/// Keeps the services whose parked keys the bus retries.
-pub(crate) fn note_hello(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
+/// Updates the set of services whose parked keys the bus retries, from a service's `hello`.
+pub(crate) fn update_probed(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
     _ = if hello.has_retry_parked() { probed.insert(hello.service.clone()) } else { probed.remove(&hello.service) };
 }
 
@@ -39,23 +39,23 @@ pub(crate) fn note_hello(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
 const NOT_AS_ROOT: [&str; 8] =
     ["postgres", "postmaster", "initdb", "pg_ctl", "pg_resetwal", "pg_rewind", "pg_upgrade", "pg_createsubscriber"];
 
-/// `SQLite`'s index of its log, and the JVM's counters.
+/// `SQLite`'s WAL index, and the JVM's performance counters.
 const SCRATCH_FILES: [&str; 2] = ["*-shm", "hsperfdata_*"];
 
-/// No run is longer than 30 days, and no recovery.
+/// The longest recovery time. No run is longer than 30 days either.
 const RECOVERY_MAX: Duration = Duration::from_secs(30 * 86_400);
 
-/// All that the runs of a campaign have in common.
+/// Everything that the runs of a campaign have in common.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct SystemSpec {
     pub(crate) hosts: Vec<HostSpec>,
-    /// How long a run goes on when all operations have ended, in microseconds: for what programs do by themselves.
+    /// How long a run continues after all operations have ended, in microseconds, for the background work of programs.
     pub(crate) settle_us: u64,
     /// The time that the user allows for recovery after the faults, in microseconds. It only ever raises the defaults.
     pub(crate) recovery_us: u64,
-    /// The function that customers call instead of sending HTTP, as an offset in this program.
+    /// The function that customers call instead of sending HTTP, as an offset in this executable.
     pub(crate) client: Option<usize>,
-    /// The programs that root starts as `nobody`.
+    /// The programs that are started as `nobody` when root runs them.
     pub(crate) not_as_root: Vec<String>,
     /// Patterns for the names of files and folders whose mapped pages a power cut ignores, until they are synced.
     pub(crate) scratch_files: Vec<String>,
@@ -65,7 +65,7 @@ impl SystemSpec {
     pub(crate) fn of(programs: &[Program], settling: Duration, recovery: Duration) -> Self {
         let mut hosts: Vec<HostSpec> = programs.iter().flat_map(Program::hosts).collect();
         if authority::is_needed(&hosts) {
-            hosts.iter_mut().for_each(authority::furnish);
+            hosts.iter_mut().for_each(authority::install_certificates);
         }
         Self {
             hosts,
@@ -82,7 +82,7 @@ impl SystemSpec {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct HostSpec {
     pub(crate) name: NodeName,
-    /// Hosts with one name here have their files in common.
+    /// Hosts with the same machine name share their files.
     pub(crate) machine: String,
     pub(crate) program: ProgramSpec,
 }
@@ -95,7 +95,7 @@ impl Deref for HostSpec {
     }
 }
 
-/// Whether a host is in a run as its system says.
+/// Whether a host takes part in a run as its system describes it, or is added or left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Presence {
     Usual,
@@ -105,7 +105,7 @@ pub(crate) enum Presence {
     Absent,
 }
 
-/// How a host stands in for an external service.
+/// How a host mocks an external service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MockKind {
     /// It is a server of the user.
@@ -125,11 +125,11 @@ pub(crate) struct FormerRelease {
 /// What a process runs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum CodeSpec {
-    /// A function, as an offset in this program.
+    /// A function, as an offset in this executable.
     Function(usize),
     /// A file of the real machine, with its arguments.
     Program(PathBuf, Vec<String>),
-    /// A command that is looked for in the host's `PATH`, with its arguments. Words such as `A=1` may stand before it.
+    /// A command that is looked up in the host's `PATH`, with its arguments. Assignments such as `A=1` may precede it.
     Command(Vec<String>),
 }
 
@@ -146,51 +146,51 @@ impl fmt::Display for CodeSpec {
     }
 }
 
-/// What the preparation does for a program besides its steps.
+/// What the preparation does for a program besides its steps: a first start, and perhaps a compilation.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct FirstStart {
-    /// It is started, and stopped when it is ready. If it ends with 0 instead, no run starts it.
+    /// Whether the preparation starts it, and stops it when it is ready. If it exits with 0 instead, no run starts it.
     pub(crate) is_prepared: bool,
-    /// The user has asked for that.
+    /// Whether the user has asked for the prepared start.
     pub(crate) is_demanded: bool,
-    /// The project builds it, and it is no database.
+    /// Whether the project builds it, and it is not a database.
     pub(crate) is_own_code: bool,
-    /// It is a database, which would take what a failed start has left for complete.
+    /// Whether it is a database, which would mistake the remains of a failed start for complete data.
     pub(crate) must_succeed: bool,
-    /// A command that only saves later starts some work. It runs as root, and may fail.
+    /// A command that only speeds up later starts. It runs as root, and may fail.
     pub(crate) compiler: Option<CodeSpec>,
-    /// Such a command that is not needed while the prepared start does its work.
+    /// A command like `compiler` that is used only if the prepared start, which does the same work, is postponed.
     pub(crate) spare_compiler: Option<CodeSpec>,
     pub(crate) stage: Stage,
 }
 
-/// In which preparation a host has its first start.
+/// The preparation in which a host has its first start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
-    /// In that of the whole system, if in any.
+    /// The preparation of the whole system, if any.
     #[default]
     Together,
-    /// In this one, in which no other host runs.
+    /// The current preparation, in which no other host runs.
     Alone,
-    /// In an earlier one, which has saved this disk.
+    /// An earlier preparation, which has saved this disk.
     After(PathBuf),
 }
 
 impl FirstStart {
-    /// The disk with which its preparation begins, if an earlier one has left that.
+    /// The disk with which its preparation begins, if an earlier preparation has saved one.
     pub(crate) fn earlier_disk(&self) -> Option<&PathBuf> {
         if let Stage::After(disk) = &self.stage { Some(disk) } else { None }
     }
 
-    /// Moves it from the preparation into each run.
+    /// Moves the first start from the preparation into each run.
     pub(crate) fn postpone(&mut self) {
         self.is_prepared = false;
         self.compiler = self.compiler.take().or(self.spare_compiler.take());
     }
 }
 
-/// What a health check states besides its command. As in Docker, a zero states nothing.
+/// The timing options of a health check. As in Docker, zero means that an option is not set.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct HealthTimes {
     pub(crate) interval_ns: Option<u64>,
@@ -200,16 +200,16 @@ pub(crate) struct HealthTimes {
     pub(crate) retries: Option<u64>,
 }
 
-/// What a program waits for of all instances of another.
+/// The state that all instances of another program must reach before a program starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Condition {
     Started,
     Healthy,
-    /// They have ended with 0.
+    /// They have exited with 0.
     Completed,
 }
 
-/// When a program that has ended by itself is started again. After a fault it always is.
+/// When a program that has exited by itself is restarted. After a fault, it is always restarted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Restart {
     #[default]

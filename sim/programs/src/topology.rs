@@ -1,4 +1,4 @@
-//! Where hosts are in the network: their addresses, and which of them have one network in common.
+//! Where hosts are in the network: their addresses, and which of them share a network.
 
 use std::{net::Ipv4Addr, path::PathBuf};
 
@@ -7,27 +7,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::system::HostSpec;
 
-/// What `host-gateway` stands for. The published ports are there, and the programs in the machine's own network.
+/// The address of `host-gateway`. It reaches the published ports, and the programs in the machine's own network.
 pub(crate) const GATEWAY: Ipv4Addr = Ipv4Addr::new(172, 17, 0, 1);
 
-/// A host's address, by its place in the run.
+/// Returns a host's IPv4 address from its index in the run.
 pub(crate) fn address(host: usize) -> u32 {
     u32::from_be_bytes([10, 0, (host >> 8) as u8 + 1, host as u8])
 }
 
-/// A program's place in the network.
+/// A program's network settings.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct NetworkSpec {
     pub(crate) mode: Mode,
-    /// Addresses that it has besides the usual one. It takes the first for its own.
+    /// Addresses that it has besides the usual one. It sees the first as its own.
     pub(crate) addresses: Vec<Ipv4Addr>,
-    /// What Compose calls the container of each instance, unless the file names it. A host has only its own.
+    /// Compose's name for the container of each instance, unless the file names it. The spec of a host has only its own.
     pub(crate) containers: Vec<String>,
-    /// Names that only it has for other programs.
+    /// Aliases for other programs that only it can resolve.
     pub(crate) links: Vec<(String, ServiceName)>,
-    /// The names of the world outside that it stands in for. They are among its aliases too.
+    /// The public host names that it mocks. They are among its aliases too.
     pub(crate) public_names: Vec<String>,
-    /// Further files in which it looks for the authorities that it trusts.
+    /// Further files from which it reads the certificate authorities that it trusts.
     pub(crate) ca_files: Vec<PathBuf>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) enum Mode {
     None,
     /// It shares the network of the machine, whose loopback also has the published ports.
     Host,
-    /// It shares the network of this service, or is that service.
+    /// It shares the network of the named service, or is that service.
     Of(String),
 }
 
@@ -55,8 +55,8 @@ impl HostSpec {
     }
 }
 
-/// The first host that has the network of this one. Its address and its faults of the network are those of all.
-pub(crate) fn owner(specs: &[HostSpec], host: usize) -> usize {
+/// Returns the first host that shares the network of `host`. Its address and network faults apply to all who share it.
+pub(crate) fn network_owner(specs: &[HostSpec], host: usize) -> usize {
     let spec = specs.get(host).filter(|spec| spec.network.mode != Mode::Own);
     spec.and_then(|spec| specs.iter().position(|other| other.shares_network(spec))).unwrap_or(host)
 }

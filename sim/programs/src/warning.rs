@@ -1,4 +1,4 @@
-//! What programs do that is probably a mistake, and fails a run only where that is demanded.
+//! Behaviour of programs that is probably a mistake. It fails a run only if the test demands its property.
 
 use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_harness::{simulation::Always, tested::DEMANDED_WARNING};
@@ -79,7 +79,7 @@ impl Warning {
         }
     }
 
-    /// What a record says, if it is this warning.
+    /// Returns the text of a record, if the record is this warning.
     pub(crate) fn text_in(self, record: &Record) -> Option<&str> {
         match &record.what {
             What::Program(InProgram::Warning { property, text }) if property == self.words().0 => Some(text),
@@ -87,7 +87,7 @@ impl Warning {
         }
     }
 
-    /// The one whose property has this name, with `_` or `-`.
+    /// Returns the warning whose property has this name, written with `_` or `-`.
     #[doc(hidden)]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|warning| warning.words().0 == name.trim().replace('-', "_"))
@@ -123,7 +123,7 @@ impl Property for NoWarning {
         Err(Box::new(Violation { property, sentence, step: record.step, message, steps: Vec::new() }))
     }
 
-    /// Each run is watched as a whole.
+    /// Each run counts as one check.
     fn checks(&self) -> u64 {
         1
     }

@@ -1,4 +1,4 @@
-//! The host of a mock that is a function. Only the supervisor connects to it, with one whole request each time.
+//! Serves a mock that is a function over HTTP. Only the supervisor connects to it, with one complete request per connection.
 
 use std::{
     io::{self, Read as _, Write as _},

@@ -44,20 +44,20 @@ use crate::{
     program,
     system::{
         BUG_VARIABLE, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE,
-        ROUTINES_VARIABLE, STORE_FOLDER, TERM_VARIABLE, note_hello,
+        ROUTINES_VARIABLE, STORE_FOLDER, TERM_VARIABLE, update_probed,
     },
 };
 
 const PORT: u16 = 7171;
 
-/// A lane stays parked for so long. A handler may have failed only since a fault had taken away what it needs.
+/// A parked lane is retried after this time. Its handler may have failed only because of a fault.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The services whose latest `hello` asks the bus to retry parked keys.
 static PROBED: Mutex<BTreeSet<ServiceName>> = Mutex::new(BTreeSet::new());
 
 impl Program {
-    /// The bus. It is the last of the programs, so that it is part of no preparation.
+    /// The bus. It must be the last of the programs, so that it takes part in no preparation.
     #[doc(hidden)]
     pub fn bus() -> Self {
         let mut bus = program(cast::bus().as_str(), 1, main).port(PORT);
@@ -88,17 +88,17 @@ fn serve() -> Result<(), Box<dyn Error>> {
     }
     let store = ThreadedStore::start(open_store()?, 1)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let ((trigger, shutdown), mut terminated) = (Trigger::new(), signal(SignalKind::terminate())?);
+        let ((trigger, shutdown), mut sigterm) = (Trigger::new(), signal(SignalKind::terminate())?);
         tokio::spawn(async move {
-            terminated.recv().await;
+            sigterm.recv().await;
             trigger.pull();
         });
-        let (parks, parked) = mpsc::unbounded_channel();
-        tokio::spawn(administer(Client::builder(&format!("http://127.0.0.1:{PORT}")).build()?, parked));
+        let (parked_tx, parked) = mpsc::unbounded_channel();
+        tokio::spawn(retry_parked(Client::builder(&format!("http://127.0.0.1:{PORT}")).build()?, parked));
         let parts = Parts {
             listener: server::tcp(TcpListener::bind(("0.0.0.0", PORT)).await?),
-            port: Arc::new(WitnessedStore::new(store, doubtful, parks)),
-            world: World { hooks: Arc::new(Printing), ..system::world(cast::bus()) },
+            port: Arc::new(WitnessedStore::new(store, doubtful, parked_tx)),
+            world: World { hooks: Arc::new(SupervisorHooks), ..system::world(cast::bus()) },
             config: ServerConfig { planted: bug.map_or(Planted::NONE, Planted::bug), ..ServerConfig::default() },
             shutdown,
         };
@@ -109,7 +109,7 @@ fn serve() -> Result<(), Box<dyn Error>> {
 fn open_store() -> Result<SqliteStore, Box<dyn Error>> {
     let folder = std::env::var(FOLDER_VARIABLE).unwrap_or_else(|_| STORE_FOLDER.to_owned());
     let mut store = SqliteStore::open(format!("{folder}/bus.db"))?;
-    // A restored store hands out no term twice. Each recovery takes the next one.
+    // A restored store must not reuse a term. Each recovery takes the next one, so this skips the used terms.
     if let Ok(used) = std::env::var(TERM_VARIABLE) {
         let used: u64 = used.parse()?;
         while store.recover()?.term.0 < used {}
@@ -122,25 +122,26 @@ fn probed() -> MutexGuard<'static, BTreeSet<ServiceName>> {
 }
 
 /// Retries parked lanes, as an administrator would, unless the bus does that by itself.
-async fn administer(bus: Client, mut parked: mpsc::UnboundedReceiver<LaneRecord>) {
+async fn retry_parked(bus: Client, mut parked: mpsc::UnboundedReceiver<LaneRecord>) {
     while let Some(LaneRecord { service, key, failures, .. }) = parked.recv().await {
         let bus = bus.clone();
         tokio::spawn(async move {
             tokio::time::sleep(RETRY_AFTER).await;
-            // An update may take the setting away.
+            // Wait while the bus probes this lane by itself. A rolling update may remove that setting.
             while failures >= Limits::default().failures_max && probed().contains(&service) {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
             let path = ["v1", "services", service.as_str(), "lanes", key.as_str(), "retry"];
-            // If that fails, the bus recovers, and finds the lane parked again.
+            // If the call fails, the bus recovers, and finds the lane parked again.
             let _: Result<Value, _> = bus.call(Method::Post, &path, &Value::Null).await;
         });
     }
 }
 
-struct Printing;
+/// The hooks that send the records of the bus to the supervisor.
+struct SupervisorHooks;
 
-impl Hooks for Printing {
+impl Hooks for SupervisorHooks {
     fn recording(&self) -> bool {
         true
     }
@@ -149,7 +150,7 @@ impl Hooks for Printing {
         if let What::FrameReceived { frame: Frame::ToBus(frame), .. } = &what
             && let ToBus::Hello(hello) = &**frame
         {
-            note_hello(&mut probed(), hello);
+            update_probed(&mut probed(), hello);
         }
         report(OfBus::Record(record(what)));
     }
@@ -175,7 +176,7 @@ impl Hooks for Printing {
     }
 }
 
-/// The supervisor gives it its step and its time.
+/// Builds a record of the bus. The supervisor fills in its step and its time.
 fn record(what: What) -> Record {
     Record { step: 0, at: dacapo_core::Timestamp(0), node: cast::bus(), what }
 }

@@ -1,5 +1,5 @@
-//! The store of the bus, with a witness: the supervisor hears of each commit before the store does, and again when it is
-//! durable. So the trace has exactly the commits that are in the log, wherever the process is killed.
+//! Wraps the store of the bus, so that the supervisor learns of each commit before the store does, and again when it is
+//! durable. So the trace has exactly the commits that are in the log, whenever the process is killed.
 
 use std::sync::{
     Arc, Mutex, PoisonError,
@@ -24,38 +24,38 @@ use tokio::sync::{mpsc, watch};
 use super::{record, report};
 use crate::host_message::OfBus;
 
-/// See the module.
+/// A store that reports its commits to the supervisor.
 pub(super) struct WitnessedStore(Arc<Witness>);
 
 struct Witness {
     store: ThreadedStore,
     /// The last commit, if its outcome is unknown.
     doubtful: Mutex<Option<Arc<Commit>>>,
-    /// How many commits were given to the store, and of how many the outcome was told.
+    /// The number of commits handed to the store. `reported` counts those whose outcome has been reported.
     begun: AtomicU64,
     reported: watch::Sender<u64>,
-    parks: mpsc::UnboundedSender<LaneRecord>,
+    parked_lanes: mpsc::UnboundedSender<LaneRecord>,
 }
 
 impl WitnessedStore {
-    /// `parks` is told of each lane that is parked.
+    /// Each lane that is parked is sent to `parks`.
     pub(super) fn new(
         store: ThreadedStore,
         doubtful: Option<Arc<Commit>>,
-        parks: mpsc::UnboundedSender<LaneRecord>,
+        parked_lanes: mpsc::UnboundedSender<LaneRecord>,
     ) -> Self {
         let (doubtful, begun, reported) = (Mutex::new(doubtful), AtomicU64::new(0), watch::Sender::new(0));
-        Self(Arc::new(Witness { store, doubtful, begun, reported, parks }))
+        Self(Arc::new(Witness { store, doubtful, begun, reported, parked_lanes }))
     }
 
-    /// A reader can see a durable commit before the writer's thread has said so. Its answer waits for that.
-    fn after_commits<T: Send + 'static>(&self, answer: Pending<T>) -> Pending<T> {
+    /// Delays the result of a read until all earlier commits are reported. A reader can see a commit before its writer returns.
+    fn after_commits<T: Send + 'static>(&self, read: Pending<T>) -> Pending<T> {
         let witness = Arc::clone(&self.0);
         Box::pin(async move {
-            let (answer, begun) = (answer.await, witness.begun.load(Relaxed));
+            let (read, begun) = (read.await, witness.begun.load(Relaxed));
             // The sender lives as long as `witness`.
             let _ = witness.reported.subscribe().wait_for(|reported| *reported >= begun).await;
-            answer
+            read
         })
     }
 }
@@ -65,14 +65,14 @@ impl Witness {
         self.doubtful.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn look_at(&self, lane: &LaneRecord) {
+    fn notify_if_parked(&self, lane: &LaneRecord) {
         if lane.parked.is_some() {
             // Nobody listens when the process ends.
-            let _ = self.parks.send(lane.clone());
+            let _ = self.parked_lanes.send(lane.clone());
         }
     }
 
-    fn ended(&self, commit: &Commit, result: &Result<(), StoreError>) {
+    fn report_outcome(&self, commit: &Commit, result: &Result<(), StoreError>) {
         if let Err(error) = result {
             let failed = What::CommitFailed { sequence: commit.sequence, error: error.to_string() };
             report(OfBus::Record(record(failed)));
@@ -81,7 +81,7 @@ impl Witness {
             report(OfBus::Durable);
             for change in &commit.lanes {
                 if let LaneChange::Put(lane) = change {
-                    self.look_at(lane);
+                    self.notify_if_parked(lane);
                 }
             }
         }
@@ -105,7 +105,7 @@ impl StorePort for WitnessedStore {
                 }
                 *witness.doubtful() = None;
             }
-            recovered.lanes.iter().for_each(|lane| witness.look_at(lane));
+            recovered.lanes.iter().for_each(|lane| witness.notify_if_parked(lane));
             Ok(recovered)
         })
     }
@@ -116,10 +116,10 @@ impl StorePort for WitnessedStore {
         *witness.doubtful() = Some(Arc::clone(&commit));
         witness.begun.fetch_add(1, Relaxed);
         let committed = witness.store.commit(Arc::clone(&commit));
-        // A task of its own, since a bus that stops drops what it waits for.
+        // This runs in a task of its own, since a bus that stops drops the futures that it waits for.
         let task = tokio::spawn(async move {
             let result = committed.await;
-            witness.ended(&commit, &result);
+            witness.report_outcome(&commit, &result);
             result
         });
         Box::pin(async move { task.await.unwrap_or_else(|error| Err(StoreError::Io(error.to_string()))) })

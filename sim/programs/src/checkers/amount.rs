@@ -1,17 +1,17 @@
-//! Amounts of money, whose sums are exact.
+//! Fixed-point amounts of money, whose sums are exact.
 
 use std::fmt;
 
 use super::value::Decimal;
 
-/// Digits that count behind the point.
+/// The number of decimal places that are kept.
 const PLACES: usize = 30;
 const ONE: i128 = 10_i128.pow(PLACES as u32);
 
-/// Floating-point numbers are printed with at least so many digits when they show an error of rounding.
+/// A floating-point number that shows a rounding error is printed with at least this many digits.
 const ROUNDED_DIGITS_MIN: usize = 14;
 
-/// A whole number and a fraction, which is never negative.
+/// A whole number plus a fraction in units of 1 / `ONE`. The fraction is never negative.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Amount {
     whole: i128,
@@ -19,8 +19,8 @@ pub(super) struct Amount {
 }
 
 impl Amount {
-    /// None if it has more than 38 digits before the point.
-    pub(super) fn of(number: &Decimal) -> Option<Self> {
+    /// Converts a decimal. Returns `None` if it has more than 38 digits before the point.
+    pub(super) fn from_decimal(number: &Decimal) -> Option<Self> {
         let mut amount = Self::default();
         for (power, digit) in (number.exponent..).zip(number.digits.bytes().rev()) {
             let (part, power) = match power {
@@ -38,8 +38,8 @@ impl Amount {
         number.exponent < 0 && number.digits.len() >= ROUNDED_DIGITS_MIN
     }
 
-    /// What such arithmetic may lose of this total: a millionth of a millionth, and at most a thousandth of a unit.
-    pub(super) fn rounding(self) -> Self {
+    /// The error that floating-point arithmetic may cause in this total: 10^-12 of it, and at most a thousandth of a unit.
+    pub(super) fn tolerance(self) -> Self {
         Self { whole: 0, fraction: self.whole.clamp(1, 1_000_000_000) * (ONE / 1_000_000_000_000) }
     }
 

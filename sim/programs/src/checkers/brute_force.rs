@@ -1,5 +1,5 @@
-//! The checkers against searches that try every explanation of a small random history. The search for the register is in
-//! `tests`.
+//! Tests the checkers against brute-force searches that try every explanation of a small random history. The search for the
+//! register is in `tests`.
 
 use dacapo_core::trace::history::{EntryType, History, NULL, Operation};
 use dacapo_harness::draw::Stream;
@@ -9,7 +9,7 @@ use super::{Checker, Flaw, tests::checking};
 const ELEMENTS: [&str; 3] = ["1", "2", "3"];
 const HISTORIES: u64 = 5_000;
 
-/// Whether some choice of a number below each of these bounds fits.
+/// Whether `fits` accepts some choice of one number below each of the bounds.
 fn exists(bounds: &[usize], fits: impl Fn(&[usize]) -> bool) -> bool {
     (0..bounds.iter().product()).any(|mut rest: usize| {
         let digit = |bound: &usize| {
@@ -25,8 +25,8 @@ fn are_distinct(choice: &[usize]) -> bool {
     (0..choice.len()).all(|n| !choice[..n].contains(&choice[n]))
 }
 
-/// Two processes that put elements in and get them back. Results are mostly of what was put in, and otherwise arbitrary.
-fn random(draw: &mut Stream, put: &str, get: &str, get_all: &str) -> String {
+/// Draws a history of two processes that put elements in and get them back. Most results were put in; the others are arbitrary.
+fn random_history(draw: &mut Stream, put: &str, get: &str, get_all: &str) -> String {
     let (mut entries, mut given, mut open) = (Vec::new(), Vec::new(), [None, None]);
     let result = |draw: &mut Stream, f: &str, given: &[&str]| {
         let mut some = ELEMENTS.to_vec();
@@ -58,8 +58,8 @@ fn random(draw: &mut Stream, put: &str, get: &str, get_all: &str) -> String {
     format!("2 > {put} 0; 2 fail; {}; {get_all} = {}", entries.join("; "), result(draw, get_all, &given))
 }
 
-/// Each history is given with whether it is correct.
-fn agrees(checker: Checker, case: impl Fn(&mut Stream) -> (String, bool)) {
+/// Asserts that the checker's verdict is right for many cases. `case` returns a history and whether it is correct.
+fn assert_agrees(checker: Checker, case: impl Fn(&mut Stream) -> (String, bool)) {
     let mut violated = 0;
     for seed in 0..HISTORIES {
         let (text, is_correct) = case(&mut Stream::new(seed, "history"));
@@ -73,10 +73,10 @@ fn agrees(checker: Checker, case: impl Fn(&mut Stream) -> (String, bool)) {
 }
 
 fn agrees_with_search(checker: Checker, search: fn(&History) -> bool) {
-    agrees(checker, |draw| {
+    assert_agrees(checker, |draw| {
         let text = match checker {
-            Checker::Set => random(draw, "add", "read", "read"),
-            _ => random(draw, "enqueue", "dequeue", "drain"),
+            Checker::Set => random_history(draw, "add", "read", "read"),
+            _ => random_history(draw, "enqueue", "dequeue", "drain"),
         };
         let is_correct = search(&checking(checker, &text).history);
         (text, is_correct)
@@ -96,7 +96,7 @@ fn puts_and_gets(history: &History) -> (Vec<&Operation>, Vec<&Operation>) {
         .partition(|it| it.is("add") || it.is("enqueue"))
 }
 
-/// Whether it fits for each element with its puts, for some choice of the elements that servers have named.
+/// Whether `fits` holds for each element and its puts, for some assignment of elements to the puts whose id the server chose.
 fn for_some_names(puts: &[&Operation], fits: impl Fn(&str, &[&Operation]) -> bool) -> bool {
     let bounds: Vec<usize> = puts.iter().map(|it| if it.argument() == NULL { ELEMENTS.len() + 1 } else { 1 }).collect();
     exists(&bounds, |names| {
@@ -107,7 +107,7 @@ fn for_some_names(puts: &[&Operation], fits: impl Fn(&str, &[&Operation]) -> boo
     })
 }
 
-/// Whether a dequeue may have got this element without its client knowing. These histories have no faults.
+/// Whether a dequeue may have taken this element without its client knowing. These histories have no faults.
 fn may_swallow(get: &Operation, put: &Operation) -> bool {
     get.outcome() == EntryType::Info
         && get.ended.as_ref().is_none_or(|(_, end)| put.began.at.0 <= end.at.0 + 25_000_000)
@@ -148,7 +148,7 @@ fn a_queue_is_correct_if_each_element_has_a_source_and_a_way_out() {
             gets.iter().all(|get| !get.result().contains(element) || puts.iter().any(|put| put.began.step < end(get)))
         });
         puts.retain(|put| put.succeeded().is_some());
-        // Each get has a way for each element that it has returned, or one for any.
+        // Each get offers one way out for each element that it returned. A get with an unknown outcome offers one for any element.
         let mut ways: Vec<(&Operation, Option<&str>)> =
             gets.iter().filter(|it| it.succeeded().is_none()).map(|it| (*it, None)).collect();
         for get in &gets {
@@ -168,7 +168,7 @@ fn nothing_comes_out_twice_if_each_copy_has_an_enqueue_of_its_own() {
         ELEMENTS.into_iter().all(|element| {
             let (puts, mut gets) = puts_and_gets(history);
             gets.retain(|get| get.result().contains(element));
-            // This checker grants one copy from the beginning, in the place of the first enqueue.
+            // This checker allows one copy from the beginning, instead of the first enqueue.
             let later = puts.iter().filter(|put| put.argument() == element).skip(1).map(|put| put.began.step);
             let copies: Vec<u64> = later.chain([0]).collect();
             exists(&vec![copies.len(); gets.len()], |choice| {
@@ -182,16 +182,16 @@ fn nothing_comes_out_twice_if_each_copy_has_an_enqueue_of_its_own() {
 fn a_queue_is_ordered_if_some_order_fits_both_of_its_ends() {
     agrees_with_search(Checker::QueueOrdered, |history| {
         let (all, gets) = puts_and_gets(history);
-        let place = |get: &Operation, put: &Operation| get.result().find(put.argument());
+        let index = |get: &Operation, put: &Operation| get.result().find(put.argument());
         let mut puts = all.clone();
         puts.retain(|put| {
             put.argument() != NULL && all.iter().filter(|it| it.argument() == put.argument()).count() == 1
         });
-        puts.retain(|put| gets.iter().any(|get| place(get, put).is_some()));
+        puts.retain(|put| gets.iter().any(|get| index(get, put).is_some()));
         let may_leave_before = |first: &Operation, second: &Operation| {
-            gets.iter().filter(|get| place(get, first).is_some() || may_swallow(get, first)).any(|one| {
-                gets.iter().filter(|get| place(get, second).is_some()).all(|other| {
-                    if one == other { place(one, first) < place(one, second) } else { one.began.step < end(other) }
+            gets.iter().filter(|get| index(get, first).is_some() || may_swallow(get, first)).any(|one| {
+                gets.iter().filter(|get| index(get, second).is_some()).all(|other| {
+                    if one == other { index(one, first) < index(one, second) } else { one.began.step < end(other) }
                 })
             })
         };
@@ -206,7 +206,7 @@ fn a_queue_is_ordered_if_some_order_fits_both_of_its_ends() {
 
 #[test]
 fn a_bank_is_correct_if_some_transfers_lead_from_each_read_to_the_next() {
-    agrees(Checker::Bank, |draw| {
+    assert_agrees(Checker::Bank, |draw| {
         let unit = ["", ".0", "e-2", "e-8", "e-18", "e30"][draw.between(0, 5) as usize];
         let reads = [(); 3].map(|()| {
             let [one, other] = [(); 2].map(|()| i128::from(draw.between(0, 6)));

@@ -7,16 +7,16 @@ use serde_json::value::RawValue;
 
 use super::value::canonical;
 
-/// The members that entries have, here or in Jepsen. An object with others may be a line of a log.
+/// The members that entries can have, here or in Jepsen. An object with other members may be a log line.
 const MEMBERS: [&str; 8] = ["process", "type", "f", "key", "value", "error", "time", "index"];
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
-/// The entries in a line, or what is wrong with each; none if it is other output, such as a log in JSON. Threads that print
-/// at once may put several on one line. `is_open` says whether the operation of an entry is under way.
-pub(crate) fn entries(line: &str, is_open: impl Fn(&Entry) -> bool) -> Option<Vec<Result<Entry, String>>> {
+/// Parses the entries in a line, each with its error if it is malformed. Returns `None` for other output, such as a JSON log.
+/// Concurrent threads may put several entries on one line. `is_open` says whether the operation of an entry is in flight.
+pub(crate) fn parse_entries(line: &str, is_open: impl Fn(&Entry) -> bool) -> Option<Vec<Result<Entry, String>>> {
     let line = line.trim_start_matches(['\u{feff}', ' ', '\t']);
-    if !line.starts_with('{') || !names(line, "type") {
+    if !line.starts_with('{') || !has_member(line, "type") {
         return None;
     }
     let (mut objects, mut entries) = (serde_json::Deserializer::from_str(line).into_iter::<Object<'_>>(), Vec::new());
@@ -24,14 +24,14 @@ pub(crate) fn entries(line: &str, is_open: impl Fn(&Entry) -> bool) -> Option<Ve
         let rest = &line[objects.byte_offset()..];
         match objects.next() {
             Some(Ok(object)) => {
-                let entry = entry(&object);
+                let entry = parse_entry(&object);
                 // Logs, too, have the type "info".
                 let fits = |it: &Entry| it.entry_type != EntryType::Info || is_open(it) || !entries.is_empty();
                 if entry.as_ref().is_ok_and(fits) || is_meant_as_entry(&object) {
                     entries.push(entry);
                 }
             }
-            Some(Err(error)) if names(rest, "type") && names(rest, "f") => {
+            Some(Err(error)) if has_member(rest, "type") && has_member(rest, "f") => {
                 entries.push(Err(format!("it is no JSON ({error})")));
                 return Some(entries);
             }
@@ -41,7 +41,7 @@ pub(crate) fn entries(line: &str, is_open: impl Fn(&Entry) -> bool) -> Option<Ve
 }
 
 /// Whether a text, which need not be JSON, seems to have a member of this name.
-fn names(text: &str, member: &str) -> bool {
+fn has_member(text: &str, member: &str) -> bool {
     let is_named = |quote| {
         text.split(&format!("{quote}{member}{quote}")).skip(1).any(|it| it.trim_start().starts_with([':', '=']))
     };
@@ -54,7 +54,7 @@ fn is_meant_as_entry(object: &Object<'_>) -> bool {
         && object.get("type").is_some_and(|entry_type| object.contains_key("f") || begins(entry_type))
 }
 
-fn entry(object: &Object<'_>) -> Result<Entry, String> {
+fn parse_entry(object: &Object<'_>) -> Result<Entry, String> {
     let json = |member: &str| object.get(member).map_or_else(|| NULL.to_owned(), |value| canonical(value));
     let given = |member: &str| Some(json(member)).filter(|value| value != NULL);
     let entry_type = serde_json::from_str(&json("type"))
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn a_log_in_json_is_no_history_and_hides_no_entry_on_its_line() {
         const ENTRY: &str = r#"{"type":"info","f":"add","key":1.0,"node":"a"}"#;
-        let read = |line: &str| entries(line, |entry| entry.f == "add");
+        let read = |line: &str| parse_entries(line, |entry| entry.f == "add");
         for log in [
             r#"{"level":"info","type":"customer","sex":"f"}"#,
             r#"{"type":"info","f":"main.go","msg":"connected"}"#,

@@ -2,11 +2,11 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `set`, `queue`, `bank` | what each demands |
+//! | `set`, `queue`, `bank` | the rules of each of these checkers |
 //! | `register` | the operations of each key, and the few of them that contradict each other |
 //! | `linearizable` | the search for an order of operations |
-//! | `lines`, `value` | the entries in what a client prints, and one spelling for each value |
-//! | `amount`, `delays` | exact sums; until when a request that was given up may arrive |
+//! | `lines`, `value` | parsing of the entries that a client prints, and a canonical form for each value |
+//! | `amount`, `delays` | exact sums; the latest time at which an abandoned request may still arrive |
 
 mod amount;
 mod bank;
@@ -81,7 +81,7 @@ impl Checker {
         }
     }
 
-    /// The functions that it knows.
+    /// The functions that this checker understands: the values of `"f"` in a history.
     fn functions(self) -> &'static [&'static str] {
         match self {
             Self::Set => &["add", "read"],
@@ -91,7 +91,7 @@ impl Checker {
         }
     }
 
-    /// What must happen in some run, or it has checked nothing.
+    /// The situation that must occur in some run. Otherwise the checker has checked nothing.
     fn situation(self) -> &'static str {
         match self {
             Self::Set => "an add that succeeds before the last read of its set",
@@ -102,19 +102,20 @@ impl Checker {
     }
 
     pub(crate) fn property(self) -> Box<dyn Property> {
-        Box::new(Checking::by(self))
+        Box::new(CheckerRun::new(self))
     }
 
     fn knows(self, operation: &Operation) -> bool {
         self.functions().iter().any(|f| operation.is(f))
     }
 
-    /// Names the first few functions among these that it does not know.
+    /// Lists up to three functions of these operations that this checker does not know.
     fn unknown<'a>(self, operations: impl Iterator<Item = &'a Operation>) -> Option<String> {
         let names: BTreeSet<&str> = operations.filter(|it| !self.knows(it)).map(|it| it.invoked.f.as_str()).collect();
         names.into_iter().take(3).map(|f| format!("{:?}", told(f))).reduce(|all, next| format!("{all}, {next}"))
     }
 
+    /// Judges one key. Returns the number of checks that could have failed.
     fn judge(self, key: &Key<'_>) -> Result<u64, Flaw> {
         let judged = match self {
             Self::Set => set::judge(key),
@@ -130,8 +131,8 @@ impl Checker {
         }
         let Err(Flaw::Violated(message, steps)) = &judged else { return judged };
         let is_written = self.functions().iter().any(|f| *f != "read" && key.has(f));
-        // A `put` or a `remove` may be the cause. Beside its own writes, what another checker knows is about something else,
-        // and so is what has no value, such as a login.
+        // An unknown operation such as `put` or `remove` may explain the violation. But if the key has writes that this checker
+        // knows, then operations of other checkers are about something else, and so are those without a value, such as a login.
         let may_explain = |it: &&Operation| {
             it.outcome() != EntryType::Fail
                 && Some(&it.began.step) < steps.last()
@@ -146,7 +147,7 @@ impl Checker {
     }
 }
 
-/// As `--check` takes it: `set`, `queue-once`.
+/// Formats the checker as `--check` takes it: `set`, `queue-once`.
 impl fmt::Display for Checker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.words().0.replace('_', "-"))
@@ -165,18 +166,18 @@ impl FromStr for Checker {
 
 impl From<Checker> for Eventually {
     fn from(checker: Checker) -> Self {
-        Self::from(move || Checking::by(checker))
+        Self::from(move || CheckerRun::new(checker))
     }
 }
 
 /// The operations on one key, in the order in which they began.
 struct Key<'a> {
-    /// ` of "a"` for messages; empty if the operations name no key.
-    of: String,
+    /// The text that names the key in messages, such as ` of "a"`. It is empty if the operations name no key.
+    label: String,
     operations: Vec<&'a Operation>,
     /// The step at which the faults were over.
     healed: u64,
-    /// The run has [`Warning::EarlyRead`], and this key was read early. The other runs of its campaign judge losses.
+    /// Whether the run has [`Warning::EarlyRead`], and this key was read early. The other runs of its campaign judge losses.
     has_read_early: bool,
     delays: &'a Delays,
 }
@@ -194,8 +195,8 @@ impl<'a> Key<'a> {
         self.all(f).next().is_some()
     }
 
-    /// The operations of a function that have not failed, by the value that each was given.
-    fn possible(&self, f: &str) -> BTreeMap<&'a str, Vec<&'a Operation>> {
+    /// Groups the operations of a function that have not failed by their arguments.
+    fn not_failed(&self, f: &str) -> BTreeMap<&'a str, Vec<&'a Operation>> {
         let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for operation in self.all(f).filter(|it| it.outcome() != EntryType::Fail) {
             all.entry(operation.argument()).or_default().push(operation);
@@ -203,16 +204,16 @@ impl<'a> Key<'a> {
         all
     }
 
-    /// Takes elements, each with the operation that has shown it first. Returns such a pair that no operation of the function
-    /// `f` can have put in, with one that has failed to.
+    /// Finds an element that no operation of the function `f` can have put in. `shown` pairs each element with the operation that
+    /// first returned it. The result is such a pair, plus a failed operation that tried to put the element in, if there is one.
     fn unexplained(
         &self,
         f: &str,
         shown: impl IntoIterator<Item = (&'a str, &'a Operation)>,
     ) -> Option<(&'a str, &'a Operation, Option<&'a Operation>)> {
-        let (sources, mut shown): (_, Vec<_>) = (self.possible(f), shown.into_iter().collect());
+        let (sources, mut shown): (_, Vec<_>) = (self.not_failed(f), shown.into_iter().collect());
         shown.sort_by_key(|(_, operation)| operation.succeeded());
-        // Where the server chooses the id, an operation without an answer has no value. Each explains one element.
+        // If the server chooses the id, an operation without a response has no value. Each of these explains one element.
         let mut unnamed = sources.get(NULL).into_iter().flatten();
         let (element, operation) = shown.into_iter().find(|(element, operation)| {
             let is_in_time = |source: &&Operation| Some(source.began.step) < operation.succeeded();
@@ -228,7 +229,7 @@ impl<'a> Key<'a> {
 enum Flaw {
     /// What is wrong, and the steps of the operations that contradict each other.
     Violated(String, Vec<u64>),
-    /// Why it cannot be judged, and what to do.
+    /// Why the history cannot be judged, and what to do about it.
     Undecided(String),
 }
 
@@ -256,8 +257,8 @@ fn items(operation: &Operation) -> Result<Vec<&str>, Flaw> {
     }
 }
 
-/// A checker in one run.
-struct Checking {
+/// The state of a checker during one run.
+struct CheckerRun {
     checker: Checker,
     history: History,
     delays: Delays,
@@ -265,12 +266,12 @@ struct Checking {
     checks: u64,
 }
 
-impl Checking {
-    fn by(checker: Checker) -> Self {
+impl CheckerRun {
+    fn new(checker: Checker) -> Self {
         Self { checker, history: History::default(), delays: Delays::default(), has_read_early: false, checks: 0 }
     }
 
-    /// Returns how often it was in a position to fail. A contradiction in one key counts for more than doubt about another.
+    /// Returns the number of checks that could have failed. A violation on one key takes precedence over an undecided key.
     fn judge(&self) -> Result<u64, Flaw> {
         let Self { checker, history, delays, .. } = self;
         if !history.operations.iter().any(|operation| checker.knows(operation)) {
@@ -285,24 +286,25 @@ impl Checking {
         }
         let mut keys: BTreeMap<Option<&str>, Vec<&Operation>> = BTreeMap::new();
         history.operations.iter().for_each(|it| keys.entry(it.invoked.key.as_deref()).or_default().push(it));
-        let (mut checks, mut doubt) = (0, None);
+        let (mut checks, mut first_undecided) = (0, None);
         for (name, operations) in keys {
-            let of = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
-            let healed = history.healed.unwrap_or(u64::MAX);
+            let label = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
+            let healed_step = history.healed.unwrap_or(u64::MAX);
             let last_read = operations.iter().rfind(|it| ["read", "dequeue", "drain"].iter().any(|f| it.is(f)));
-            let is_early = last_read.is_some_and(|read| read.began.at.0 >= USUAL_RUN_US && read.began.step < healed);
+            let is_early =
+                last_read.is_some_and(|read| read.began.at.0 >= USUAL_RUN_US && read.began.step < healed_step);
             let has_read_early = self.has_read_early && is_early;
-            match checker.judge(&Key { of, operations, healed, has_read_early, delays }) {
+            match checker.judge(&Key { label, operations, healed: healed_step, has_read_early, delays }) {
                 Ok(more) => checks += more,
-                Err(undecided @ Flaw::Undecided(_)) => doubt = doubt.or(Some(undecided)),
+                Err(undecided @ Flaw::Undecided(_)) => first_undecided = first_undecided.or(Some(undecided)),
                 Err(violated) => return Err(violated),
             }
         }
-        doubt.map_or(Ok(checks), Err)
+        first_undecided.map_or(Ok(checks), Err)
     }
 }
 
-impl Property for Checking {
+impl Property for CheckerRun {
     fn name(&self) -> &'static str {
         self.checker.words().0
     }
@@ -326,8 +328,8 @@ impl Property for Checking {
         let (property, sentence) = self.checker.words();
         self.checks = self.judge().map_err(|flaw| match flaw {
             Flaw::Violated(message, steps) => Violation { property, sentence, step: 0, message, steps },
-            Flaw::Undecided(why) => {
-                beyond_limits(0, format!("the check `{}` cannot judge this run: {why}", self.checker))
+            Flaw::Undecided(reason) => {
+                beyond_limits(0, format!("the check `{}` cannot judge this run: {reason}", self.checker))
             }
         })?;
         Ok(())

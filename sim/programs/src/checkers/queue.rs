@@ -1,4 +1,4 @@
-//! What was enqueued comes out, and on request once and in order.
+//! The queue checkers: what was enqueued comes out, and optionally only once, or in order.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::{Flaw, Key, items};
 type Dequeue<'a> = (&'a str, &'a Operation);
 
 pub(super) fn loses_nothing(key: &Key<'_>) -> Result<u64, Flaw> {
-    let (of, taken) = (&key.of, taken(key)?);
+    let (of, taken) = (&key.label, dequeued(key)?);
     let mut takers = by_element(&taken);
     if let Some((element, taker, failed)) = key.unexplained("enqueue", takers.iter().map(|(it, all)| (*it, all[0]))) {
         let how = if failed.is_some() { "its enqueue failed" } else { "nobody had enqueued it" };
@@ -20,17 +20,17 @@ pub(super) fn loses_nothing(key: &Key<'_>) -> Result<u64, Flaw> {
     let finds_empty =
         |it: &&Operation| it.succeeded().is_some() && (it.is("drain") || (it.is("dequeue") && it.result() == NULL));
     let emptied = key.operations.iter().copied().rfind(finds_empty).filter(|it| it.began.step > key.healed);
-    let is_due =
+    let must_be_out =
         |it: &&Operation| it.argument() != NULL && emptied.is_none_or(|last| it.succeeded() < Some(last.began.step));
     // The latest enqueue comes first, since the fewest operations can have taken its element.
-    let mut missing: Vec<&Operation> = key.succeeded("enqueue").rev().filter(is_due).collect();
+    let mut missing: Vec<&Operation> = key.succeeded("enqueue").rev().filter(must_be_out).collect();
     missing.retain(|enqueue| {
         let takers = takers.get_mut(enqueue.argument());
         takers.and_then(|all| all.pop_if(|taker| taker.succeeded() > Some(enqueue.began.step))).is_none()
     });
     match emptied {
         _ if missing.is_empty() => {}
-        Some(emptied) => excuse(key, &missing, emptied)?,
+        Some(emptied) => explain_missing(key, &missing, emptied)?,
         None if key.has_read_early => return Ok(0),
         None => {
             return Err(Flaw::Undecided(format!(
@@ -41,12 +41,13 @@ pub(super) fn loses_nothing(key: &Key<'_>) -> Result<u64, Flaw> {
     Ok(taken.len() as u64)
 }
 
-/// An operation whose answer is lost may have taken with it what was enqueued by then. `missing` has the latest first.
-fn excuse(key: &Key<'_>, missing: &[&Operation], emptied: &Operation) -> Result<(), Flaw> {
-    let latest_us = |f| unknown(key, f, emptied).map(|it| key.delays.latest_us(it));
+/// Checks whether operations with a lost response can have taken the missing elements. Each may have taken what was
+/// enqueued by then. `missing` is sorted with the latest first.
+fn explain_missing(key: &Key<'_>, missing: &[&Operation], emptied: &Operation) -> Result<(), Flaw> {
+    let latest_us = |f| uncertain(key, f, emptied).map(|it| key.delays.latest_us(it));
     let (mut dequeues, drain_us): (Vec<u64>, _) = (latest_us("dequeue").collect(), latest_us("drain").max());
     dequeues.sort_unstable();
-    let (of, mut lost) = (&key.of, missing.to_vec());
+    let (of, mut lost) = (&key.label, missing.to_vec());
     lost.retain(|enqueue| dequeues.pop_if(|latest_us| *latest_us >= enqueue.began.at.0).is_none());
     match lost.iter().rfind(|enqueue| drain_us < Some(enqueue.began.at.0)) {
         Some(first) => {
@@ -62,24 +63,24 @@ fn excuse(key: &Key<'_>, missing: &[&Operation], emptied: &Operation) -> Result<
 }
 
 pub(super) fn doubles_nothing(key: &Key<'_>) -> Result<u64, Flaw> {
-    let (enqueued, taken) = (key.possible("enqueue"), taken(key)?);
+    let (enqueued, taken) = (key.not_failed("enqueue"), dequeued(key)?);
     for (element, takers) in by_element(&taken) {
         let enqueues = enqueued.get(element).map_or(&[][..], Vec::as_slice);
         let has_source = |n: usize| enqueues.get(n).is_some_and(|it| Some(it.began.step) < takers[n].succeeded());
-        // Where the first has come from is for `loses_nothing` to judge.
+        // The source of the first copy is judged by `loses_nothing`.
         if !(1..takers.len()).all(has_source) {
-            let message = format!("{} came out{} more often than it was enqueued", told(element), key.of);
+            let message = format!("{} came out{} more often than it was enqueued", told(element), key.label);
             return Err(Flaw::violated(message, enqueues.iter().take(2).chain(takers.iter().take(3)).copied()));
         }
     }
     Ok(taken.len() as u64)
 }
 
-/// Judges the first time that each element comes out. One that was enqueued several times has no certain place.
+/// Judges the first time that each element comes out. An element that was enqueued several times has no certain position.
 pub(super) fn keeps_order(key: &Key<'_>) -> Result<u64, Flaw> {
-    let (enqueued, taken) = (key.possible("enqueue"), taken(key)?);
+    let (enqueued, taken) = (key.not_failed("enqueue"), dequeued(key)?);
     let mut unjudged = by_element(&taken);
-    // The enqueue of each element that has come out so far with its taker, by the begin of the enqueue.
+    // The enqueue and the taker of each element that has come out so far, ordered by the start of the enqueue.
     let (mut out, mut checks) = (BTreeMap::<_, (&Operation, &Operation)>::new(), 0);
     for (element, taker) in taken {
         let Some(&[enqueue]) = enqueued.get(element).map(Vec::as_slice) else { continue };
@@ -93,18 +94,18 @@ pub(super) fn keeps_order(key: &Key<'_>) -> Result<u64, Flaw> {
         let overtaking = behind.filter(|(_, other)| is_first(other)).min_by_key(|(_, other)| other.succeeded());
         let Some((later, its_taker)) = overtaking else { continue };
         // A delivery that is lost may be repeated later.
-        let mut lost = unknown(key, "dequeue", its_taker).chain(unknown(key, "drain", its_taker));
+        let mut lost = uncertain(key, "dequeue", its_taker).chain(uncertain(key, "drain", its_taker));
         if !lost.any(|it| key.delays.latest_us(it) >= enqueue.began.at.0) {
             let (value, other) = (told(later.argument()), told(element));
-            let message = format!("{value} came out{} before {other}, which was enqueued before it", key.of);
+            let message = format!("{value} came out{} before {other}, which was enqueued before it", key.label);
             return Err(Flaw::violated(message, [enqueue, later, its_taker, taker]));
         }
     }
     Ok(checks)
 }
 
-/// All that came out, in the order in which the operations began.
-fn taken<'a>(key: &Key<'a>) -> Result<Vec<Dequeue<'a>>, Flaw> {
+/// Returns all elements that came out, in the order in which their operations began.
+fn dequeued<'a>(key: &Key<'a>) -> Result<Vec<Dequeue<'a>>, Flaw> {
     let mut taken = Vec::new();
     for operation in key.operations.iter().copied().filter(|operation| operation.succeeded().is_some()) {
         if operation.is("drain") {
@@ -126,7 +127,7 @@ fn by_element<'a>(taken: &[Dequeue<'a>]) -> BTreeMap<&'a str, Vec<&'a Operation>
     all
 }
 
-/// The operations of a function with an unknown outcome that began before another ended.
-fn unknown<'a>(key: &Key<'a>, f: &str, before: &Operation) -> impl Iterator<Item = &'a Operation> {
+/// The operations of function `f` with an unknown outcome that began before `before` ended.
+fn uncertain<'a>(key: &Key<'a>, f: &str, before: &Operation) -> impl Iterator<Item = &'a Operation> {
     key.all(f).filter(move |it| it.outcome() == EntryType::Info && Some(it.began.step) < before.succeeded())
 }

@@ -1,4 +1,4 @@
-//! The operations on a register are linearizable. If they are not, a few of them contradict each other.
+//! The register checker: the operations must be linearizable. If they are not, it finds a few that contradict each other.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ use super::{
     value,
 };
 
-/// The steps of the search for one key, and again of the search for what contradicts: a few seconds.
+/// The budget of the search for one key, and again of the search for the contradiction. It takes a few seconds.
 pub(super) const STEPS_MAX: u64 = 100_000_000;
 
 pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
-    let is_of_other_check =
+    let is_for_other_checker =
         key.has("add") || key.has("transfer") || key.all("read").any(|it| it.result().starts_with(['[', '{']));
-    if is_of_other_check && !key.has("write") && !key.has("cas") {
+    if is_for_other_checker && !key.has("write") && !key.has("cas") {
         return Ok(0);
     }
     let all = effects(key)?;
@@ -27,7 +27,7 @@ pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
             (*operation, Access { effect: *effect, began: operation.began.step, need })
         })
         .unzip();
-    let failing = match Search::within(STEPS_MAX).run(&accesses) {
+    let failing = match Search::with_budget(STEPS_MAX).run(&accesses) {
         // Reads of a register that nobody writes show nothing.
         Ok(()) if accesses.iter().all(|access| access.effect.leaves.is_none()) => return Ok(0),
         Ok(()) => return Ok(key.succeeded("read").chain(key.succeeded("cas")).count() as u64),
@@ -37,20 +37,20 @@ pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
                 "no order of the {} operations{} was found or ruled out in {STEPS_MAX} steps; use more keys, or fewer clients \
                  for each",
                 accesses.len(),
-                key.of
+                key.label
             )));
         }
     };
-    let (operation, of) = (operations[failing], &key.of);
+    let (operation, label) = (operations[failing], &key.label);
     let message = if operation.is("read") {
-        format!("a read{of} returned {}, which the register cannot have held then", told(operation.result()))
+        format!("a read{label} returned {}, which the register cannot have held then", told(operation.result()))
     } else {
         format!(
-            "the cas {}{of} succeeded, although the register cannot have held its first value then",
+            "the cas {}{label} succeeded, although the register cannot have held its first value then",
             told(operation.argument())
         )
     };
-    // Where the value has come from belongs to the story, though nothing rests on it.
+    // The write that produced the value belongs in the story, although the contradiction does not depend on it.
     let needed = accesses[failing].effect.needs;
     let source =
         all.iter().rfind(|(it, effect)| effect.leaves == needed && Some(it.began.step) < operation.succeeded());
@@ -82,9 +82,9 @@ fn effects<'a>(key: &Key<'a>) -> Result<Vec<(&'a Operation, Effect)>, Flaw> {
     Ok(all)
 }
 
-/// The few accesses that leave no order for the failing one, even if none of the others has taken effect, or all have.
+/// Shrinks the history to a few accesses that leave no order for the failing one, whether or not the others take effect.
 ///
-/// Leaving a write out could make a correct read wrong. So the others stay, and are only no longer demanded.
+/// Removing a write could make a correct read wrong. So the other accesses stay, and only become optional.
 fn contradicting(mut accesses: Vec<Access>, failing: usize) -> Vec<usize> {
     let end = accesses[failing].need.end();
     accesses.retain(|access| Some(access.began) < end);
@@ -92,10 +92,10 @@ fn contradicting(mut accesses: Vec<Access>, failing: usize) -> Vec<usize> {
         access.need = access.need.optional();
     }
     let is_before = |n: &usize| *n != failing && accesses[*n].need.end().is_some_and(|own| Some(own) < end);
-    let mut kept: Vec<usize> = (0..accesses.len()).filter(is_before).collect();
-    let (mut search, mut size) = (Search::within(STEPS_MAX), kept.len());
+    let mut required: Vec<usize> = (0..accesses.len()).filter(is_before).collect();
+    let (mut search, mut size) = (Search::with_budget(STEPS_MAX), required.len());
     while size > 0 {
-        let chunks: Vec<Vec<usize>> = kept.chunks(size).map(<[usize]>::to_vec).collect();
+        let chunks: Vec<Vec<usize>> = required.chunks(size).map(<[usize]>::to_vec).collect();
         for chunk in chunks {
             let mut weaker = accesses.clone();
             for n in &chunk {
@@ -104,13 +104,13 @@ fn contradicting(mut accesses: Vec<Access>, failing: usize) -> Vec<usize> {
             match search.run(&weaker) {
                 Err(Stop::NoOrder(found)) if found == failing => {
                     accesses = weaker;
-                    kept.retain(|n| !chunk.contains(n));
+                    required.retain(|n| !chunk.contains(n));
                 }
-                Err(Stop::OutOfSteps) => return kept.into_iter().rev().take(8).chain([failing]).collect(),
+                Err(Stop::OutOfSteps) => return required.into_iter().rev().take(8).chain([failing]).collect(),
                 _ => {}
             }
         }
         size = if size == 1 { 0 } else { size.div_ceil(2) };
     }
-    kept.into_iter().chain([failing]).collect()
+    required.into_iter().chain([failing]).collect()
 }

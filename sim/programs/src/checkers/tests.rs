@@ -17,12 +17,12 @@ use todc_utils::{
     specifications::Specification,
 };
 
-use super::{Checker, Checking, Flaw};
+use super::{Checker, CheckerRun, Flaw};
 
 /// Entries are divided by `;`: `1 > write 3` begins, `1 ok`, `1 fail` and `1 info` end, perhaps with a result. `write 3`
 /// and `read = 3` are whole operations, `fault` begins one, `healed` ends them, `wait` takes a minute, and
 /// `early` is the warning of an early read.
-pub(super) fn checking(checker: Checker, text: &str) -> Checking {
+pub(super) fn checking(checker: Checker, text: &str) -> CheckerRun {
     let mut whats = Vec::new();
     for entry in text.split(';') {
         let mut add = |process: &str, entry_type, f: &str, value: Option<&&str>| {
@@ -46,7 +46,7 @@ pub(super) fn checking(checker: Checker, text: &str) -> Checking {
             other => panic!("{other:?}"),
         }
     }
-    let (mut checking, mut at) = (Checking::by(checker), Timestamp(0));
+    let (mut checking, mut at) = (CheckerRun::new(checker), Timestamp(0));
     for (step, what) in (1..).zip(whats) {
         at.0 += if matches!(what, What::Said { .. }) { 60_000_000 } else { 1 };
         checking.observe(&Record { step, at, node: NodeName::of("client-0"), what }).expect("it judges in the end");

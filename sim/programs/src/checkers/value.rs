@@ -1,33 +1,33 @@
-//! Values of a history in one spelling each, so that equal values are equal texts. No digit of a number is lost.
+//! Gives the JSON values of a history a canonical form, so that equal values are equal strings. No digit of a number is lost.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde_json::{Value, value::RawValue};
 
-/// What is nested deeper keeps the client's spelling.
+/// Values that are nested deeper than this stay as the client wrote them.
 const DEPTH_MAX: usize = 64;
 
-/// A number that needs more zeros than these is written with an exponent.
+/// A number that needs more zeros than this is written with an exponent.
 const ZEROS_MAX: i64 = 40;
 
 /// JSON without spaces, with sorted members, and with `1` for `1.0` and `10e-1`.
 pub(super) fn canonical(json: &RawValue) -> String {
-    spelled(json.get(), 0)
+    normalise(json.get(), 0)
 }
 
-/// The items of a list; none if it is no list.
+/// Returns the items of a JSON list, or `None` if it is not a list.
 pub(super) fn list(json: &str) -> Option<Vec<&str>> {
     Some(serde_json::from_str::<Vec<&RawValue>>(json).ok()?.into_iter().map(RawValue::get).collect())
 }
 
-/// The members of an object, sorted; none if it is no object.
+/// Returns the sorted members of a JSON object, or `None` if it is not an object.
 pub(super) fn members(json: &str) -> Option<Vec<(String, &str)>> {
     let members: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
     Some(members.into_iter().map(|(name, value)| (name, value.get())).collect())
 }
 
-fn spelled(json: &str, depth: usize) -> String {
-    let inner = |json| spelled(json, depth + 1);
+fn normalise(json: &str, depth: usize) -> String {
+    let inner = |json| normalise(json, depth + 1);
     let member = |(name, json): (String, _)| format!("{}:{}", Value::from(name), inner(json));
     let spelled = match json.bytes().next() {
         _ if depth > DEPTH_MAX => None,
@@ -36,7 +36,7 @@ fn spelled(json: &str, depth: usize) -> String {
             members(json).map(|all| format!("{{{}}}", all.into_iter().map(member).collect::<Vec<_>>().join(",")))
         }
         Some(b'"') => serde_json::from_str::<Value>(json).ok().map(|text| text.to_string()),
-        _ => Decimal::read(json).map(|number| number.shortened().unwrap_or(number).to_string()),
+        _ => Decimal::parse(json).map(|number| number.shortened().unwrap_or(number).to_string()),
     };
     spelled.unwrap_or_else(|| json.to_owned())
 }
@@ -45,13 +45,13 @@ fn spelled(json: &str, depth: usize) -> String {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Decimal {
     pub(super) is_negative: bool,
-    /// Without zeros at either end, so zero has none.
+    /// The digits without leading and trailing zeros. For the number zero, this is empty.
     pub(super) digits: String,
     pub(super) exponent: i64,
 }
 
 impl Decimal {
-    pub(super) fn read(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -66,10 +66,10 @@ impl Decimal {
         })
     }
 
-    /// `0.1` for `0.10000000000000001`, which is how `%.17g` prints that double; none for other numbers.
+    /// Returns `0.1` for `0.10000000000000001`, which is how `%.17g` prints that double. Returns `None` for other numbers.
     fn shortened(&self) -> Option<Self> {
         let double: f64 = (self.exponent < 0).then(|| self.to_string())?.parse().ok()?;
-        (Self::read(&format!("{double:.16e}"))? == *self).then(|| Self::read(&format!("{double:e}")))?
+        (Self::parse(&format!("{double:.16e}"))? == *self).then(|| Self::parse(&format!("{double:e}")))?
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
             ("[0.10000000000000001, 0.10000000000000000001]", "[0.1,0.10000000000000000001]"),
             ("[10e999999, 1e-99, 1e99999999999]", "[1e1000000,1e-99,1e99999999999]"),
         ] {
-            assert_eq!(spelled(json, 0), expected);
+            assert_eq!(normalise(json, 0), expected);
         }
     }
 }

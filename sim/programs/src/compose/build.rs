@@ -1,8 +1,8 @@
-//! The image that a service asks for: its `image`, or its `build` as options of a container tool.
+//! Works out the image that a service asks for: its `image`, or its `build` translated into options of a container tool.
 //!
 //! A service with `build` is always built, as by `docker compose up --build`. A build may use the image of another service, by
-//! `service:NAME` in `additional_contexts`, or by that service's `image` in its Dockerfile. That one is then built first, also if it
-//! does not run.
+//! `service:NAME` in `additional_contexts`, or by that service's `image` in its Dockerfile. That service is then built first, even
+//! if it does not run.
 
 use std::time::Duration;
 
@@ -20,10 +20,11 @@ use crate::images::{
     tool::{Base, Build},
 };
 
-/// Builds that share their bases could double with each service.
+/// The limit on builds for one image. Builds that share their bases could double in number with each service.
 const BUILDS_MAX: usize = 256;
 
-/// A service that names the image which another builds gets that build. `defined` also has the services that do not run.
+/// Returns how to get a service's image. If another service builds the image that it names, it gets that build.
+/// `all` holds the services that run, and `defined` also those that do not.
 pub(super) fn image_spec(
     service: &Service,
     all: &[&Service],
@@ -31,17 +32,17 @@ pub(super) fn image_spec(
     project: &mut Project,
 ) -> Result<ImageSpec, ComposeError> {
     let name = service.image.clone().unwrap_or_else(|| default_image(service.name.as_str(), project));
-    let namesakes = all.iter().copied().filter(|it| is_built_as(it.name.as_str(), &it.field, &name, project));
-    let running = [service].into_iter().chain(namesakes).find(|it| it.context.is_some());
+    let builders = all.iter().copied().filter(|it| is_built_as(it.name.as_str(), &it.field, &name, project));
+    let running = [service].into_iter().chain(builders).find(|it| it.context.is_some());
     let builder = running.map(|it| (it.name.as_str(), &it.field)).or_else(|| idle_builder(&name, defined, project));
     let Some((builder, field)) = builder else {
-        return Ok(ImageSpec { name, build: None, pull: pull(service, project)? });
+        return Ok(ImageSpec { name, build: None, pull: pull_policy(service, project)? });
     };
     let mut builds = Builds { defined, project, waiting: Vec::new(), count: 0 };
-    Ok(ImageSpec { name, build: Some(builds.with_bases(builder, field)?), pull: Pull::Never })
+    Ok(ImageSpec { name, build: Some(builds.read_with_bases(builder, field)?), pull: Pull::Never })
 }
 
-/// The service that builds an image although it is skipped or has no replicas. Compose builds none of a profile that is off.
+/// Finds a service that builds `image` although it is skipped or has no replicas. Compose builds nothing of an inactive profile.
 fn idle_builder<'a>(image: &str, defined: &'a Fields, project: &Project) -> Option<(&'a str, &'a Field)> {
     defined.0.iter().find_map(|(service, field)| {
         let mut fields = field.fields().ok()?;
@@ -57,22 +58,22 @@ fn is_built_as(service: &str, field: &Field, image: &str, project: &Project) -> 
     tags.chain([settings["image"].as_str().unwrap_or(&default)]).any(|own| name::is_same(own, image))
 }
 
-/// What Compose calls the build of a service that has no `image`.
+/// Returns Compose's name for the build of a service that has no `image`.
 fn default_image(service: &str, project: &Project) -> String {
     format!("{}-{service}", project.name).to_lowercase()
 }
 
-fn pull(service: &Service, project: &mut Project) -> Result<Pull, ComposeError> {
+fn pull_policy(service: &Service, project: &mut Project) -> Result<Pull, ComposeError> {
     let mut fields = service.field.fields()?;
     let policy = fields.text("pull_policy")?.unwrap_or_default();
     let period = match policy.as_str() {
         "" | "missing" | "if_not_present" | "build" => return Ok(Pull::IfMissing),
         "never" => return Ok(Pull::Never),
         "always" => Some(Duration::ZERO),
-        "daily" => period("1d"),
-        "weekly" => period("1w"),
-        "refresh" => period(&fields.text("pull_refresh_after")?.unwrap_or_default()),
-        other => other.strip_prefix("every_").and_then(period),
+        "daily" => parse_period("1d"),
+        "weekly" => parse_period("1w"),
+        "refresh" => parse_period(&fields.text("pull_refresh_after")?.unwrap_or_default()),
+        other => other.strip_prefix("every_").and_then(parse_period),
     };
     if period.is_none() {
         project
@@ -83,7 +84,7 @@ fn pull(service: &Service, project: &mut Project) -> Result<Pull, ComposeError> 
 }
 
 /// Reads a duration such as `1d12h`.
-fn period(text: &str) -> Option<Duration> {
+fn parse_period(text: &str) -> Option<Duration> {
     const UNITS: [(char, u64); 5] = [('w', 604_800), ('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
     let mut seconds = 0_u64;
     for part in text.split_inclusive(char::is_alphabetic) {
@@ -97,13 +98,13 @@ fn period(text: &str) -> Option<Duration> {
 struct Builds<'a> {
     defined: &'a Fields,
     project: &'a mut Project,
-    /// The services whose builds wait for the one that is read.
+    /// The services whose builds wait for the one that is being read. This detects cycles.
     waiting: Vec<String>,
     count: usize,
 }
 
 impl<'a> Builds<'a> {
-    fn with_bases(&mut self, service: &str, field: &Field) -> Result<Build, ComposeError> {
+    fn read_with_bases(&mut self, service: &str, field: &Field) -> Result<Build, ComposeError> {
         if self.waiting.iter().any(|other| other == service) {
             let circle = self.waiting.join(", ");
             return Err(
@@ -115,27 +116,27 @@ impl<'a> Builds<'a> {
             return Err(field.error(format!("is one of more than {BUILDS_MAX} builds for one image; use fewer bases")));
         }
         self.waiting.push(service.to_owned());
-        let mut build = read(service, field, self.project)?;
+        let mut build = read_build(service, field, self.project)?;
         let stage = self.stage(field)?;
         build.binds = stage.binds;
         let mut images = stage.sources;
-        for (name, place) in pairs(&mut field.fields()?.map("build")?, "additional_contexts")? {
+        for (name, value) in pairs(&mut field.fields()?.map("build")?, "additional_contexts")? {
             images.retain(|image| !name::is_same(image, &name));
-            let place = place.unwrap_or_default();
-            if let Some((other, field)) = self.builder_of_context(&place, field)? {
-                build.bases.push(Base { name, is_context: true, build: self.with_bases(other, field)? });
+            let value = value.unwrap_or_default();
+            if let Some((other, field)) = self.builder_of_context(&value, field)? {
+                build.bases.push(Base { name, is_context: true, build: self.read_with_bases(other, field)? });
             } else {
-                let place = if place.contains(':') { place } else { self.project.path(&place).display().to_string() };
-                build.options.push(format!("--build-context={name}={place}"));
+                let value = if value.contains(':') { value } else { self.project.path(&value).display().to_string() };
+                build.options.push(format!("--build-context={name}={value}"));
             }
         }
         for name in images {
             if let Some((other, field)) = self.builder_of_image(&name)? {
-                build.bases.push(Base { name, is_context: false, build: self.with_bases(other, field)? });
+                build.bases.push(Base { name, is_context: false, build: self.read_with_bases(other, field)? });
             }
         }
         if build.pulls && !build.bases.is_empty() {
-            // No registry has today's base.
+            // The base was just built locally, so no registry has it.
             build.pulls = false;
             self.project.ignored.entry("build.pull".to_owned()).or_default().insert(service.to_owned());
         }
@@ -144,27 +145,27 @@ impl<'a> Builds<'a> {
     }
 
     /// The service that builds a value of `additional_contexts`.
-    fn builder_of_context(&mut self, place: &str, user: &Field) -> Result<Option<&'a (String, Field)>, ComposeError> {
-        if let Some(image) = place.strip_prefix("docker-image://") {
+    fn builder_of_context(&mut self, value: &str, user: &Field) -> Result<Option<&'a (String, Field)>, ComposeError> {
+        if let Some(image) = value.strip_prefix("docker-image://") {
             return self.builder_of_image(image);
         }
-        let Some(service) = place.strip_prefix("service:") else { return Ok(None) };
+        let Some(service) = value.strip_prefix("service:") else { return Ok(None) };
         match self.builders().find(|(name, _)| name == service) {
             None => {
                 Err(user
-                    .error(format!("has the context {place:?}, and no such service has a `build`; name one that has")))
+                    .error(format!("has the context {value:?}, and no such service has a `build`; name one that has")))
             }
             found => Ok(found),
         }
     }
 
     fn builder_of_image(&mut self, image: &str) -> Result<Option<&'a (String, Field)>, ComposeError> {
-        // A digest means that very image.
+        // A digest names one exact image, which no build replaces.
         if image.contains('@') || !name::is_valid(image) {
             return Ok(None);
         }
         for builder @ (service, field) in self.builders() {
-            // One that begins with its own name adds to a published image, which keeps that name.
+            // A build that starts `FROM` its own name extends a published image. The name then means the published one.
             if is_built_as(service, field, image, self.project)
                 && !self.stage(field)?.sources.iter().any(|it| name::is_same(it, image))
             {
@@ -178,21 +179,21 @@ impl<'a> Builds<'a> {
         self.defined.0.iter().filter(|(_, field)| field.fields().is_ok_and(|mut it| it.take("build").is_some()))
     }
 
-    /// What the Dockerfile of a service says, if there is one.
+    /// Reads the Dockerfile of a service. Returns an empty stage if there is none.
     fn stage(&mut self, field: &Field) -> Result<Stage, ComposeError> {
         let folder = self.project.path(&field.fields()?.map("build")?.text("context")?.unwrap_or_default());
         Ok(image_settings::stage(field, &folder, self.project)?.unwrap_or_default())
     }
 }
 
-/// Reads all of a build but its further contexts.
-fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, ComposeError> {
+/// Reads everything of a build except its `additional_contexts`.
+fn read_build(service: &str, field: &Field, project: &mut Project) -> Result<Build, ComposeError> {
     let mut fields = field.fields()?.map("build")?;
-    fields.pass_over(&["additional_contexts", "tags"]);
+    fields.discard(&["additional_contexts", "tags"]);
     let context = fields.text("context")?.unwrap_or_default();
-    let (folder, address) = (project.path(&context), Some(context).filter(|it| is_address(it)));
+    let (folder, url) = (project.path(&context), Some(context).filter(|it| is_url(it)));
     let (inline, file, mut options) = (fields.text("dockerfile_inline")?, fields.text("dockerfile")?, Vec::new());
-    if address.is_some() {
+    if url.is_some() {
         options.extend(file.map(|file| format!("--file={file}")));
     } else if inline.is_none() {
         // Where there is a `Containerfile`, the tools do not agree on which file they take.
@@ -220,14 +221,14 @@ fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, Co
     }
     let mut variables = Vec::new();
     for item in fields.items("secrets")? {
-        options.push(secret(&item, &mut variables, project)?);
+        options.push(secret_flag(&item, &mut variables, project)?);
     }
     // The other keys are about caches, labels and the builder's own limits.
     for (key, _) in fields.0.iter().filter(|(key, _)| !key.starts_with("x-")) {
         project.ignored.entry(format!("build.{key}")).or_default().insert(service.to_owned());
     }
     Ok(Build {
-        context: address.unwrap_or_else(|| folder.display().to_string()),
+        context: url.unwrap_or_else(|| folder.display().to_string()),
         inline,
         options,
         variables,
@@ -237,13 +238,13 @@ fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, Co
     })
 }
 
-/// An unset variable leaves the value empty.
+/// Reads a boolean key. An empty value, which an unset variable leaves, counts as false.
 fn is_on(fields: &mut Fields, key: &str) -> Result<bool, ComposeError> {
     let given = fields.take(key).filter(|field| !field.text().is_ok_and(str::is_empty));
     given.map_or(Ok(false), |field| field.flag())
 }
 
-fn is_address(context: &str) -> bool {
+fn is_url(context: &str) -> bool {
     !context.starts_with('-') && (context.contains("://") || context.starts_with("git@"))
 }
 
@@ -259,20 +260,20 @@ fn pairs(fields: &mut Fields, key: &str) -> Result<Vec<(String, Option<String>)>
     field.items()?.iter().map(|item| item.text().map(pair)).collect()
 }
 
-fn secret(item: &Field, variables: &mut Vec<(String, String)>, project: &Project) -> Result<String, ComposeError> {
-    let mut long = if item.is_text() { Fields(vec![("source".to_owned(), item.clone())]) } else { item.fields()? };
-    let name = long.text("source")?.unwrap_or_default();
-    let wrong =
+fn secret_flag(item: &Field, variables: &mut Vec<(String, String)>, project: &Project) -> Result<String, ComposeError> {
+    let mut long_form = if item.is_text() { Fields(vec![("source".to_owned(), item.clone())]) } else { item.fields()? };
+    let name = long_form.text("source")?.unwrap_or_default();
+    let undefined =
         || item.error(format!("names {name:?}, for which the file's `secrets` have no `file` or `environment`"));
-    let mut defined = project.defined.get(&("secrets", name.clone())).ok_or_else(wrong)?.fields()?;
+    let mut defined = project.defined.get(&("secrets", name.clone())).ok_or_else(undefined)?.fields()?;
     let source = if let Some(file) = defined.text("file")? {
         format!("src={}", project.path(&file).display())
     } else {
-        let variable = defined.text("environment")?.ok_or_else(wrong)?;
+        let variable = defined.text("environment")?.ok_or_else(undefined)?;
         variables.extend(project.variables.values.get(&variable).map(|value| (variable.clone(), value.clone())));
         format!("env={variable}")
     };
-    Ok(format!("--secret=id={},{source}", long.text("target")?.unwrap_or(name)))
+    Ok(format!("--secret=id={},{source}", long_form.text("target")?.unwrap_or(name)))
 }
 
 #[cfg(test)]
@@ -281,7 +282,7 @@ mod tests {
 
     #[test]
     fn a_period_may_have_several_units() {
-        assert_eq!(["1w1d2m", "12", "h"].map(period), [Some(Duration::from_secs(691_320)), None, None]);
+        assert_eq!(["1w1d2m", "12", "h"].map(parse_period), [Some(Duration::from_secs(691_320)), None, None]);
     }
 
     #[test]

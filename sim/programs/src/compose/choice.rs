@@ -1,8 +1,8 @@
-//! What each service runs: its image, or an installed program.
+//! Chooses what each service runs: its image, or an installed program.
 //!
-//! A file that can do without images does so, unless they are asked for. Once one service needs its image, the services with a
-//! stand-in run theirs too, where those can be had. What runs in the place of an image that failed to come is a *substitute*, with
-//! which no strict campaign passes.
+//! A *stand-in* is an installed server that can replace a well-known image, such as `postgres`. A file that can run without
+//! images does so, unless images are asked for. Once one service needs its image, the services with a stand-in run their images
+//! too, if those are available. What runs instead of an unavailable image is a *substitute*, and no strict campaign passes with one.
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -17,19 +17,19 @@ use super::{
     service::Service,
 };
 use crate::{
-    images::{self, ImageSpec, Lack, Places, ResolvedImage, Sources, tool},
+    images::{self, ImageSpec, Lack, Locations, ResolvedImage, Sources, tool},
     program::{Program, ProgramSpec},
     system::CodeSpec,
 };
 
-/// What is known of the choice afterwards.
+/// What is reported about the choice afterwards.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ChoiceReport {
-    /// What each service runs.
+    /// A line for each service, which says what it runs.
     pub(super) lines: Vec<String>,
     /// A sentence for each substitute.
     pub(super) substitutes: Vec<String>,
-    pub(super) places: Places,
+    pub(super) places: Locations,
 }
 
 /// What a service can run without an image.
@@ -37,8 +37,8 @@ pub(super) struct ChoiceReport {
 enum Fallback {
     Command,
     StandIn,
-    /// The program that would stand in is not installed.
-    Lacks(&'static str),
+    /// The stand-in program with this name is not installed.
+    NotInstalled(&'static str),
     Nothing,
 }
 
@@ -49,10 +49,10 @@ impl Fallback {
         }
         let image = service.image.as_deref().filter(|_| service.context.is_none());
         let stand_in = image.and_then(|image| StandIn::of(image, &project.search));
-        stand_in.map_or(Self::Nothing, |it| it.map_or_else(Self::Lacks, |_| Self::StandIn))
+        stand_in.map_or(Self::Nothing, |it| it.map_or_else(Self::NotInstalled, |_| Self::StandIn))
     }
 
-    fn runs(self) -> bool {
+    fn can_run(self) -> bool {
         matches!(self, Self::Command | Self::StandIn)
     }
 }
@@ -69,28 +69,28 @@ pub(super) fn programs(
     options: &ComposeOptions,
     project: &mut Project,
 ) -> Result<(Vec<Program>, ChoiceReport), ComposeError> {
-    let are_asked_for = ours.read("images", Field::flag)? == Some(true) || options.images;
+    let wants_images = ours.read("images", Field::flag)? == Some(true) || options.images;
     let places = places(ours, options, project)?;
     let fallbacks: Vec<_> = services.iter().map(|it| Fallback::of(it, project)).collect();
-    let are_used = !places.archives.is_empty() || !fallbacks.iter().all(|it| it.runs());
+    let needs_images = !places.archives.is_empty() || !fallbacks.iter().all(|it| it.can_run());
     let mut finder = Finder { options, places: &places, sources: None, known: Vec::new() };
     let (mut programs, mut lines, mut missing) = (Vec::new(), Vec::new(), Vec::new());
     let mut substitutes = Vec::new();
     for (&service, fallback) in services.iter().zip(fallbacks) {
         let is_wanted = match &options.pins {
-            Some(pins) => pins.contains_key(service.name.as_str()) || !fallback.runs(),
-            None => are_asked_for && has_image(service) || are_used && fallback != Fallback::Command,
+            Some(pins) => pins.contains_key(service.name.as_str()) || !fallback.can_run(),
+            None => wants_images && has_image(service) || needs_images && fallback != Fallback::Command,
         };
         let image_spec = is_wanted.then(|| build::image_spec(service, services, defined, project)).transpose()?;
-        // Other systems simulate nothing, and need no image for that.
+        // Other operating systems simulate nothing, so they need no image.
         if is_wanted && (options.is_outline || cfg!(not(target_os = "linux"))) {
             programs.push(container::outline(service, project));
             continue;
         }
         match image_spec.map(|image_spec| (finder.find(service, &image_spec), image_spec)) {
             Some((Ok(ResolvedImage { image, origin, failed_pull }), ImageSpec { name, .. })) => {
-                if let Some(why) = failed_pull {
-                    substitutes.push(substitute(service, &format!("an earlier {name}"), &why));
+                if let Some(reason) = failed_pull {
+                    substitutes.push(substitution(service, &format!("an earlier {name}"), &reason));
                 }
                 programs.push(container::program(service, Arc::clone(&image), project)?);
                 lines.push(format!(
@@ -101,17 +101,17 @@ pub(super) fn programs(
                 ));
                 continue;
             }
-            Some((Err(Lack::Broken(why)), _)) => {
-                return Err(service.field.error(format!("has no usable image: {why}")));
+            Some((Err(Lack::Broken(reason)), _)) => {
+                return Err(service.field.error(format!("has no usable image: {reason}")));
             }
-            Some((Err(Lack::Missing(why)), image_spec))
-                if are_asked_for || options.pins.is_some() || !fallback.runs() =>
+            Some((Err(Lack::Missing(reason)), image_spec))
+                if wants_images || options.pins.is_some() || !fallback.can_run() =>
             {
-                missing.push(Missing { service, fallback, image_spec, why });
+                missing.push(Missing { service, fallback, image_spec, why: reason });
                 continue;
             }
-            Some((Err(Lack::Missing(why)), ImageSpec { name, .. })) => {
-                substitutes.push(substitute(service, &format!("an installed program in place of {name}"), &why));
+            Some((Err(Lack::Missing(reason)), ImageSpec { name, .. })) => {
+                substitutes.push(substitution(service, &format!("an installed program in place of {name}"), &reason));
             }
             None => {}
         }
@@ -123,9 +123,9 @@ pub(super) fn programs(
     if !missing.is_empty() {
         let offered = finder.sources.as_ref().map(Sources::names).unwrap_or_default();
         return Err(ComposeError(if options.pins.is_some() && !options.renews {
-            not_as_pinned(&missing, options)
+            missing_pins_error(&missing, options)
         } else {
-            ways_on(&missing, &offered)
+            missing_images_error(&missing, &offered)
         }));
     }
     first_start::choose(services, &mut programs, project)?;
@@ -133,8 +133,8 @@ pub(super) fn programs(
     Ok((programs, ChoiceReport { lines, substitutes, places }))
 }
 
-/// Says in one line what a service runs, and why. A tool gives its reason last, after its progress.
-fn substitute(service: &Service, what: &str, why: &str) -> String {
+/// Says in one line what a service runs, and why. A container tool prints its reason last, after its progress.
+fn substitution(service: &Service, what: &str, why: &str) -> String {
     let mut lines = why.lines().map(|line| line.trim_start_matches([' ', '|'])).filter(|line| !line.is_empty());
     let failure = lines.next().unwrap_or_default();
     let reason = lines.next_back().map(|reason| format!(" ({reason})")).unwrap_or_default();
@@ -144,21 +144,21 @@ fn substitute(service: &Service, what: &str, why: &str) -> String {
     )
 }
 
-fn places(ours: &mut Fields, options: &ComposeOptions, project: &Project) -> Result<Places, ComposeError> {
+fn places(ours: &mut Fields, options: &ComposeOptions, project: &Project) -> Result<Locations, ComposeError> {
     let mut archives = options.archives.clone();
     for item in ours.items("images_from")? {
         archives.push(project.path(item.text()?));
     }
-    // A plan travels without the archives that it was found with.
+    // A plan may be replayed on a machine without the archives that it was found with.
     archives.retain(|path| options.pins.is_none() || path.exists());
     let value = |name: &str| project.variables.values.get(name).filter(|it| !it.is_empty()).cloned();
-    Ok(Places { archives, tool: value(tool::VARIABLE), path: value("PATH").unwrap_or_default() })
+    Ok(Locations { archives, tool: value(tool::VARIABLE), path: value("PATH").unwrap_or_default() })
 }
 
 /// Fetches each image once.
 struct Finder<'a> {
     options: &'a ComposeOptions,
-    places: &'a Places,
+    places: &'a Locations,
     sources: Option<Sources>,
     known: Vec<(ImageSpec, ResolvedImage)>,
 }
@@ -180,7 +180,7 @@ impl Finder<'_> {
     }
 }
 
-/// Names only the program, since its arguments may hold secrets.
+/// Says which installed program a service runs. It names only the program, since its arguments may hold secrets.
 fn installed_line(service: &Service, spec: &ProgramSpec, fallback: Fallback) -> String {
     let what = match (&service.image, &spec.code) {
         (Some(image), _) if fallback == Fallback::StandIn => format!("program in place of {image}"),
@@ -197,8 +197,8 @@ struct Missing<'a> {
     why: String,
 }
 
-/// The error for all images that cannot be had. `offered` are the names in the archives.
-fn ways_on(missing: &[Missing<'_>], offered: &[String]) -> String {
+/// Formats the error for all unavailable images, with the ways to fix it. `offered` holds the names in the archives.
+fn missing_images_error(missing: &[Missing<'_>], offered: &[String]) -> String {
     let mut reasons: Vec<&str> = missing.iter().map(|it| it.why.as_str()).collect();
     reasons.dedup();
     let (mut text, mut lines) = (format!("images are missing, and {}", reasons.join("\n")), String::new());
@@ -206,9 +206,9 @@ fn ways_on(missing: &[Missing<'_>], offered: &[String]) -> String {
         let what = if image_spec.build.is_some() { "is built as the image" } else { "has the image" };
         let _ = write!(text, "\n  {}", service.field.error(format!("{what} {}", image_spec.name)));
         let _ = match fallback {
-            Fallback::Lacks(program) => write!(text, "; {program} could run in its place, but is not installed"),
+            Fallback::NotInstalled(program) => write!(text, "; {program} could run in its place, but is not installed"),
             Fallback::Nothing => {
-                write!(lines, "\n    {}:\n      x-dacapo:\n        {}", service.name, installed::suggested(service))
+                write!(lines, "\n    {}:\n      x-dacapo:\n        {}", service.name, installed::suggest_line(service))
             }
             Fallback::Command | Fallback::StandIn => write!(text, "; it does without, unless images are asked for"),
         };
@@ -227,12 +227,12 @@ fn ways_on(missing: &[Missing<'_>], offered: &[String]) -> String {
     )
 }
 
-fn not_as_pinned(missing: &[Missing<'_>], options: &ComposeOptions) -> String {
-    let line = |Missing { service, image_spec, why, .. }: &Missing<'_>| {
+fn missing_pins_error(missing: &[Missing<'_>], options: &ComposeOptions) -> String {
+    let line = |Missing { service, image_spec, why: reason, .. }: &Missing<'_>| {
         let pin = options.pins.as_ref().and_then(|pins| pins.get(service.name.as_str()));
         let image =
             pin.map_or(image_spec.name.clone(), |pin| format!("{} ({:.12})", readable(&pin.name), images::key(pin)));
-        format!("{} needs {image}: {why}", service.name)
+        format!("{} needs {image}: {reason}", service.name)
     };
     format!(
         "the images of this plan are not here:\n  {}\nName an archive that has them with `replay --images-from FILE`; `sim --report DIR \

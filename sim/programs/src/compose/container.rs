@@ -1,4 +1,4 @@
-//! A service as a host that has its image as its root. What the service says counts before what the image says.
+//! Turns a service into a program that has its image as its root. The service's settings override those of the image.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,8 @@ use crate::{
     system::CodeSpec,
 };
 
-/// A power cut can leave PostgreSQL's lock files empty, and it then refuses to start. That would end most campaigns.
+/// A wrapper script, as (path, content), that removes PostgreSQL's lock files. A power cut can leave them empty, and
+/// PostgreSQL then refuses to start. That would end most campaigns.
 const UNLOCK: (&str, &str) = (
     "/.dacapo-unlock",
     "for file in \"$PGDATA/postmaster.pid\" /var/run/postgresql/.s.PGSQL.*.lock; do [ ! -e \"$file\" ] || rm -f \"$file\"; done\nexec \"$@\"\n",
@@ -31,12 +32,12 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
                 .error(format!("needs the {unknown}, which the image {} does not have; use a number", image.pin.name))
         })?;
     let mut variables =
-        BTreeMap::from([("PATH".to_owned(), super::SEARCHED.join(":")), ("HOME".to_owned(), user.home)]);
+        BTreeMap::from([("PATH".to_owned(), super::SYS_PATH.join(":")), ("HOME".to_owned(), user.home)]);
     variables.extend(
         settings.env.iter().filter_map(|it| it.split_once('=')).map(|(name, value)| (name.into(), value.into())),
     );
     variables.extend(service.variables.clone());
-    let mut words = words(service, settings)?;
+    let mut words = command_line(service, settings)?;
     if starts_postgres(&words, &variables)
         && !service.ours.keeps_locks
         && image.root.has_command("sh", &variables["PATH"])
@@ -50,7 +51,7 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
     (spec.code, spec.variables) = (CodeSpec::Command(words), variables.into_iter().collect());
     spec.steps = service.ours.steps.iter().cloned().map(CodeSpec::Command).collect();
     (spec.user, spec.groups) = (Some(user.ids), user.groups);
-    spec.directory = Some(inside(&fields.text("working_dir")?.unwrap_or_else(|| settings.working_dir.clone())));
+    spec.directory = Some(from_root(&fields.text("working_dir")?.unwrap_or_else(|| settings.working_dir.clone())));
     health::inherit(service, settings, &mut spec);
     let stop_signal = service.stop_signal.as_ref().map_or(Ok(settings.stop_signal.as_str()), Field::text)?;
     if !stop_signal.is_empty() {
@@ -59,35 +60,35 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
     }
     let holds_output = |folder: &Path| image.root.resolve(&folder.join(".dacapo")).exists();
     if service.context.is_some()
-        && inside(&settings.working_dir).ancestors().chain([Path::new("/app")]).any(holds_output)
+        && from_root(&settings.working_dir).ancestors().chain([Path::new("/app")]).any(holds_output)
     {
         project.notes.push(format!("the image of {} holds Dacapo's output, and so changes with each run; add .dacapo and any report's directory to .dockerignore", service.name));
     }
-    let volumes: Vec<PathBuf> = settings.volumes.iter().map(|it| inside(it)).collect();
+    let volumes: Vec<PathBuf> = settings.volumes.iter().map(|it| from_root(it)).collect();
     (spec.root, spec.image) = (Some(image.root.clone()), Some(image));
     for key in ["group_add", "pull_policy", "pull_refresh_after"] {
         project.ignored.entry(key.to_owned()).or_default().remove(service.name.as_str());
     }
     project.ignored.retain(|_, services| !services.is_empty());
     spec.runtime = super::runtime::read(service, project)?;
-    mounts::of_container(service, &volumes, &mut spec, project);
+    mounts::set_for_container(service, &volumes, &mut spec, project);
     Ok(Program { spec })
 }
 
-/// What is known of it without its image.
+/// Returns a program with only those settings of a service that are known without its image.
 pub(super) fn outline(service: &Service, project: &mut Project) -> Program {
     let root = Some(Root { folder: PathBuf::new(), index: PathBuf::new() });
     let mut spec = ProgramSpec { root, ..service.spec.clone() };
-    mounts::of_container(service, &[], &mut spec, project);
+    mounts::set_for_container(service, &[], &mut spec, project);
     Program { spec }
 }
 
-fn inside(path: &str) -> PathBuf {
-    super::normal(&Path::new("/").join(path))
+fn from_root(path: &str) -> PathBuf {
+    super::normalise(&Path::new("/").join(path))
 }
 
-/// The whole command. Another entrypoint does not get the image's command, but an empty one does.
-fn words(service: &Service, settings: &Settings) -> Result<Vec<String>, ComposeError> {
+/// Returns the whole command. An overridden entrypoint does not get the image's command, unless it is empty.
+fn command_line(service: &Service, settings: &Settings) -> Result<Vec<String>, ComposeError> {
     let own = service.command.as_ref().filter(|it| !it.is_empty());
     let command = own.or(service.entrypoint.as_ref().is_none_or(Vec::is_empty).then_some(&settings.cmd));
     let words = service.entrypoint.as_ref().unwrap_or(&settings.entrypoint).iter().chain(command.into_iter().flatten());

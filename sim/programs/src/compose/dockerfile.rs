@@ -1,4 +1,4 @@
-//! What a Dockerfile plainly says of the stage that is built: its variables, its working directory, what it copies, and from where.
+//! Parses a Dockerfile for what it states about the target stage: its variables, working directory, copies and sources.
 //! Nothing is known of base images, and nothing is run.
 
 use std::{
@@ -8,14 +8,14 @@ use std::{
     str::Chars,
 };
 
-use super::normal;
+use super::normalise;
 use crate::images::binds::{Bind, Binds};
 
-/// Values that are built of others could double with each line.
+/// The limit on a value's size. Values that are built from others could double with each line.
 const VALUE_BYTES_MAX: usize = 1 << 16;
 const DEPTH_MAX: usize = 32;
 
-/// Stands in a word for a value that only the base image knows.
+/// The marker, within a word, for a value that only the base image knows.
 const UNKNOWN: &str = "\0";
 
 type Values = BTreeMap<String, String>;
@@ -26,16 +26,16 @@ pub(super) struct Stage {
     arguments: Values,
     variables: Values,
     pub(super) directory: Option<PathBuf>,
-    /// Paths in the context, each with where it is copied to.
+    /// What it copies, as (path in the context, destination).
     pub(super) copies: Vec<(PathBuf, PathBuf)>,
-    /// What it begins with, copies from or mounts. In the end these are images and contexts, also those of the stages that it needs.
+    /// What it starts from, copies from or mounts. `read` resolves stages among these to the images and contexts that they need.
     pub(super) sources: BTreeSet<String>,
-    /// Those of all stages.
+    /// The bind mounts of all stages.
     pub(super) binds: Binds,
 }
 
 impl Stage {
-    /// The stage of this name, or the last. `given` are the arguments of the build.
+    /// Parses the stage named `target`, or else the last one. `given` holds the build arguments.
     pub(super) fn read(text: &str, target: Option<&str>, given: &Values) -> Option<Self> {
         let (mut global, mut stages) = (Self::default(), Vec::<Self>::new());
         let named = |stages: &[Self], name: &str| stages.iter().find(|it| it.name.eq_ignore_ascii_case(name)).cloned();
@@ -52,10 +52,10 @@ impl Stage {
                 let base = named(&stages, &from).unwrap_or_else(|| Self { sources: [from].into(), ..Self::default() });
                 stages.push(Self { name: words.nth(1).unwrap_or(UNKNOWN.to_owned()), ..base });
             } else if let Some(stage) = stages.last_mut() {
-                binds.extend(stage.bound(rest, escape).into_iter().map(|source| Bind { offset, source }));
-                stage.obey(&verb, rest, escape, [given, &global.arguments]);
+                binds.extend(stage.bind_sources(rest, escape).into_iter().map(|source| Bind { offset, source }));
+                stage.apply(&verb, rest, escape, [given, &global.arguments]);
             } else {
-                global.obey(&verb, rest, escape, [given, given]);
+                global.apply(&verb, rest, escape, [given, given]);
             }
         }
         let built = target.map_or_else(|| stages.last().cloned(), |target| named(&stages, target))?;
@@ -66,16 +66,16 @@ impl Stage {
         })
     }
 
-    /// Replaces the stages among its sources with what those need.
+    /// Returns its sources, with each stage among them replaced by the images and contexts that this stage needs.
     fn outer_sources(&self, stages: &[Self]) -> BTreeSet<String> {
-        let (mut left, mut seen, mut outer) = (Vec::from_iter(&self.sources), BTreeSet::new(), BTreeSet::new());
-        while let Some(source) = left.pop() {
+        let (mut pending, mut seen, mut outer) = (Vec::from_iter(&self.sources), BTreeSet::new(), BTreeSet::new());
+        while let Some(source) = pending.pop() {
             if !seen.insert(source) {
                 continue;
             }
             let numbered = source.parse().ok().and_then(|n: usize| stages.get(n));
             let stage = numbered.or_else(|| stages.iter().find(|it| it.name.eq_ignore_ascii_case(source)));
-            left.extend(stage.into_iter().flat_map(|stage| &stage.sources));
+            pending.extend(stage.into_iter().flat_map(|stage| &stage.sources));
             // A stage may be named after the image that it begins with.
             if stage.is_none_or(|stage| stage.sources.contains(source)) {
                 outer.insert(source.clone());
@@ -84,13 +84,13 @@ impl Stage {
         outer
     }
 
-    /// Its variables; without a value if that depends on the base image.
+    /// Returns its variables. A value that depends on the base image is `None`.
     pub(super) fn variables(&self) -> impl Iterator<Item = (&String, Option<&str>)> {
         self.variables.iter().map(|(name, value)| (name, Some(value.as_str()).filter(|it| !it.contains(UNKNOWN))))
     }
 
-    /// The [source](Bind::source) of each bind of an instruction.
-    fn bound(&self, rest: &str, escape: char) -> Vec<Option<PathBuf>> {
+    /// Returns the [source](Bind::source) of each bind mount of an instruction.
+    fn bind_sources(&self, rest: &str, escape: char) -> Vec<Option<PathBuf>> {
         let (words, mut sources) = (self.words(rest, escape, true), Vec::new());
         let options = words.iter().map_while(|word| word.strip_prefix("--"));
         for mount in options.filter_map(|option| option.strip_prefix("mount=")) {
@@ -104,7 +104,7 @@ impl Stage {
         sources
     }
 
-    fn obey(&mut self, verb: &str, rest: &str, escape: char, [given, global]: [&Values; 2]) {
+    fn apply(&mut self, verb: &str, rest: &str, escape: char, [given, global]: [&Values; 2]) {
         let words = self.words(rest, escape, true);
         for option in words.iter().map_while(|word| word.strip_prefix("--")) {
             let mut parts = option.trim_start_matches("mount=").split(',');
@@ -123,24 +123,24 @@ impl Stage {
                 self.variables.insert(name.to_owned(), self.words(value.trim(), escape, false).concat());
             }
             ("ENV", _) => self.variables.extend(words.iter().filter_map(pair)),
-            ("WORKDIR", _) => self.directory = Some(self.path(&self.words(rest, escape, false).concat())),
+            ("WORKDIR", _) => self.directory = Some(self.resolve(&self.words(rest, escape, false).concat())),
             ("COPY" | "ADD", _) if !rest.contains("--from") => {
                 let list = rest.find('[').and_then(|at| serde_json::from_str::<Vec<String>>(&rest[at..]).ok());
                 let mut paths = list.unwrap_or(words);
                 paths.retain(|word| !word.starts_with("--"));
-                let to = self.path(&paths.pop().unwrap_or_default());
+                let to = self.resolve(&paths.pop().unwrap_or_default());
                 self.copies.extend(paths.iter().map(|from| (from.trim_start_matches('/').into(), to.clone())));
             }
             _ => {}
         }
     }
 
-    fn path(&self, path: &str) -> PathBuf {
-        normal(&self.directory.as_deref().unwrap_or(Path::new("/")).join(path.replace(UNKNOWN, "…")))
+    fn resolve(&self, path: &str) -> PathBuf {
+        normalise(&self.directory.as_deref().unwrap_or(Path::new("/")).join(path.replace(UNKNOWN, "…")))
     }
 
-    /// Takes out quotation marks, and fills in variables.
-    fn words(&self, text: &str, escape: char, divides: bool) -> Vec<String> {
+    /// Removes quotation marks and expands variables. If `splits`, it also splits the text at unquoted blanks.
+    fn words(&self, text: &str, escape: char, splits: bool) -> Vec<String> {
         let (mut words, mut word, mut quote, mut letters) = (Vec::new(), String::new(), None, text.chars().peekable());
         while let Some(letter) = letters.next() {
             match (quote, letter) {
@@ -151,24 +151,24 @@ impl Stage {
                 (None, '"' | '\'') => quote = Some(letter),
                 (Some(open), _) if open == letter => quote = None,
                 (None | Some('"'), '$') if word.len() > VALUE_BYTES_MAX => word.push_str(UNKNOWN),
-                (None | Some('"'), '$') => word.push_str(&self.value(&mut letters, escape)),
-                (None, ' ' | '\t') if divides => words.push(std::mem::take(&mut word)),
+                (None | Some('"'), '$') => word.push_str(&self.expand(&mut letters, escape)),
+                (None, ' ' | '\t') if splits => words.push(std::mem::take(&mut word)),
                 _ => word.push(letter),
             }
         }
         words.into_iter().chain([word]).filter(|word| !word.is_empty()).collect()
     }
 
-    /// The value of what follows a `$`.
-    fn value(&self, letters: &mut Peekable<Chars<'_>>, escape: char) -> String {
-        let mut open = usize::from(letters.next_if_eq(&'{').is_some());
+    /// Consumes the variable reference that follows a `$`, and returns its value.
+    fn expand(&self, letters: &mut Peekable<Chars<'_>>, escape: char) -> String {
+        let mut depth = usize::from(letters.next_if_eq(&'{').is_some());
         let name: String = std::iter::from_fn(|| letters.next_if(|c| c.is_ascii_alphanumeric() || *c == '_')).collect();
         let mut rest = String::new();
-        while open > 0
+        while depth > 0
             && let Some(letter) = letters.next()
         {
-            open = open + usize::from(letter == '{') - usize::from(letter == '}');
-            rest.extend((open > 0).then_some(letter));
+            depth = depth + usize::from(letter == '{') - usize::from(letter == '}');
+            rest.extend((depth > 0).then_some(letter));
         }
         let value = self.variables.get(&name).or(self.arguments.get(&name));
         match (rest.trim_start_matches(':').split_at_checked(1), value.filter(|it| rest.is_empty() || !it.is_empty())) {
@@ -183,26 +183,26 @@ impl Stage {
     }
 }
 
-/// The instructions, each with where it begins, in one line, and without comments and here-documents.
+/// Returns each instruction as (byte offset, text on one line), without comments and here-documents.
 fn instructions(text: &str, escape: char) -> Vec<(usize, String)> {
     let mut lines =
         text.split(['\r', '\n']).map(str::trim_end).filter(|it| !it.is_empty() && !it.trim().starts_with('#'));
-    let (mut all, mut whole, mut offset) = (Vec::new(), String::new(), 0);
+    let (mut all, mut joined, mut offset) = (Vec::new(), String::new(), 0);
     while let Some(line) = lines.next() {
-        if whole.is_empty() {
+        if joined.is_empty() {
             offset = line.as_ptr().addr() - text.as_ptr().addr();
         }
-        whole.push_str(line.strip_suffix(escape).unwrap_or(line));
+        joined.push_str(line.strip_suffix(escape).unwrap_or(line));
         if line.ends_with(escape) {
             continue;
         }
-        for end in whole.split("<<").skip(1).filter_map(|rest| rest.split_whitespace().next()) {
+        for end in joined.split("<<").skip(1).filter_map(|rest| rest.split_whitespace().next()) {
             if let Some(count) = lines.clone().position(|line| line.trim() == end.trim_matches(['-', '"', '\''])) {
                 lines.nth(count);
             }
         }
-        all.push((offset, std::mem::take(&mut whole)));
+        all.push((offset, std::mem::take(&mut joined)));
     }
-    all.push((offset, whole));
+    all.push((offset, joined));
     all
 }

@@ -1,8 +1,8 @@
-//! Volumes whose `driver_opts` say what they are made of.
+//! Handles named volumes whose `driver_opts` make them a bind mount or a tmpfs.
 //!
 //! Such a volume is shared like any other. One that binds a folder begins with a copy of it; if there is nothing to copy, it begins
 //! with the image's files, as in Docker. A tmpfs is emptied at each start if only one container mounts it. Any other volume, such
-//! as one on NFS, is a usual one, with a note.
+//! as one on NFS, is treated as an ordinary volume, with a note.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +16,7 @@ use crate::{
     root::{MountSource, MountSpec, below},
 };
 
-/// What volumes are made of, by their names.
+/// What backs each such volume, by its name.
 pub(super) type Devices = BTreeMap<String, Device>;
 
 #[derive(Debug, Clone)]
@@ -30,8 +30,8 @@ pub(super) fn read(volumes: Fields, project: &mut Project) -> Result<Devices, Co
     let mut devices = Devices::new();
     for (name, field) in volumes.0 {
         let mut volume = field.fields()?;
-        if let Some(device) = device(&field.to_json(), project) {
-            volume.pass_over(&["driver", "driver_opts"]);
+        if let Some(device) = device_of(&field.to_json(), project) {
+            volume.discard(&["driver", "driver_opts"]);
             devices.insert(name.clone(), device);
         }
         volume.ignore(&["driver", "driver_opts", "external", "labels", "name"], &name, &mut project.ignored);
@@ -40,7 +40,7 @@ pub(super) fn read(volumes: Fields, project: &mut Project) -> Result<Devices, Co
     Ok(devices)
 }
 
-fn device(volume: &serde_json::Value, project: &Project) -> Option<Device> {
+fn device_of(volume: &serde_json::Value, project: &Project) -> Option<Device> {
     if !matches!(volume["driver"].as_str(), None | Some("" | "local")) {
         return None;
     }
@@ -48,22 +48,22 @@ fn device(volume: &serde_json::Value, project: &Project) -> Option<Device> {
     if !option("o").unwrap_or_default().split(',').any(|flag| matches!(flag.trim(), "bind" | "rbind")) {
         return (option("type")? == "tmpfs").then_some(Device::Memory);
     }
-    let folder = project.bound(option("device")?);
-    obstacles::kind(&folder).is_none().then_some(Device::Folder(folder))
+    let folder = project.bind_source(option("device")?);
+    obstacles::unbindable(&folder).is_none().then_some(Device::Folder(folder))
 }
 
-/// Changes the mounts of such volumes. The programs have their machines already.
+/// Rewrites the mounts of these volumes. The programs must already have their machines.
 pub(super) fn apply(services: &[Service], programs: &mut [Program], project: &mut Project) {
     for (name, device) in project.devices.clone() {
-        let mut users = Vec::new();
+        let mut mounts = Vec::new();
         for (n, service) in services.iter().enumerate() {
-            users.extend(service.mounts.iter().filter_map(|mount| Some((n, &mount.spec, subpath(mount, &name)?))));
+            mounts.extend(service.mounts.iter().filter_map(|mount| Some((n, &mount.spec, subpath(mount, &name)?))));
         }
-        match (device, &users[..]) {
+        match (device, &mounts[..]) {
             (_, []) => {}
             (Device::Folder(folder), _) => {
                 if bound_entries(&folder).is_ok_and(|entries| !entries.is_empty()) {
-                    for (n, mount, subpath) in users {
+                    for (n, mount, subpath) in mounts {
                         bind(&mut programs[n].spec, mount, below(&folder, subpath));
                     }
                 }
@@ -79,7 +79,7 @@ pub(super) fn apply(services: &[Service], programs: &mut [Program], project: &mu
     }
 }
 
-/// The part of this volume that a mount shows, if it is of that volume.
+/// Returns the path within `volume` that a mount shows, or `None` if it mounts something else.
 fn subpath<'a>(mount: &'a MountSpec, volume: &str) -> Option<&'a Path> {
     let MountSource::Volume(path) = &mount.source else { return None };
     path.strip_prefix(volume).ok()
@@ -104,13 +104,13 @@ fn replace(spec: &mut ProgramSpec, mount: &MountSpec, source: MountSource) {
 }
 
 impl ProgramSpec {
-    /// Makes usual volumes of them again, for a plan that was found without them.
+    /// Turns volumes with `driver_opts` back into ordinary ones, for a plan that was recorded without support for those options.
     pub(crate) fn ignore_drivers(&mut self) {
         for plain in std::mem::take(&mut self.plain_volumes) {
             if let Some(mount) = self.mounts.iter_mut().find(|mount| mount.target == plain.target) {
                 *mount = plain;
-            } else if let Some(place) = self.copies.iter().position(|(target, _)| *target == plain.target) {
-                self.copies.remove(place);
+            } else if let Some(index) = self.copies.iter().position(|(target, _)| *target == plain.target) {
+                self.copies.remove(index);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The entries of a map, taken one by one. What nobody has taken in the end is refused, so nothing is ignored in silence.
+//! Reads YAML maps by taking out their entries one by one. What is left in the end is refused, so nothing is silently ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ impl Field {
         Self { path: path.to_owned(), node }
     }
 
-    /// The field as JSON, with all scalars as texts.
+    /// The field as JSON, with all scalars as strings.
     pub(super) fn to_json(&self) -> serde_json::Value {
         self.node.to_json()
     }
@@ -38,21 +38,21 @@ impl Field {
         self.node.to_written()
     }
 
-    /// Its entries. A text is short for a map with this one key.
-    pub(super) fn long(&self, key: &str) -> Result<Fields, ComposeError> {
+    /// Returns its entries in Compose's long syntax. A string is short for a map with `key` as its only key.
+    pub(super) fn long_form(&self, key: &str) -> Result<Fields, ComposeError> {
         if self.is_text() { Ok(Fields(vec![(key.to_owned(), self.clone())])) } else { self.fields() }
     }
 
-    /// `rest` goes on with a sentence about it.
+    /// Builds an error at this field's line. `rest` completes a sentence whose subject is the field.
     pub(super) fn error(&self, rest: impl std::fmt::Display) -> ComposeError {
         let subject = if self.path.is_empty() { "the file".to_owned() } else { format!("`{}`", self.path) };
         self.node.place.error(format!("{subject} {rest}"))
     }
 
-    /// Takes an entry out of its map. Returns whether it was there.
+    /// Removes an entry from this map. Returns whether it was there.
     pub(super) fn remove(&mut self, key: &str) -> bool {
         let Value::Map(entries) = &mut self.node.value else { return false };
-        entries.iter().position(|(other, _)| other == key).map(|place| entries.remove(place)).is_some()
+        entries.iter().position(|(other, _)| other == key).map(|index| entries.remove(index)).is_some()
     }
 
     pub(super) fn is_null(&self) -> bool {
@@ -79,13 +79,12 @@ impl Field {
         }
     }
 
-    pub(super) fn number(&self, least: usize, most: usize) -> Result<usize, ComposeError> {
-        let number =
-            self.text().ok().and_then(|text| text.parse().ok()).filter(|number| (least..=most).contains(number));
-        number.ok_or_else(|| self.error(format!("must be a number from {least} to {most}")))
+    pub(super) fn number(&self, min: usize, max: usize) -> Result<usize, ComposeError> {
+        let number = self.text().ok().and_then(|text| text.parse().ok()).filter(|number| (min..=max).contains(number));
+        number.ok_or_else(|| self.error(format!("must be a number from {min} to {max}")))
     }
 
-    /// Its items. A text is a list of one.
+    /// Returns its items. A string counts as a list of one.
     pub(super) fn items(&self) -> Result<Vec<Self>, ComposeError> {
         match &self.node.value {
             Value::Null => Ok(Vec::new()),
@@ -97,7 +96,7 @@ impl Field {
         }
     }
 
-    /// The words of a command: a list, or a text as a shell would divide it.
+    /// Returns the words of a command: a list, or a string that is split as a shell would.
     pub(super) fn words(&self) -> Result<Vec<String>, ComposeError> {
         if self.is_text() {
             return shlex::split(self.text()?).ok_or_else(|| self.error("has a quotation mark that is not closed"));
@@ -123,10 +122,10 @@ impl Field {
 pub(super) struct Fields(pub(super) Vec<(String, Field)>);
 
 impl Fields {
-    /// Takes an entry; one without a value counts as none.
+    /// Takes an entry out. An entry without a value counts as absent.
     pub(super) fn take(&mut self, key: &str) -> Option<Field> {
-        let place = self.0.iter().position(|(other, _)| other == key)?;
-        Some(self.0.remove(place).1).filter(|field| !field.is_null())
+        let index = self.0.iter().position(|(other, _)| other == key)?;
+        Some(self.0.remove(index).1).filter(|field| !field.is_null())
     }
 
     /// Takes an entry and reads it.
@@ -147,7 +146,7 @@ impl Fields {
     }
 
     /// Takes a list of kinds of faults.
-    pub(super) fn kinds(&mut self, key: &str) -> Result<Vec<Family>, ComposeError> {
+    pub(super) fn fault_kinds(&mut self, key: &str) -> Result<Vec<Family>, ComposeError> {
         let kind = |field: &Field| {
             let found = Family::ALL.iter().copied().find(|it| field.text() == Ok(it.name()) && crate::can_meet(*it));
             found.ok_or_else(|| field.error("names a kind that programs do not meet; see `dacapo list faults`"))
@@ -159,19 +158,19 @@ impl Fields {
         Ok(self.read(key, Field::fields)?.unwrap_or_default())
     }
 
-    /// Takes these entries, which need no word.
-    pub(super) fn pass_over(&mut self, keys: &[&str]) {
+    /// Drops these entries without a note to the user.
+    pub(super) fn discard(&mut self, keys: &[&str]) {
         self.0.retain(|(key, _)| !keys.contains(&key.as_str()));
     }
 
-    /// Takes these entries, and notes that they have no effect.
-    pub(super) fn ignore(&mut self, keys: &[&str], of: &str, ignored: &mut IgnoredKeys) {
+    /// Drops these entries, and records in `ignored` that they have no effect for `owner`.
+    pub(super) fn ignore(&mut self, keys: &[&str], owner: &str, ignored: &mut IgnoredKeys) {
         for key in keys.iter().filter(|key| self.take(key).is_some()) {
-            ignored.entry((*key).to_owned()).or_default().insert(of.to_owned());
+            ignored.entry((*key).to_owned()).or_default().insert(owner.to_owned());
         }
     }
 
-    /// Refuses what is left, but for extensions.
+    /// Refuses any entry that is left, except for extensions (`x-…`).
     pub(super) fn finish(self) -> Result<(), ComposeError> {
         let left = self.0.into_iter().find(|(key, _)| !key.starts_with("x-"));
         left.map_or(Ok(()), |(_, field)| {
@@ -179,7 +178,7 @@ impl Fields {
         })
     }
 
-    /// Refuses what is left of a map of ours, which has these keys.
+    /// Refuses any entry that is left of a map under `x-dacapo`. `keys` lists the valid ones for the message.
     pub(super) fn finish_ours(self, keys: &str) -> Result<(), ComposeError> {
         self.0.first().map_or(Ok(()), |(_, field)| Err(field.error(format!("is unknown; use one of: {keys}"))))
     }

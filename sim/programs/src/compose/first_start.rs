@@ -1,8 +1,8 @@
-//! Which services have their first start once for all runs, in the preparation.
+//! Chooses the services whose first start is *prepared*: done once for all runs, in the preparation.
 //!
 //! By default those are the servers among the images. A job, such as a migration, may leave its work in the memory of another
-//! service, and may not bear a second run. So it has its first start in each run, and so has all that depends on it.
-//! The engine takes out those whose second start turns out to change data.
+//! service, and may not tolerate a second run. So its first start happens in each run, as does that of all its dependants.
+//! The engine later excludes the services whose second start turns out to change data.
 
 use std::fs;
 
@@ -13,11 +13,11 @@ use crate::{
     system::{CodeSpec, Condition, Restart},
 };
 
-/// Imports what most programs need of Python's standard library, which compiles it.
+/// Imports the parts of Python's standard library that most programs need, which compiles them.
 const IMPORTS: &str = "import argparse, asyncio, csv, dataclasses, datetime, decimal, http.cookiejar, http.cookies, http.server, \
                        importlib.metadata, json, logging.config, pathlib, secrets, tempfile, urllib.request, uuid";
 
-/// Each program comes after those that it depends on.
+/// Sets `first_start` of each program. Each program must come after those that it depends on.
 pub(super) fn choose(
     services: &[&Service],
     programs: &mut [Program],
@@ -26,12 +26,12 @@ pub(super) fn choose(
     for (n, service) in services.iter().enumerate() {
         let spec = &programs[n].spec;
         let mut needed = programs.iter().filter(|it| spec.needs.iter().any(|(name, _)| *name == it.spec.service));
-        let is_free = needed.all(|it| it.spec.first_start.is_prepared);
+        let needs_are_met = needed.all(|it| it.spec.first_start.is_prepared);
         let is_job = programs.iter().any(|it| it.spec.needs.contains(&(spec.service.clone(), Condition::Completed)));
-        let is_prepared = service.ours.starts_once.unwrap_or(is_free && !is_job && is_server(service, spec)?);
+        let is_prepared = service.ours.starts_once.unwrap_or(needs_are_met && !is_job && is_server(service, spec)?);
         programs[n].spec.first_start.is_prepared = is_prepared && !spec.is_client && !spec.is_test;
     }
-    // What is asked to start once cannot do so alone.
+    // A service with a prepared start needs its dependencies prepared too.
     for n in (0..programs.len()).rev() {
         let (earlier, later) = programs.split_at_mut(n);
         let spec = &mut later[0].spec;
@@ -57,15 +57,15 @@ pub(super) fn choose(
     Ok(())
 }
 
-/// The ports and volumes of an image say nothing of a service that runs something else in it, such as the database's client.
+/// Whether a service looks like a server. Its image's ports and volumes do not count if it runs something else, such as a client.
 fn is_server(service: &Service, spec: &ProgramSpec) -> Result<bool, ComposeError> {
     let (Some(image), mut fields) = (&spec.image, service.field.fields()?) else { return Ok(false) };
-    let is_other = !spec.needs.is_empty() && (service.command.is_some() || service.entrypoint.is_some());
-    let by_image = !(is_other || image.settings.exposed_ports.is_empty() && image.settings.volumes.is_empty());
+    let runs_other = !spec.needs.is_empty() && (service.command.is_some() || service.entrypoint.is_some());
+    let by_image = !(runs_other || image.settings.exposed_ports.is_empty() && image.settings.volumes.is_empty());
     Ok(by_image || spec.health.is_some() || fields.take("ports").or(fields.take("expose")).is_some())
 }
 
-/// Others may fail until what they need is there, and count on being started again.
+/// Whether a service looks like a database. Other services may fail until their dependencies are there, and rely on restarts.
 fn is_database(service: &Service, spec: &ProgramSpec) -> bool {
     let Some(image) = spec.image.as_ref().filter(|it| spec.needs.is_empty() && !it.settings.volumes.is_empty()) else {
         return false;
@@ -74,7 +74,7 @@ fn is_database(service: &Service, spec: &ProgramSpec) -> bool {
         || service.context.is_none() && spec.restart != Restart::Always
 }
 
-/// The image `python` comes without compiled modules, and each run would compile them anew.
+/// Returns a command that compiles Python's modules, if the image lacks their bytecode. Otherwise each run would compile them.
 fn compiler(image: &Image) -> Option<CodeSpec> {
     let has = |path: String| image.root.resolve(path.as_ref()).exists();
     let libraries = fs::read_dir(image.root.resolve("/usr/local/lib".as_ref())).ok()?.flatten();

@@ -1,4 +1,4 @@
-//! The `healthcheck` of a service, and the `HEALTHCHECK` of its image. Each key of the service counts before the image's.
+//! Reads the `healthcheck` of a service, and the `HEALTHCHECK` of its image. Each key of the service overrides the image's.
 
 use super::{
     ComposeError,
@@ -7,10 +7,10 @@ use super::{
 };
 use crate::{images::Settings, program::ProgramSpec, system::HealthTimes};
 
-/// Gives a program the check that its service states. A time that cannot be read is left out, with a note.
+/// Sets a program's health check from its service. A time that cannot be read is left out, with a note.
 pub(super) fn read(mut fields: Fields, spec: &mut ProgramSpec, notes: &mut Vec<String>) -> Result<(), ComposeError> {
     let (test, is_disabled) = (fields.take("test"), fields.read("disable", Field::flag)? == Some(true));
-    let mut stated = |key: &str, parse: fn(&str) -> Option<u64>, example: &str| {
+    let mut take_value = |key: &str, parse: fn(&str) -> Option<u64>, example: &str| {
         let field = fields.take(key)?;
         let value = field.text().ok().and_then(parse);
         if value.is_none() {
@@ -19,11 +19,11 @@ pub(super) fn read(mut fields: Fields, spec: &mut ProgramSpec, notes: &mut Vec<S
         value.filter(|value| *value > 0)
     };
     spec.health_times = HealthTimes {
-        interval_ns: stated("interval", duration_ns, "1m30s"),
-        timeout_ns: stated("timeout", duration_ns, "1m30s"),
-        start_period_ns: stated("start_period", duration_ns, "1m30s"),
-        start_interval_ns: stated("start_interval", duration_ns, "1m30s"),
-        retries: stated("retries", |text| text.parse().ok(), "3"),
+        interval_ns: take_value("interval", duration_ns, "1m30s"),
+        timeout_ns: take_value("timeout", duration_ns, "1m30s"),
+        start_period_ns: take_value("start_period", duration_ns, "1m30s"),
+        start_interval_ns: take_value("start_interval", duration_ns, "1m30s"),
+        retries: take_value("retries", |text| text.parse().ok(), "3"),
     };
     fields.finish()?;
     let Some(test) = test.filter(|_| !is_disabled) else { return Ok(()) };
@@ -46,18 +46,18 @@ pub(super) fn inherit(service: &Service, image: &Settings, spec: &mut ProgramSpe
         spec.health_in_shell = Some(image.shell.iter().cloned().chain([script.join(" ")]).collect());
     }
     let times = &mut spec.health_times;
-    for (own, of_image) in [
+    for (own, default) in [
         (&mut times.interval_ns, check.interval),
         (&mut times.timeout_ns, check.timeout),
         (&mut times.start_period_ns, check.start_period),
         (&mut times.start_interval_ns, check.start_interval),
         (&mut times.retries, check.retries),
     ] {
-        *own = own.or(of_image.filter(|value| *value > 0).map(i64::unsigned_abs));
+        *own = own.or(default.filter(|value| *value > 0).map(i64::unsigned_abs));
     }
 }
 
-/// A `test` as a list, which is the form that images have.
+/// Converts a `test` to a list, which is the form that images use.
 fn words(test: &Field) -> Result<Vec<String>, ComposeError> {
     if test.is_text() { Ok(vec!["CMD-SHELL".to_owned(), test.text()?.to_owned()]) } else { test.words() }
 }
@@ -78,11 +78,11 @@ fn duration_ns(mut text: &str) -> Option<u64> {
     if text == "0" {
         return Some(0);
     }
-    let is_of_number = |letter: char| letter.is_ascii_digit() || letter == '.';
+    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
     let mut sum_ns = 0.0;
     while !text.is_empty() {
-        let (number, rest) = text.split_at(text.find(|letter| !is_of_number(letter))?);
-        let (unit, rest) = rest.split_at(rest.find(is_of_number).unwrap_or(rest.len()));
+        let (number, rest) = text.split_at(text.find(|letter| !is_numeric(letter))?);
+        let (unit, rest) = rest.split_at(rest.find(is_numeric).unwrap_or(rest.len()));
         let unit_ns = match unit {
             "ns" => 1.0,
             "us" | "µs" => 1e3,

@@ -1,17 +1,17 @@
-//! The images for which an installed program stands in by itself.
+//! Stand-ins: installed servers that automatically replace the images `postgres`, `redis` and `valkey`.
 
 use std::{
     path::{Path, PathBuf},
     process::Command,
 };
 
-/// Where the commands of an image lie on its host's disk.
-const COMMANDS: &str = "/usr/local/lib/dacapo";
+/// The folder on a host's disk that holds the scripts which imitate an image's commands.
+const SCRIPTS: &str = "/usr/local/lib/dacapo";
 
-/// As the images call theirs, so that a command may name it.
+/// The name that the images give their entrypoint, so that a service's command may refer to it.
 const ENTRYPOINT: &str = "docker-entrypoint.sh";
 
-/// What stands in for an image.
+/// An installed server that replaces an image, with that image's settings.
 #[derive(Debug, Clone)]
 pub(super) struct StandIn {
     /// The installed server.
@@ -19,7 +19,7 @@ pub(super) struct StandIn {
     pub(super) entrypoint: Vec<String>,
     /// The command, if the service has none.
     pub(super) command: Vec<String>,
-    /// Scripts on its disk, and the folders that come first in its `PATH`.
+    /// The scripts on its disk, as (path, text). `folders` holds the folders that come first in its `PATH`.
     pub(super) scripts: Vec<(PathBuf, String)>,
     pub(super) folders: Vec<PathBuf>,
     pub(super) variables: &'static [(&'static str, &'static str)],
@@ -29,8 +29,8 @@ pub(super) struct StandIn {
     is_postgres: bool,
 }
 
-/// The name of an image without its registry, and its tag.
-fn parts(image: &str) -> (&str, &str) {
+/// Splits an image reference into its name without the registry, and its tag.
+fn name_and_tag(image: &str) -> (&str, &str) {
     let image = image.split('@').next().unwrap_or(image);
     let (name, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, ""));
     let is_registry = |first: &str| first.contains(['.', ':']) || first == "localhost";
@@ -51,15 +51,15 @@ fn replaces_md5(wanted: &str, installed: &str) -> bool {
     uses_scram(wanted) == Some(false) && uses_scram(installed) == Some(true)
 }
 
-/// The file of a command.
+/// Returns the file of a command in the first of `folders` that has it.
 pub(super) fn find(command: &str, folders: &[PathBuf]) -> Option<PathBuf> {
     folders.iter().map(|folder| folder.join(command)).find(|file| file.is_file())
 }
 
 impl StandIn {
-    /// That of an image; none if it is not known. The error names what is not installed.
+    /// Returns the stand-in for an image, or `None` if none is known. The error names the program that is not installed.
     pub(super) fn of(image: &str, path: &[PathBuf]) -> Option<Result<Self, &'static str>> {
-        Some(match parts(image) {
+        Some(match name_and_tag(image) {
             ("postgres", tag) => Self::postgres(version(tag), path).ok_or("PostgreSQL"),
             ("redis", _) => Self::redis("redis", ["redis", "valkey"], path).ok_or("redis-server"),
             ("valkey", _) => Self::redis("valkey", ["valkey", "redis"], path).ok_or("valkey-server"),
@@ -67,18 +67,18 @@ impl StandIn {
         })
     }
 
-    /// Debian has a folder for each version, outside `PATH`. That of the image is best, then one in `PATH`, then the newest.
+    /// Debian has a folder for each version, outside `PATH`. Prefers the image's version, then one in `PATH`, then the newest.
     fn postgres(wanted: &str, path: &[PathBuf]) -> Option<Self> {
-        let of_version = |major: &str| Path::new("/usr/lib/postgresql").join(major).join("bin");
-        let folders = [of_version(wanted.split('.').next()?)].into_iter().chain(path.iter().cloned());
-        let folders: Vec<PathBuf> = folders.chain((10..40).rev().map(|major| of_version(&major.to_string()))).collect();
+        let bin_folder = |major: &str| Path::new("/usr/lib/postgresql").join(major).join("bin");
+        let folders = [bin_folder(wanted.split('.').next()?)].into_iter().chain(path.iter().cloned());
+        let folders: Vec<PathBuf> = folders.chain((10..40).rev().map(|major| bin_folder(&major.to_string()))).collect();
         let folder = find("initdb", &folders)?.canonicalize().ok()?.parent()?.to_owned();
         Some(Self {
             server: folder.join("postgres"),
             entrypoint: vec![ENTRYPOINT.to_owned()],
             command: vec!["postgres".to_owned()],
-            scripts: vec![(Path::new(COMMANDS).join(ENTRYPOINT), include_str!("postgres.sh").to_owned())],
-            folders: vec![COMMANDS.into(), folder],
+            scripts: vec![(Path::new(SCRIPTS).join(ENTRYPOINT), include_str!("postgres.sh").to_owned())],
+            folders: vec![SCRIPTS.into(), folder],
             variables: &[("PGDATA", "/var/lib/postgresql/data"), ("LANG", "C.UTF-8")],
             volume: "/var/lib/postgresql/data",
             stop_signal: "INT",
@@ -86,7 +86,7 @@ impl StandIn {
         })
     }
 
-    /// `kinds` are the programs that will do, the best first.
+    /// `kinds` lists the programs that can serve, the best first.
     fn redis(name: &str, kinds: [&str; 2], path: &[PathBuf]) -> Option<Self> {
         let (kind, server) = kinds.into_iter().find_map(|kind| Some((kind, find(&format!("{kind}-server"), path)?)))?;
         let quoted = |file: &Path| shlex::try_quote(&file.to_string_lossy()).ok().map(String::from);
@@ -107,9 +107,9 @@ impl StandIn {
             entrypoint: vec![ENTRYPOINT.to_owned()],
             command: vec![format!("{name}-server")],
             scripts: scripts
-                .map(|(name, text)| (Path::new(COMMANDS).join(name), format!("#!/bin/sh\n{text}\n")))
+                .map(|(name, text)| (Path::new(SCRIPTS).join(name), format!("#!/bin/sh\n{text}\n")))
                 .collect(),
-            folders: vec![COMMANDS.into()],
+            folders: vec![SCRIPTS.into()],
             variables: &[],
             volume: "/data",
             stop_signal: "TERM",
@@ -117,24 +117,24 @@ impl StandIn {
         })
     }
 
-    /// Where it starts.
+    /// Its working directory.
     pub(super) fn directory(&self) -> &'static str {
         if self.is_postgres { "/" } else { self.volume }
     }
 
-    /// The step of preparation for a whole command: what the image does at its first start is done once for all runs.
-    pub(super) fn step(&self, words: &[String]) -> Option<Vec<String>> {
+    /// Returns the preparation step for a command, so that the image's first-start initialisation is done once for all runs.
+    pub(super) fn init_step(&self, words: &[String]) -> Option<Vec<String>> {
         let [entrypoint, first, ..] = words else { return None };
         let starts_server =
             self.is_postgres && entrypoint == ENTRYPOINT && (first == "postgres" || first.starts_with('-'));
         starts_server.then(|| vec![ENTRYPOINT.to_owned(), "only-initialize".to_owned()])
     }
 
-    /// Says so if the installed program is not what the image has.
+    /// Returns a note if the installed program or its version differs from the image's.
     pub(super) fn difference(&self, image: &str) -> Option<String> {
-        let said = String::from_utf8(Command::new(&self.server).arg("--version").output().ok()?.stdout).ok()?;
-        let installed = said.split([' ', '=']).map(version).find(|word| word.contains('.'))?;
-        let ((name, tag), program) = (parts(image), self.server.file_name()?.to_str()?);
+        let output = String::from_utf8(Command::new(&self.server).arg("--version").output().ok()?.stdout).ok()?;
+        let installed = output.split([' ', '=']).map(version).find(|word| word.contains('.'))?;
+        let ((name, tag), program) = (name_and_tag(image), self.server.file_name()?.to_str()?);
         let wanted = version(tag);
         let is_same = program.starts_with(name)
             && !wanted.is_empty()
@@ -168,9 +168,9 @@ mod tests {
             "docker.io/library/postgres:16.2-alpine@sha256:0a",
             "host:5000/library/postgres:16.2",
         ] {
-            assert_eq!((parts(image).0, version(parts(image).1)), ("postgres", "16.2"));
+            assert_eq!((name_and_tag(image).0, version(name_and_tag(image).1)), ("postgres", "16.2"));
         }
-        assert_eq!(parts("valkey/valkey"), ("valkey", ""));
+        assert_eq!(name_and_tag("valkey/valkey"), ("valkey", ""));
         assert!(
             ["bitnami/redis:7", "host:5000/shop/redis", "nats"].iter().all(|image| StandIn::of(image, &[]).is_none())
         );

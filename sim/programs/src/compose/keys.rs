@@ -1,4 +1,4 @@
-//! Keys of a service that are read by rules of their own: profiles, variables, dependencies, and those without effect.
+//! Reads the keys of a service that have rules of their own: profiles, variables, dependencies, and those without effect.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::system::Condition;
 
-/// Keys that say how a container is fenced in, tuned or watched. A simulated host has none of that.
+/// Keys that say how a container is isolated, tuned or monitored. A simulated host has none of that.
 #[rustfmt::skip]
 const IGNORED: &[&str] = &[
     "annotations", "attach", "blkio_config", "cap_add", "cap_drop", "cgroup", "cgroup_parent", "cpu_count", "cpu_percent",
@@ -21,15 +21,15 @@ const IGNORED: &[&str] = &[
     "sysctls", "tty", "ulimits", "userns_mode", "uts",
 ];
 
-/// Notes the keys without effect, and refuses all others that are left.
+/// Records the keys that have no effect, and refuses all others that are left.
 pub(super) fn finish(mut fields: Fields, service: &str, project: &mut Project) -> Result<(), ComposeError> {
-    obstacles::pass_over(&mut fields);
+    obstacles::discard_unused(&mut fields);
     fields.ignore(IGNORED, service, &mut project.ignored);
     fields.finish()
 }
 
-/// Whether it has no profiles, or one that `COMPOSE_PROFILES` names.
-pub(super) fn is_chosen(fields: &mut Fields, project: &Project) -> Result<bool, ComposeError> {
+/// Whether a service is enabled: it has no profiles, or one that `COMPOSE_PROFILES` names.
+pub(super) fn is_enabled(fields: &mut Fields, project: &Project) -> Result<bool, ComposeError> {
     let chosen = project.variables.get("COMPOSE_PROFILES").map_or("", String::as_str);
     let profiles = fields.items("profiles")?;
     let is_named =
@@ -37,7 +37,7 @@ pub(super) fn is_chosen(fields: &mut Fields, project: &Project) -> Result<bool, 
     Ok(profiles.is_empty() || profiles.iter().any(is_named))
 }
 
-/// Its `environment` over its files of variables. A name that has no value anywhere takes that of a file away.
+/// Reads a service's `environment`, which overrides its `env_file`s. A name without a value anywhere unsets that of a file.
 pub(super) fn variables(fields: &mut Fields, project: &mut Project) -> Result<BTreeMap<String, String>, ComposeError> {
     let mut own = BTreeMap::new();
     for (name, value) in fields.map("environment")?.0.into_iter().filter(|(name, _)| !name.is_empty()) {
@@ -46,12 +46,12 @@ pub(super) fn variables(fields: &mut Fields, project: &mut Project) -> Result<BT
         own.insert(name, value);
     }
     let set = || own.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-    // Its files may name its own variables too.
+    // Its `env_file`s may refer to its own variables too.
     let inner = set().chain(project.variables.values.clone()).collect();
     let outer = std::mem::replace(&mut project.variables.values, inner);
     let mut all = Vec::new();
     for file in fields.items("env_file")? {
-        let mut long = file.long("path")?;
+        let mut long = file.long_form("path")?;
         let path = project.path(&long.text("path")?.ok_or_else(|| file.error("needs a `path`"))?);
         let is_required = long.read("required", Field::flag)?.unwrap_or(true);
         let raw =
@@ -72,8 +72,8 @@ pub(super) fn variables(fields: &mut Fields, project: &mut Project) -> Result<BT
     Ok(all.into_iter().filter(|(name, _)| !own.contains_key(name)).chain(set()).collect())
 }
 
-/// What it depends on, each with whether that has to exist.
-pub(super) fn needs(fields: &mut Fields) -> Result<Vec<(String, Condition, bool, Field)>, ComposeError> {
+/// Reads a service's dependencies, as (service name, condition, whether it must exist, field for errors).
+pub(super) fn dependencies(fields: &mut Fields) -> Result<Vec<(String, Condition, bool, Field)>, ComposeError> {
     let mut needs = Vec::new();
     for link in fields.items("links")? {
         needs.push((link.text()?.split(':').next().unwrap_or_default().to_owned(), Condition::Started, true, link));
@@ -87,7 +87,7 @@ pub(super) fn needs(fields: &mut Fields) -> Result<Vec<(String, Condition, bool,
             _ => Err(condition.error("must be service_started, service_healthy or service_completed_successfully")),
         })?;
         let is_required = long.read("required", Field::flag)?.unwrap_or(true);
-        // It concerns only restarts by Compose's own commands.
+        // `restart` concerns only restarts by Compose's own commands.
         long.take("restart");
         long.finish()?;
         needs.push((name, condition.unwrap_or(Condition::Started), is_required, field));

@@ -1,16 +1,16 @@
-//! Compose reads some files that YAML 1.2 forbids. White space that changes no value and no line's number makes them valid.
+//! Repairs files that Compose reads although YAML 1.2 forbids them. The repairs change no value and no line number.
 
 use std::borrow::Cow;
 
 use saphyr_parser::{Parser, ScanError};
 
-/// A file is parsed again after each repair, up to so many bytes in all.
+/// A file is parsed again after each repair, up to this many bytes in total.
 const PARSED_BYTES_MAX: usize = 32 << 20;
 
-/// Deeper than any key of a real file.
+/// The indentation that a repair adds. It is deeper than any key of a real file.
 const INDENT: usize = 32;
 
-/// The text without the faults that Compose overlooks. Its lines end with line feeds alone.
+/// Returns the text without the errors that Compose tolerates. Its lines must end with line feeds alone.
 pub(super) fn repaired(text: &str) -> Cow<'_, str> {
     let (mut text, mut parsed, mut last) = (Cow::Borrowed(text), 0, None);
     while parsed < PARSED_BYTES_MAX
@@ -24,13 +24,14 @@ pub(super) fn repaired(text: &str) -> Cow<'_, str> {
     text
 }
 
-/// The parser has no kinds of errors, so their words tell them apart.
+/// Repairs one error. The parser has no error kinds, so errors are told apart by their messages.
 fn repair(text: &str, error: &ScanError) -> Option<String> {
+    // `line` is the byte offset of the error's line, and `at` that of the error itself.
     let line: usize = text.split_inclusive('\n').take(error.marker().line().checked_sub(1)?).map(str::len).sum();
     let at = line + text[line..].char_indices().nth(error.marker().col())?.0;
     let ((before, rest), indent) = (text.split_at(at), " ".repeat(INDENT));
     let in_quotes = |change: &dyn Fn(&str) -> String| {
-        let (quoted, after) = rest.split_at(quoted_length(rest)?);
+        let (quoted, after) = rest.split_at(closing_quote(rest)?);
         Some([before, &change(quoted), after].concat())
     };
     let indented = || (!text[line..].starts_with(&indent)).then(|| [&text[..line], &indent, &text[line..]].concat());
@@ -58,8 +59,8 @@ fn is_in_brackets(before: &str) -> bool {
     before.matches(['[', '{']).count() > before.matches([']', '}']).count()
 }
 
-/// The bytes up to the quotation mark that closes the one with which a text begins.
-fn quoted_length(text: &str) -> Option<usize> {
+/// For a text that begins with a quotation mark, returns the byte offset of the closing one.
+fn closing_quote(text: &str) -> Option<usize> {
     let mut letters = text.char_indices().peekable();
     let (_, quote) = letters.next().filter(|(_, first)| matches!(first, '"' | '\''))?;
     while let Some((at, letter)) = letters.next() {

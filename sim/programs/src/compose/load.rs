@@ -1,4 +1,4 @@
-//! Files as one tree, as `docker compose config` shows it: with variables, `include` and `extends` resolved.
+//! Loads compose files into one tree, as `docker compose config` shows it: with variables, `include` and `extends` resolved.
 
 use std::{
     collections::BTreeSet,
@@ -15,19 +15,19 @@ use super::{
 
 const NAME: &str = "COMPOSE_PROJECT_NAME";
 
-/// Of files that include files, and of services that extend services.
+/// The deepest nesting of `include`, and of `extends`.
 const DEPTH_MAX: usize = 32;
 
-/// Reads files, each of which is laid over those before it. All paths in the result begin at the project's folder.
-pub(super) fn whole(files: &[PathBuf], project: &mut Project) -> Result<Node, ComposeError> {
+/// Reads files, each of which overrides those before it. Relative paths in the result start at the project's folder.
+pub(super) fn load_all(files: &[PathBuf], project: &mut Project) -> Result<Node, ComposeError> {
     let mut loader = Loader { project, including: Vec::new(), included: BTreeSet::new() };
     let documents = loader.documents(files)?;
-    loader.name(&documents)?;
+    loader.set_name(&documents)?;
     let empty = || ComposeError(format!("{} is empty; it needs `services`", files[0].display()));
-    let mut whole = loader.merged(documents, Path::new(""))?.ok_or_else(empty)?;
-    // Compose knows no service without an image. Such a one gets its values as they are written.
+    let mut tree = loader.merge_documents(documents, Path::new(""))?.ok_or_else(empty)?;
+    // Compose accepts no service without an image, so such a service gets its values as they are written.
     for (name, service) in
-        merge::all_services(&mut whole).filter(|(_, it)| it.get("image").or(it.get("build")).is_some())
+        merge::all_services(&mut tree).filter(|(_, it)| it.get("image").or(it.get("build")).is_some())
     {
         let surprises = &mut project.variables.surprises;
         let mut typed = type_values(service.get_mut("environment"));
@@ -38,15 +38,15 @@ pub(super) fn whole(files: &[PathBuf], project: &mut Project) -> Result<Node, Co
                 typed.join(", ")
             ));
         }
-        divide_commands(name, service, surprises);
+        split_commands(name, service, surprises);
     }
-    Ok(whole)
+    Ok(tree)
 }
 
-/// A `folder` in its functions is where the relative paths of a file begin, as seen from the project's folder.
+/// In its methods, `folder` is where the relative paths of a file start, relative to the project's folder.
 struct Loader<'a> {
     project: &'a mut Project,
-    /// The entries of `include` that are being read, and those that were: each as its files and its folder.
+    /// The entries of `include` that are being read. `included` has those seen so far. Each is identified by its files.
     including: Vec<Vec<PathBuf>>,
     included: BTreeSet<Vec<PathBuf>>,
 }
@@ -56,13 +56,13 @@ impl Loader<'_> {
         let (mut all, here) = (Vec::new(), std::env::current_dir().unwrap_or_default());
         for file in files {
             let shown = file.strip_prefix(&here).unwrap_or(file).to_string_lossy();
-            all.extend(yaml::read(&shown, &self.project.text(file)?)?);
+            all.extend(yaml::read(&shown, &self.project.read_text(file)?)?);
         }
         Ok(all)
     }
 
-    /// The project's name is that of the variable, of the last file that has one, or of its folder.
-    fn name(&mut self, documents: &[Node]) -> Result<(), ComposeError> {
+    /// Sets the project's name: from `COMPOSE_PROJECT_NAME`, or else the last file that has one, or else the folder.
+    fn set_name(&mut self, documents: &[Node]) -> Result<(), ComposeError> {
         let Project { variables, name, .. } = &mut *self.project;
         let mut own = documents.iter().rev().find_map(|document| document.get("name")).cloned();
         own.iter_mut().try_for_each(|own| variables.fill(own))?;
@@ -75,30 +75,30 @@ impl Loader<'_> {
         Ok(())
     }
 
-    fn merged(&mut self, documents: Vec<Node>, folder: &Path) -> Result<Option<Node>, ComposeError> {
-        let mut whole = None::<Node>;
+    fn merge_documents(&mut self, documents: Vec<Node>, folder: &Path) -> Result<Option<Node>, ComposeError> {
+        let mut tree = None::<Node>;
         for mut document in documents {
-            let whole = whole.get_or_insert_with(|| document.with(Value::Map(Vec::new())));
+            let tree = tree.get_or_insert_with(|| document.with(Value::Map(Vec::new())));
             self.normalize(&mut document, folder)?;
             let entries = document.remove("include").map(|node| Field::at("include", node).items()).transpose()?;
-            // Of two files that define the same, the first counts.
+            // If two included files define the same thing, the first wins.
             for entry in entries.iter().flatten().rev() {
                 if let Some(included) = self.include(entry, folder)? {
-                    merge(whole, included, "");
+                    merge(tree, included, "");
                 }
             }
             let before = document.clone();
             for (name, service) in merge::all_services(&mut document) {
-                *service = self.extended(name, service.clone(), &[&before, whole], folder, 0)?;
+                *service = self.extended(name, service.clone(), &[&before, tree], folder, 0)?;
             }
-            merge(whole, document, "");
+            merge(tree, document, "");
         }
-        Ok(whole)
+        Ok(tree)
     }
 
     fn normalize(&mut self, document: &mut Node, folder: &Path) -> Result<(), ComposeError> {
         self.project.variables.fill(document)?;
-        merge::lengthen(document);
+        merge::expand_short_forms(document);
         if !folder.as_os_str().is_empty() {
             rebase(document, folder);
         }
@@ -108,8 +108,8 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// The file that a field names.
-    fn file(&self, field: &Field, folder: &Path) -> Result<PathBuf, ComposeError> {
+    /// Resolves the file that a field names, which must be local and must exist.
+    fn resolve_file(&self, field: &Field, folder: &Path) -> Result<PathBuf, ComposeError> {
         if is_remote(field.text()?) {
             return Err(field.error("names a remote file, and none is fetched; save it, and name the copy"));
         }
@@ -125,40 +125,40 @@ impl Loader<'_> {
         folder.strip_prefix(&self.project.folder).unwrap_or(folder).to_owned()
     }
 
-    /// Reads an entry of `include` as a project of its own; none if it was read before.
+    /// Reads an entry of `include` as a project of its own. Returns `None` if it was read before.
     fn include(&mut self, entry: &Field, folder: &Path) -> Result<Option<Node>, ComposeError> {
-        let mut long = entry.long("path")?;
+        let mut long = entry.long_form("path")?;
         let files = |long: &mut Fields, key| -> Result<Vec<PathBuf>, ComposeError> {
-            long.items(key)?.iter().map(|field| self.file(field, folder)).collect()
+            long.items(key)?.iter().map(|field| self.resolve_file(field, folder)).collect()
         };
         let (paths, mut defaults) = (files(&mut long, "path")?, files(&mut long, "env_file")?);
         let first = paths.first().ok_or_else(|| entry.error("needs a `path`"))?;
         let own = long.text("project_directory")?.map_or_else(|| self.folder_of(first), |it| below(folder, &it).into());
         long.finish()?;
-        let usual = self.project.path(&below(&own, ".env"));
-        let identity = [&paths[..], &defaults, std::slice::from_ref(&usual)].concat();
+        let dot_env = self.project.path(&below(&own, ".env"));
+        let identity = [&paths[..], &defaults, std::slice::from_ref(&dot_env)].concat();
         if self.including.contains(&identity) || self.including.len() == DEPTH_MAX {
             return Err(entry.error(format!("leads in a circle back to {}; take one out", first.display())));
         }
         if !self.included.insert(identity.clone()) {
             return Ok(None);
         }
-        defaults.extend((defaults.is_empty() && usual.is_file()).then_some(usual));
+        defaults.extend((defaults.is_empty() && dot_env.is_file()).then_some(dot_env));
         let outer = self.project.variables.values.clone();
         self.project.add_defaults(&defaults)?;
         self.including.push(identity);
         let documents = self.documents(&paths)?;
-        let mut whole = self.merged(documents, &own)?;
-        for (_, service) in whole.iter_mut().flat_map(services) {
-            self.settle(service, &own);
+        let mut tree = self.merge_documents(documents, &own)?;
+        for (_, service) in tree.iter_mut().flat_map(services) {
+            self.fill_defaults(service, &own);
         }
         self.including.pop();
         self.project.variables.values = outer;
-        Ok(whole)
+        Ok(tree)
     }
 
-    /// Fills in what an included service leaves to its own project.
-    fn settle(&self, service: &mut Node, folder: &Path) {
+    /// Fills in what an included service takes from its own project: variables without a value, and the build context.
+    fn fill_defaults(&self, service: &mut Node, folder: &Path) {
         let pass_on = |map: Option<&mut Node>| {
             for (name, node) in map.into_iter().flat_map(Node::entries_mut) {
                 if matches!(node.value, Value::Null) {
@@ -175,7 +175,7 @@ impl Loader<'_> {
         }
     }
 
-    /// A service laid over the one that it extends. Without a `file`, that is in the first of these trees that has it.
+    /// Merges a service over the one that it extends. Without a `file`, the base is in the first of `trees` that has it.
     fn extended(
         &mut self,
         name: &str,
@@ -190,9 +190,9 @@ impl Loader<'_> {
         if depth == DEPTH_MAX {
             return Err(field.error("leads in a circle; take one `extends` out"));
         }
-        let mut long = field.long("service")?;
+        let mut long = field.long_form("service")?;
         let wanted = long.text("service")?.ok_or_else(|| field.error("needs a `service`"))?;
-        let file = long.read("file", |file| self.file(file, folder))?;
+        let file = long.read("file", |file| self.resolve_file(file, folder))?;
         long.finish()?;
         let folder = file.as_ref().map_or_else(|| folder.to_owned(), |file| self.folder_of(file));
         let mut documents = self.documents(file.as_slice())?;
@@ -203,13 +203,13 @@ impl Loader<'_> {
             return Err(field.error(format!("names `{wanted}`, which is no service of {file}; correct the name")));
         };
         let base = self.extended(&wanted, base.clone(), &trees, &folder, depth + 1)?;
-        let mut whole = service.with(base.value);
-        merge(&mut whole, Node { merging: Merging::Usual, ..service.clone() }, "");
+        let mut merged = service.with(base.value);
+        merge(&mut merged, Node { merging: Merging::Usual, ..service.clone() }, "");
         // Its `!reset` and `!override` also hold against earlier files.
         for (key, node) in service.entries_mut().filter(|(_, node)| node.merging != Merging::Usual) {
-            whole.insert(key, node.clone());
+            merged.insert(key, node.clone());
         }
-        Ok(whole)
+        Ok(merged)
     }
 }
 
@@ -217,7 +217,7 @@ fn services(document: &mut Node) -> impl Iterator<Item = &mut (String, Node)> {
     document.get_mut("services").into_iter().flat_map(Node::entries_mut)
 }
 
-/// Returns the names of the values that have changed.
+/// Rewrites unquoted values as Compose types them, such as `True` to `true`. Returns the names of those that changed.
 fn type_values(map: Option<&mut Node>) -> Vec<String> {
     let mut changed = Vec::new();
     for (name, node) in map.into_iter().flat_map(Node::entries_mut).filter(|(_, node)| node.has_type) {
@@ -229,9 +229,9 @@ fn type_values(map: Option<&mut Node>) -> Vec<String> {
     changed
 }
 
-fn divide_commands(name: &str, service: &mut Node, surprises: &mut BTreeSet<String>) {
+fn split_commands(name: &str, service: &mut Node, surprises: &mut BTreeSet<String>) {
     for (key, node) in service.entries_mut().filter(|(key, _)| key == "command" || key == "entrypoint") {
-        let Some((words, rest)) = node.text().and_then(scalars::words) else { continue };
+        let Some((words, rest)) = node.text().and_then(scalars::split_words) else { continue };
         if let Some(operator) = rest.chars().next() {
             surprises.insert(format!(
                 "the {key} of {name} ends before `{operator}`, since no shell reads it; a list keeps all words"
@@ -249,7 +249,7 @@ fn is_remote(path: &str) -> bool {
     path.contains("://") || path.starts_with("git@")
 }
 
-/// A path of a file in this folder, as a file in the project's folder would write it.
+/// Rewrites a path from a file in `folder`, so that it is relative to the project's folder.
 fn below(folder: &Path, path: &str) -> String {
     if path.starts_with('~') || is_remote(path) {
         return path.to_owned();
@@ -257,7 +257,7 @@ fn below(folder: &Path, path: &str) -> String {
     Path::new(".").join(folder).join(path.strip_prefix("./").unwrap_or(path)).to_string_lossy().into_owned()
 }
 
-/// Does that to all paths of a file.
+/// Rewrites all paths in a document with `below`.
 fn rebase(document: &mut Node, folder: &Path) {
     let change = |node: Option<&mut Node>| {
         if let Some(Node { value: Value::Text(path), .. }) = node {

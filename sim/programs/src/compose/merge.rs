@@ -1,9 +1,9 @@
-//! Several files as one, by the rules of Compose: maps are merged, lists are joined, and the rest is replaced.
+//! Merges compose files by the rules of Compose: maps are merged, lists are joined, and everything else is replaced.
 
 use super::yaml::{Merging, Node, Value};
 
-/// Lists that are one value, and so are replaced.
-const WHOLE: [&str; 4] = ["command", "entrypoint", "test", "faults"];
+/// The keys whose lists count as one value, and so are replaced rather than joined.
+const REPLACED: [&str; 4] = ["command", "entrypoint", "test", "faults"];
 
 /// The services and the clients of a file.
 pub(super) fn all_services(file: &mut Node) -> impl Iterator<Item = &mut (String, Node)> {
@@ -15,8 +15,8 @@ pub(super) fn all_services(file: &mut Node) -> impl Iterator<Item = &mut (String
     maps.flat_map(Node::entries_mut)
 }
 
-/// Brings the short forms in a file into their long ones, so that both can be merged.
-pub(super) fn lengthen(file: &mut Node) {
+/// Expands the short syntax in a file into the long syntax, so that both can be merged.
+pub(super) fn expand_short_forms(file: &mut Node) {
     let clients = file.get_mut("x-dacapo").and_then(|ours| ours.get_mut("clients"));
     for (_, client) in clients.into_iter().flat_map(Node::entries_mut) {
         if matches!(client.value, Value::Text(_) | Value::List(_)) {
@@ -25,20 +25,20 @@ pub(super) fn lengthen(file: &mut Node) {
     }
     for (key, node) in all_services(file).flat_map(|(_, service)| service.entries_mut()) {
         match (key.as_str(), &node.value) {
-            ("environment" | "depends_on" | "networks", _) => make_map(node),
+            ("environment" | "depends_on" | "networks", _) => list_to_map(node),
             ("env_file" | "tmpfs", Value::Text(_)) => node.value = Value::List(vec![node.clone()]),
             ("build", Value::Text(_)) => node.value = Value::Map(vec![("context".to_owned(), node.clone())]),
             ("build", _) => {
                 let lists = node.entries_mut().filter(|(key, _)| key == "args" || key == "additional_contexts");
-                lists.for_each(|(_, list)| make_map(list));
+                lists.for_each(|(_, list)| list_to_map(list));
             }
             _ => {}
         }
     }
 }
 
-/// Makes a map of a list of `NAME=VALUE`. What is no text stays, and is refused when it is read.
-fn make_map(node: &mut Node) {
+/// Turns a list of `NAME=VALUE` into a map. A list with other items stays, and is refused when it is read.
+fn list_to_map(node: &mut Node) {
     let entry = |item: &Node| {
         Some(match item.text()?.split_once('=') {
             Some((name, value)) => (name.to_owned(), item.with(Value::Text(value.to_owned()))),
@@ -52,14 +52,14 @@ fn make_map(node: &mut Node) {
     }
 }
 
-/// Lays a later node over an earlier one.
+/// Merges `later` into `earlier`. `key` is the key under which both stand.
 pub(super) fn merge(earlier: &mut Node, later: Node, key: &str) {
     match (&mut earlier.value, later.value, later.merging) {
         (Value::Map(entries), Value::Map(more), Merging::Usual) => {
             for (key, node) in more {
                 match entries.iter().position(|(other, _)| *other == key) {
-                    place if node.merging == Merging::Removes => drop(place.map(|place| entries.remove(place))),
-                    Some(place) => merge(&mut entries[place].1, node, &key),
+                    index if node.merging == Merging::Removes => drop(index.map(|index| entries.remove(index))),
+                    Some(index) => merge(&mut entries[index].1, node, &key),
                     None => {
                         let mut new = node.with(if matches!(node.value, Value::Map(_)) {
                             Value::Map(Vec::new())
@@ -72,7 +72,7 @@ pub(super) fn merge(earlier: &mut Node, later: Node, key: &str) {
                 }
             }
         }
-        (Value::List(items), Value::List(more), Merging::Usual) if !WHOLE.contains(&key) => items.extend(more),
+        (Value::List(items), Value::List(more), Merging::Usual) if !REPLACED.contains(&key) => items.extend(more),
         (Value::Map(_), Value::Null, Merging::Usual) => {}
         (Value::List(_), Value::Null, Merging::Usual) if key == "env_file" => {}
         (_, value, _) => {

@@ -1,24 +1,24 @@
-//! Compose files as programs.
+//! Reads compose files, and turns their services into programs.
 //!
 //! | module | content |
 //! |---|---|
 //! | `yaml`, `lenient`, `scalars` | a file as a tree with lines; where Compose departs from YAML 1.2 |
 //! | `variables` | `${…}`, and files such as `.env` |
 //! | `load`, `merge` | several files as one, with `include` and `extends` |
-//! | `obstacles` | what no simulation has |
-//! | `fields` | the entries of a map, each taken, ignored or refused |
-//! | `service`, `mounts` | what is said of a service, and of its volumes |
+//! | `obstacles` | features that cannot be simulated |
+//! | `fields` | the entries of a map, each of which is read, ignored or refused |
+//! | `service`, `mounts` | the settings of a service, and of its volumes |
 //! | `health` | its health check |
 //! | `drivers` | volumes that are binds or in memory |
 //! | `keys`, `names`, `networks` | its variables and dependencies; its names; its network |
 //! | `dockerfile`, `image_settings` | what its Dockerfile says, and what an installed command takes of that |
 //! | `test` | a test to record, and published ports |
 //! | `accept` | accepted findings |
-//! | `options`, `choice` | what is asked of images; whether a service runs its image |
+//! | `options`, `choice` | the options for images; whether a service runs its image |
 //! | `build`, `container`, `first_start` | which image that is; the service in it; what is prepared of it |
 //! | `runtime` | the terminal, the init and the limits of a container |
 //! | `installed` | a service as an installed program |
-//! | `images` | what stands in for `postgres`, `redis` and `valkey` |
+//! | `images` | the installed servers that replace the images of `postgres`, `redis` and `valkey` |
 
 mod accept;
 mod build;
@@ -75,24 +75,24 @@ use crate::{
     bound,
     checkers::Checker,
     program::Program,
-    root::{follow_links, normal},
+    root::{follow_links, normalise},
     system::Condition,
     trials::Test,
     warning::Warning,
 };
 
-/// Where commands are looked for after the user's `PATH`.
-const SEARCHED: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+/// The folders that are searched for commands after the user's `PATH`.
+const SYS_PATH: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
-/// Names files that take the place of `.env`.
+/// The variable that names files to read instead of `.env`.
 const ENV_FILES: &str = "COMPOSE_ENV_FILES";
 
-/// A note names so many paths.
+/// A note lists at most this many paths.
 const PATHS_SHOWN_MAX: usize = 5;
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// With their services and aliases, and a hundred customers, a process can know no more names.
+/// The limit on hosts. With their services and aliases, and a hundred customers, they fill a process's table of names.
 const HOSTS_MAX: usize = 64;
 
 /// Why a compose file cannot be simulated: its name and line, what is wrong there, and what to do.
@@ -135,13 +135,13 @@ pub struct Compose {
 }
 
 impl Compose {
-    /// Reads files, each of which is laid over those before it. Variables come from this process, and from `.env` beside
+    /// Reads files, each of which overrides those before it. Variables come from this process, and from `.env` beside
     /// the first file. The images that services need are built, pulled and unpacked.
     pub fn read(files: impl IntoIterator<Item = impl AsRef<Path>>) -> Result<Self, ComposeError> {
         Self::read_with(files, &[])
     }
 
-    /// Reads compose files with further variables, which count before all others.
+    /// Reads compose files with further variables, which take precedence over all others.
     pub fn read_with(
         files: impl IntoIterator<Item = impl AsRef<Path>>,
         variables: &[(&str, &str)],
@@ -158,38 +158,38 @@ impl Compose {
     ) -> Result<Self, ComposeError> {
         let files: Vec<PathBuf> = files.into_iter().map(|file| file.as_ref().to_owned()).collect();
         let first = files.first().ok_or_else(|| ComposeError("there is no compose file; name one".to_owned()))?;
-        let mut project = Project::beside(first, variables, options)?;
-        let whole = Field::top(load::whole(&files, &mut project)?);
-        let mut top = whole.fields()?;
-        project.defined = mounts::defined(&mut top)?;
+        let mut project = Project::for_file(first, variables, options)?;
+        let document = Field::top(load::load_all(&files, &mut project)?);
+        let mut top = document.fields()?;
+        project.defined = mounts::take_definitions(&mut top)?;
         let mut ours = top.map("x-dacapo")?;
         let (mut services, clients) = (top.map("services")?, ours.map("clients")?);
         if services.0.is_empty() {
-            return Err(whole.error("has no `services`; is it a compose file?"));
+            return Err(document.error("has no `services`; is it a compose file?"));
         }
         project.devices = drivers::read(top.map("volumes")?, &mut project)?;
-        // The networks of services are told with those.
-        top.pass_over(&["version", "name", "networks", "models"]);
+        // Ignored settings of networks are reported with the services that use them.
+        top.discard(&["version", "name", "networks", "models"]);
         top.finish()?;
         obstacles::check(&services, &files, &mut project)?;
         let mut test = ours.read("test", |field| test::read(field, &project.folder))?.unwrap_or_default();
         if let Some(command) = &options.test {
             test = Test::new(command).with_lists_of(&test);
         }
-        // A saved plan has the requests of its test.
+        // A saved plan already has the requests of its test, so the test's service is not needed.
         let tester = test::service(&test, &mut services, &mut project)?.filter(|_| options.pins.is_none());
-        let services = project.services(&services, &clients)?;
+        let services = project.read_services(&services, &clients)?;
         let all: Vec<&Service> = services.iter().chain(&tester).collect();
         let (mut programs, choice_report) =
-            choice::programs(&all, &whole.fields()?.map("services")?, &mut ours, options, &mut project)?;
-        let mut own = programs.split_off(services.len());
-        sharing::join(tester.as_slice(), &mut own, &mut project)?;
-        let test = test.run_by(own.pop());
+            choice::programs(&all, &document.fields()?.map("services")?, &mut ours, options, &mut project)?;
+        let mut tester_program = programs.split_off(services.len());
+        sharing::join(tester.as_slice(), &mut tester_program, &mut project)?;
+        let test = test.run_by(tester_program.pop());
         check_health(&services, &programs)?;
 
-        let mut compose = Self::of(programs, test, ours)?;
+        let mut compose = Self::build(programs, test, ours)?;
         (compose.choice_report, compose.origin) = (choice_report, Origin::of(&files, variables, options));
-        compose.has_own_keys = has_own_keys(&whole);
+        compose.has_own_keys = has_own_keys(&document);
         sharing::join(&services, &mut compose.programs, &mut project)?;
         names::make_unique(&mut compose.programs, &mut project);
         (compose.links, compose.name) = (project.links.take(), project.name.clone());
@@ -200,7 +200,8 @@ impl Compose {
         Ok(compose)
     }
 
-    fn of(mut programs: Vec<Program>, test: Test, mut ours: Fields) -> Result<Self, ComposeError> {
+    /// Builds it from its programs, its test, and `ours`: the remaining keys of the file's `x-dacapo`.
+    fn build(mut programs: Vec<Program>, test: Test, mut ours: Fields) -> Result<Self, ComposeError> {
         let checker =
             |field: &Field| field.text()?.parse().map_err(|why| field.error(format!("cannot be used: {why}")));
         let lasting = |field: &Field| {
@@ -213,8 +214,8 @@ impl Compose {
             checks.iter().filter(|it| warning(it).is_none()).map(checker).collect::<Result<Vec<Checker>, _>>()?;
         checkers.sort_unstable();
         checkers.dedup();
-        let faults = ours.kinds("faults")?;
-        let (without, recover_within) = (ours.kinds("without")?, ours.read("recover_within", lasting)?);
+        let faults = ours.fault_kinds("faults")?;
+        let (without, recover_within) = (ours.fault_kinds("without")?, ours.read("recover_within", lasting)?);
         for program in &mut programs {
             program.spec.without.extend(&without);
         }
@@ -277,7 +278,7 @@ impl Compose {
         &self.checkers
     }
 
-    /// Its `faults`; none stands for the default ones.
+    /// Its `faults`. An empty list stands for the default ones.
     #[doc(hidden)]
     pub fn faults(&self) -> &[Family] {
         &self.faults
@@ -307,7 +308,7 @@ impl Compose {
         self.lasting
     }
 
-    /// Those of its notes that are about values which services get otherwise than they are written.
+    /// Those of its notes that are about values which services get in another form than they are written.
     #[doc(hidden)]
     pub fn notes_on_values(&self) -> Vec<String> {
         self.notes_on_values.clone()
@@ -325,13 +326,13 @@ impl Compose {
         self.operations
     }
 
-    /// The files and folders that it was read from, or names.
+    /// The files and folders that it was read from, or that it names.
     #[doc(hidden)]
     pub fn files(&self) -> &[PathBuf] {
         &self.files
     }
 
-    /// The symbolic links through which it names what it binds.
+    /// The symbolic links on the paths of its bind mounts.
     #[doc(hidden)]
     pub fn links(&self) -> &BTreeSet<PathBuf> {
         &self.links
@@ -349,7 +350,7 @@ impl Compose {
         &self.contexts
     }
 
-    /// The installed servers that stand in for its images.
+    /// The installed servers that run instead of its images.
     #[doc(hidden)]
     pub fn servers(&self) -> Vec<PathBuf> {
         self.stand_ins.values().map(|it| it.server.clone()).collect()
@@ -380,27 +381,27 @@ impl Compose {
     }
 }
 
-fn has_own_keys(whole: &Field) -> bool {
-    let top = whole.to_json();
+fn has_own_keys(document: &Field) -> bool {
+    let top = document.to_json();
     let services = top["services"].as_object().into_iter().flat_map(serde_json::Map::values);
     services.chain([&top]).any(|keys| keys.get("x-dacapo").is_some())
 }
 
-/// What all services of a file have in common, and what is found out while they are read.
+/// The context that all services of a file share, and what is collected while they are read.
 #[derive(Default)]
 struct Project {
-    /// That of the first file; relative paths begin there.
+    /// The folder of the first file. Relative paths start there.
     folder: PathBuf,
-    /// What Compose calls it.
+    /// The project's name, as Compose derives it.
     name: String,
     variables: Variables,
-    /// Where commands are looked for.
+    /// The folders that are searched for commands.
     search: Vec<PathBuf>,
     defined: mounts::FileDefinitions,
     devices: drivers::Devices,
-    /// The names that binds leave out.
+    /// The names of the folders that bind mounts leave out.
     uncopied: Vec<String>,
-    /// The symbolic links that lead to binds.
+    /// The symbolic links on the paths of bind mounts.
     links: RefCell<BTreeSet<PathBuf>>,
     ignored: IgnoredKeys,
     notes: Vec<String>,
@@ -409,21 +410,22 @@ struct Project {
 }
 
 impl Project {
-    fn beside(file: &Path, given: &[(&str, &str)], options: &ComposeOptions) -> Result<Self, ComposeError> {
-        let own = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    fn for_file(file: &Path, given: &[(&str, &str)], options: &ComposeOptions) -> Result<Self, ComposeError> {
+        let env = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let values: BTreeMap<_, _> =
-            own.chain(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))).collect();
-        let mut search: Vec<PathBuf> = values.get("PATH").into_iter().flat_map(std::env::split_paths).collect();
-        search.retain(|folder| folder.is_absolute());
-        search.extend(SEARCHED.map(PathBuf::from).into_iter().filter(|it| !search.contains(it)).collect::<Vec<_>>());
+            env.chain(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))).collect();
+        let mut search_path: Vec<PathBuf> = values.get("PATH").into_iter().flat_map(std::env::split_paths).collect();
+        search_path.retain(|folder| folder.is_absolute());
+        search_path
+            .extend(SYS_PATH.map(PathBuf::from).into_iter().filter(|it| !search_path.contains(it)).collect::<Vec<_>>());
         let folder =
             std::path::absolute(file).ok().and_then(|file| file.parent()?.canonicalize().ok()).unwrap_or_default();
-        let of_folder = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let folder_name = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let mut project = Self {
-            name: options.default_name.as_deref().unwrap_or(of_folder).to_owned(),
+            name: options.default_name.as_deref().unwrap_or(folder_name).to_owned(),
             folder,
             variables: Variables { values, ..Variables::default() },
-            search,
+            search: search_path,
             uncopied: mounts::UNCOPIED.map(str::to_owned).into_iter().chain(options.uncopied.clone()).collect(),
             ..Self::default()
         };
@@ -431,7 +433,7 @@ impl Project {
         Ok(project)
     }
 
-    /// The files of variables: those that are given, those that a variable names, or `.env`.
+    /// Returns the files of variables: those that are given, or else those that `COMPOSE_ENV_FILES` names, or else `.env`.
     fn env_files(&self, given: &[PathBuf]) -> Result<Vec<PathBuf>, ComposeError> {
         // A pipe would be empty for each reader but the first.
         if let Some(file) = given.iter().find(|file| !file.is_file() && *file != Path::new("/dev/null")) {
@@ -448,15 +450,15 @@ impl Project {
         })
     }
 
-    /// The whole path of one that a file names.
+    /// Makes a path from a compose file absolute, and expands `~`.
     fn path(&self, path: &str) -> PathBuf {
         let home = path.strip_prefix('~').zip(self.variables.values.get("HOME"));
         let whole = home.map_or_else(|| self.folder.join(path), |(rest, home)| format!("{home}{rest}").into());
-        normal(&whole)
+        normalise(&whole)
     }
 
-    /// Where a path that is bound leads to.
-    fn bound(&self, path: &str) -> PathBuf {
+    /// Resolves the source of a bind mount, and records the project's symbolic links on the way.
+    fn bind_source(&self, path: &str) -> PathBuf {
         let whole = self.path(path);
         follow_links(&whole, |link| {
             let target = link.read_link().ok()?;
@@ -466,7 +468,7 @@ impl Project {
         whole.canonicalize().unwrap_or(whole)
     }
 
-    fn text(&mut self, file: &Path) -> Result<String, ComposeError> {
+    fn read_text(&mut self, file: &Path) -> Result<String, ComposeError> {
         let read = || {
             let mut bytes = Vec::new();
             if File::open(file)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
@@ -478,12 +480,12 @@ impl Project {
         read().map_err(|error| ComposeError(format!("cannot read {}: {error}", file.display())))
     }
 
-    fn read_variables(&mut self, file: &Path, is_raw: bool, all: &mut variables::Read) -> Result<(), ComposeError> {
-        let text = self.text(file)?;
+    fn read_variables(&mut self, file: &Path, is_raw: bool, all: &mut variables::Pairs) -> Result<(), ComposeError> {
+        let text = self.read_text(file)?;
         self.variables.read(&file.strip_prefix(&self.folder).unwrap_or(file).to_string_lossy(), &text, is_raw, all)
     }
 
-    /// Adds the variables of files such as `.env`, but for those that have a value.
+    /// Adds the variables of files such as `.env`, except for those that already have a value.
     fn add_defaults(&mut self, files: &[PathBuf]) -> Result<(), ComposeError> {
         let mut all = Vec::new();
         files.iter().try_for_each(|file| self.read_variables(file, false, &mut all))?;
@@ -492,40 +494,40 @@ impl Project {
     }
 
     /// The services that run, in the order in which they can start, and then the clients.
-    fn services(&mut self, services: &Fields, clients: &Fields) -> Result<Vec<Service>, ComposeError> {
+    fn read_services(&mut self, services: &Fields, clients: &Fields) -> Result<Vec<Service>, ComposeError> {
         let all = services.0.iter().map(|it| (it, false)).chain(clients.0.iter().map(|it| (it, true)));
-        let mut left: Vec<Service> = Vec::new();
+        let mut found: Vec<Service> = Vec::new();
         for ((name, field), is_client) in all.clone() {
             let Some(service) = Service::read(name, field, is_client, self)? else { continue };
-            if left.iter().any(|other| other.name == service.name) {
+            if found.iter().any(|other| other.name == service.name) {
                 return Err(field.error("has the name of a service; rename the client"));
             }
-            left.push(service);
-            if left.iter().map(|it| it.replicas).sum::<usize>() > HOSTS_MAX {
+            found.push(service);
+            if found.iter().map(|it| it.replicas).sum::<usize>() > HOSTS_MAX {
                 return Err(
                     field.error(format!("makes more than {HOSTS_MAX} hosts; use fewer replicas, or skip services"))
                 );
             }
         }
-        for n in 0..left.len() {
-            for (name, condition, is_required, field) in left[n].needs.clone() {
-                let Some(other) = left.iter_mut().find(|other| other.name.as_str() == name && !other.spec.is_client)
+        for n in 0..found.len() {
+            for (name, condition, is_required, field) in found[n].needs.clone() {
+                let Some(other) = found.iter_mut().find(|other| other.name.as_str() == name && !other.spec.is_client)
                 else {
                     if is_required && services.0.iter().all(|(other, _)| *other != name) {
                         return Err(field.error("is no service of this file"));
                     }
                     continue;
                 };
-                // It has ended before the faults begin.
+                // A service that others wait to complete has ended before the faults begin.
                 other.spec.is_spared |= condition == Condition::Completed;
 
                 let need = (other.name.clone(), condition);
-                left[n].spec.needs.push(need);
+                found[n].spec.needs.push(need);
             }
         }
-        self.notes.extend(networks::surplus(&left));
-        networks::share(&mut left, services, self)?;
-        let mut ordered = ordered(left)?;
+        self.notes.extend(networks::too_many_names(&found));
+        networks::join_shared(&mut found, services, self)?;
+        let mut ordered = start_order(found)?;
         mounts::inherit(&mut ordered, services, self)?;
         Ok(ordered)
     }
@@ -546,21 +548,22 @@ impl Project {
     }
 }
 
-/// Refuses a wait for a health check that neither a service nor its image has.
+/// Refuses a `depends_on` that waits for a health check which neither the service nor its image has.
 fn check_health(services: &[Service], programs: &[Program]) -> Result<(), ComposeError> {
     for (name, condition, _, field) in services.iter().flat_map(|service| &service.needs) {
+        // Its image has not been obtained, so its health check is not known.
         let is_outline = |it: &Program| it.spec.root.is_some() && it.spec.image.is_none();
-        let lacks_it =
+        let lacks_check =
             |it: &Program| it.name() == name && !is_outline(it) && !it.spec.is_client && it.spec.health.is_none();
-        if *condition == Condition::Healthy && programs.iter().any(lacks_it) {
+        if *condition == Condition::Healthy && programs.iter().any(lacks_check) {
             return Err(field.error(format!("waits for a health check, and `{name}` has none; add its `healthcheck`")));
         }
     }
     Ok(())
 }
 
-/// Each after those that it depends on. Databases come early, since all programs before one that is prepared run meanwhile.
-fn ordered(mut left: Vec<Service>) -> Result<Vec<Service>, ComposeError> {
+/// Sorts services after their dependencies. Databases come early, since all programs before a prepared one run meanwhile.
+fn start_order(mut left: Vec<Service>) -> Result<Vec<Service>, ComposeError> {
     left.sort_by_key(|it| (it.spec.is_client, !it.image.as_ref().is_some_and(|image| image.contains("postgres"))));
     let mut ordered = Vec::new();
     while !left.is_empty() {

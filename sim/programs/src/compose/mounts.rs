@@ -17,11 +17,11 @@ use crate::{
     root::{MountSource as Source, MountSpec},
 };
 
-/// Something that is mounted.
+/// A mount of a service, with its field for error messages.
 #[derive(Debug, Clone)]
 pub(super) struct Mount {
     pub(super) spec: MountSpec,
-    /// It is a secret or a config, of which each machine has a copy.
+    /// Whether it is a secret or a config, of which each machine has a copy.
     pub(super) is_secret: bool,
     pub(super) field: Field,
 }
@@ -34,19 +34,19 @@ impl Deref for Mount {
     }
 }
 
-/// The names that a bind leaves out: they are large, and change between runs.
+/// The names of folders that a bind mount leaves out: they are large, and change between runs.
 pub(super) const UNCOPIED: [&str; 3] = [".git", ".dacapo", crate::CARRIED_IMAGES];
 
-/// The keys that define files for services, each with the folder in which those get them.
-const FILES: [(&str, &str); 2] = [("secrets", "/run/secrets"), ("configs", "/")];
+/// The top-level keys that define files for services, each with the folder in which services get those files.
+const FILE_KINDS: [(&str, &str); 2] = [("secrets", "/run/secrets"), ("configs", "/")];
 
 /// Secrets and configs, by their key and their name. Each is read only if a service has it.
 pub(super) type FileDefinitions = BTreeMap<(&'static str, String), Field>;
 
-/// Takes them from the top of a file.
-pub(super) fn defined(top: &mut Fields) -> Result<FileDefinitions, ComposeError> {
+/// Takes the definitions of secrets and configs from the top level of a file.
+pub(super) fn take_definitions(top: &mut Fields) -> Result<FileDefinitions, ComposeError> {
     let mut all = FileDefinitions::new();
-    for (key, _) in FILES {
+    for (key, _) in FILE_KINDS {
         all.extend(top.map(key)?.0.into_iter().map(|(name, field)| ((key, name), field)));
     }
     Ok(all)
@@ -55,36 +55,36 @@ pub(super) fn defined(top: &mut Fields) -> Result<FileDefinitions, ComposeError>
 fn source_of(definition: &Field, project: &Project) -> Result<Source, ComposeError> {
     let mut fields = definition.fields()?;
     let source = match (fields.text("file")?, fields.text("content")?, fields.text("environment")?) {
-        (Some(file), ..) => Some(project.bound(&file)).filter(|file| file.is_file()).map(Source::Bind),
+        (Some(file), ..) => Some(project.bind_source(&file)).filter(|file| file.is_file()).map(Source::Bind),
         (_, Some(content), _) => Some(Source::Text(content)),
         (.., variable) => variable.and_then(|name| project.variables.get(&name).cloned()).map(Source::Text),
     };
-    fields.pass_over(&["name", "labels"]);
+    fields.discard(&["name", "labels"]);
     fields.finish()?;
     source.ok_or_else(|| definition.error("needs a `file` that exists, a variable that is set, or a `content`"))
 }
 
 impl Mount {
-    /// Reads those of a service, the outer ones first. Of two at one target, the later counts.
+    /// Reads the mounts of a service, sorted so that outer ones come first. Of two with one target, the later wins.
     pub(super) fn read_all(service: &mut Fields, project: &Project) -> Result<Vec<Self>, ComposeError> {
         let mut all: Vec<_> = service.items("volumes")?.iter().map(|field| Self::read(field, project)).collect();
-        all.extend(service.items("tmpfs")?.iter().map(Self::of_tmpfs));
+        all.extend(service.items("tmpfs")?.iter().map(Self::read_tmpfs));
         service.read("read_only", Field::flag)?;
         service.items("volumes_from")?;
-        for (key, folder) in FILES {
-            all.extend(service.items(key)?.iter().map(|field| Self::of_file(field, key, folder, project)));
+        for (key, folder) in FILE_KINDS {
+            all.extend(service.items(key)?.iter().map(|field| Self::read_file(field, key, folder, project)));
         }
         let by_target = all.into_iter().map(|mount| mount.map(|mount| (mount.target.clone(), mount)));
         Ok(by_target.collect::<Result<BTreeMap<_, _>, _>>()?.into_values().collect())
     }
 
-    /// A secret or a config.
-    fn of_file(field: &Field, key: &'static str, folder: &str, project: &Project) -> Result<Self, ComposeError> {
+    /// Reads a secret or a config.
+    fn read_file(field: &Field, key: &'static str, folder: &str, project: &Project) -> Result<Self, ComposeError> {
         let mut long =
             if field.is_text() { Fields(vec![("source".to_owned(), field.clone())]) } else { field.fields()? };
         let name = long.text("source")?.unwrap_or_default();
         let target = PathBuf::from(folder).join(long.text("target")?.unwrap_or_else(|| name.clone()));
-        long.pass_over(&["uid", "gid", "mode"]);
+        long.discard(&["uid", "gid", "mode"]);
         long.finish()?;
         let unknown = || field.error(format!("names {name:?}, which the file's `{key}` do not define"));
         let definition = project.defined.get(&(key, name.clone())).ok_or_else(unknown)?;
@@ -92,7 +92,7 @@ impl Mount {
         Ok(Self { spec, is_secret: true, field: field.clone() })
     }
 
-    fn of_tmpfs(field: &Field) -> Result<Self, ComposeError> {
+    fn read_tmpfs(field: &Field) -> Result<Self, ComposeError> {
         let text = field.text()?;
         let (target, options) = text.split_once(':').unwrap_or((text, ""));
         Self::checked(with_options(MountSpec::new(target, Source::Memory), options), field)
@@ -106,7 +106,7 @@ impl Mount {
             [target] => MountSpec::new(target, Source::Anonymous),
             [source, target, ref options @ ..] if options.len() < 2 => {
                 let is_bind = source.starts_with(['.', '/', '~']);
-                let source = if is_bind { Source::Bind(project.bound(source)) } else { volume(source, "") };
+                let source = if is_bind { Source::Bind(project.bind_source(source)) } else { volume(source, "") };
                 with_options(MountSpec::new(target, source), &options.concat())
             }
             _ => return Err(field.error("has too many colons; use SOURCE:TARGET")),
@@ -115,7 +115,7 @@ impl Mount {
     }
 
     fn checked(mut spec: MountSpec, field: &Field) -> Result<Self, ComposeError> {
-        // It is bound to hide a file.
+        // `/dev/null` is bound to hide a file, so an empty file has the same effect.
         if spec.source == Source::Bind("/dev/null".into()) {
             spec.source = Source::Text(String::new());
         }
@@ -150,7 +150,7 @@ fn long_form(field: &Field, project: &Project) -> Result<MountSpec, ComposeError
     let source = match (kind.as_deref(), long.text("source")?) {
         (Some("tmpfs"), _) => Source::Memory,
         (_, None) => Source::Anonymous,
-        (Some("bind"), Some(path)) => Source::Bind(project.bound(&path)),
+        (Some("bind"), Some(path)) => Source::Bind(project.bind_source(&path)),
         (_, Some(name)) => volume(&name, &options.text("subpath")?.unwrap_or_default()),
     };
     let spec = MountSpec {
@@ -158,13 +158,13 @@ fn long_form(field: &Field, project: &Project) -> Result<MountSpec, ComposeError
         copies_image: options.read("nocopy", Field::flag)? != Some(true),
         ..MountSpec::new(long.text("target")?.unwrap_or_default(), source)
     };
-    options.pass_over(&["labels"]);
+    options.discard(&["labels"]);
     options.finish()?;
-    long.pass_over(&["bind", "tmpfs", "consistency"]);
+    long.discard(&["bind", "tmpfs", "consistency"]);
     long.finish().map(|()| spec)
 }
 
-/// The other options concern the real machine: labels, caches, sizes.
+/// Applies the options `ro` and `nocopy`. The others concern the real machine: labels, caches, sizes.
 fn with_options(spec: MountSpec, options: &str) -> MountSpec {
     let has = |wanted| options.split(',').any(|option| option == wanted);
     MountSpec { is_read_only: has("ro"), copies_image: !has("nocopy"), ..spec }
@@ -201,11 +201,11 @@ pub(super) fn inherit(services: &mut [Service], all: &Fields, project: &Project)
             }
             for mut mount in other.mounts.clone() {
                 mount.spec.is_read_only |= mode == "ro";
-                if let Err(place) = services[n].mounts.binary_search_by(|own| own.target.cmp(&mount.target))
+                if let Err(index) = services[n].mounts.binary_search_by(|own| own.target.cmp(&mount.target))
                     && !mount.is_secret
                     && mount.source != Source::Memory
                 {
-                    services[n].mounts.insert(place, mount);
+                    services[n].mounts.insert(index, mount);
                 }
             }
         }
@@ -213,8 +213,8 @@ pub(super) fn inherit(services: &mut [Service], all: &Fields, project: &Project)
     Ok(())
 }
 
-/// Fills the mount table of a service that runs in an image, which declares these volumes.
-pub(super) fn of_container(service: &Service, volumes: &[PathBuf], spec: &mut ProgramSpec, project: &mut Project) {
+/// Fills the mount table of a service that runs in an image. `volumes` are those that the image declares.
+pub(super) fn set_for_container(service: &Service, volumes: &[PathBuf], spec: &mut ProgramSpec, project: &mut Project) {
     spec.uncopied.clone_from(&project.uncopied);
     spec.mounts = service.mounts.iter().map(|mount| mount.spec.clone()).collect();
     for mount in &spec.mounts {
@@ -226,7 +226,7 @@ pub(super) fn of_container(service: &Service, volumes: &[PathBuf], spec: &mut Pr
     }
     for target in volumes.iter().map(|target| Path::new("/").join(target)).filter(|it| it.parent().is_some()) {
         if spec.mounts.iter().all(|mount| mount.target != target) {
-            // Links may lead two targets to one place, where the later one counts.
+            // Links may lead two targets to one location. The later mount wins there, so this one goes first.
             spec.mounts.insert(0, MountSpec::new(target, Source::Anonymous));
         }
     }

@@ -1,4 +1,4 @@
-//! The names of services and of their containers.
+//! Validates and derives the names of services and of their containers.
 //!
 //! A service may have any name that Compose allows, and is always found under it. Its hosts are `NAME-0`, `NAME-1` and so on. Where
 //! those mean something else, as `customer-0` does, plans and reports call the service `NAME-service`.
@@ -15,7 +15,7 @@ use crate::program::Program;
 /// The longest name in DNS.
 const NAME_BYTES_MAX: usize = 253;
 
-/// So much of a name stays in the one that replaces it.
+/// At most this much of a service's name stays in the name that replaces it.
 const STEM_BYTES_MAX: usize = 50;
 
 pub(super) fn of_service(name: &str, field: &Field) -> Result<ServiceName, ComposeError> {
@@ -35,21 +35,21 @@ pub(super) fn checked<'a>(name: &'a str, bytes_max: usize, field: &Field) -> Res
     Ok(name)
 }
 
-/// What Compose calls a container that has no `container_name`. Instances count from 0, containers from 1.
+/// Compose's name for a container that has no `container_name`. Instances count from 0, containers from 1.
 pub(super) fn of_container(project: &Project, service: &str, instance: usize) -> String {
     format!("{}-{service}-{}", project.name, instance + 1)
 }
 
 /// The service whose first container has this name.
 pub(super) fn service_of<'a>(container: &str, services: &'a Fields, project: &Project) -> Option<&'a str> {
-    let has_it = |(service, field): &&(String, Field)| match field.to_json()["container_name"].as_str() {
+    let is_match = |(service, field): &&(String, Field)| match field.to_json()["container_name"].as_str() {
         None | Some("") => of_container(project, service, 0) == container,
         Some(own) => own == container,
     };
-    services.0.iter().find(has_it).map(|(service, _)| service.as_str())
+    services.0.iter().find(is_match).map(|(service, _)| service.as_str())
 }
 
-/// The name of a machine that hosts share with this program. It is also that of a folder, beside the one of the customers.
+/// The name of the machine that hosts share with this program. It also names a folder, so it must not be `customers` or a dot.
 pub(super) fn of_machine(program: &Program) -> String {
     match program.name() {
         name @ ("customers" | "." | "..") => format!("{name}+"),
@@ -80,7 +80,7 @@ pub(super) fn make_unique(programs: &mut [Program], project: &mut Project) {
     }
 }
 
-/// No program has a name that begins with the result, so none has that of one of its hosts.
+/// Returns a name with which no program's name begins, so that no program has the name of one of its hosts.
 fn free_name(written: &str, programs: &[Program]) -> ServiceName {
     let stem = format!("{written:.STEM_BYTES_MAX$}-service");
     let (mut name, mut number) = (stem.clone(), 1);

@@ -1,4 +1,4 @@
-//! The names and addresses of services, and the networks that they share. All others are in one network.
+//! Reads the names and addresses of services, and their `network_mode`. Otherwise all services are in one network.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -14,15 +14,15 @@ use crate::{
     topology::{GATEWAY, Mode},
 };
 
-/// A run can spell out names of this length. It finds longer ones, but cannot tell them to a program.
+/// The longest name that a run can return to a program. Longer names are resolved, but cannot be returned.
 const NAME_BYTES_MAX: usize = 55;
 
-/// The names that a run knows, without those of a few customers.
+/// The number of names that a run can know, apart from those of a few customers.
 const NAMES_MAX: usize = 248;
 const EXTRA_HOSTS_MAX: usize = 24;
 const PUBLIC_NAMES_MAX: usize = 24;
 
-/// Takes what a service and its `x-dacapo` say of the network.
+/// Reads the network settings of a service and of its `x-dacapo` (`ours`).
 pub(super) fn read(
     fields: &mut Fields,
     ours: &mut Fields,
@@ -32,7 +32,7 @@ pub(super) fn read(
     let name = spec.service.to_string();
     let read = |field: &Field| names::alias(field.text()?, field);
     let hostname = |field: &Field| names::checked(field.text()?, NAME_BYTES_MAX, field).map(str::to_owned);
-    // Variables without a value leave such texts.
+    // A variable without a value leaves an empty string, which counts as not given.
     let is_given = |field: &Field| field.text() != Ok("");
     spec.hostname = fields.take("hostname").filter(is_given).as_ref().map(hostname).transpose()?;
     let mut aliases: Vec<Field> = fields.take("container_name").filter(is_given).into_iter().collect();
@@ -68,7 +68,7 @@ pub(super) fn read(
     for file in ours.items("ca_files")? {
         spec.network.ca_files.push(project.path(file.text()?));
     }
-    // They are dependencies too, and are taken with those.
+    // `links` are dependencies too, and are taken out when those are read. So this reads a copy.
     for link in Fields(fields.0.clone()).items("links")? {
         if let Some((service, alias)) = link.text()?.split_once(':').filter(|(service, alias)| service != alias) {
             spec.network.links.push((names::alias(alias, &link)?, names::of_service(service, &link)?));
@@ -87,8 +87,8 @@ pub(super) fn read(
     Ok(())
 }
 
-/// Gives all services of a shared network the same mode, and lets them start after the one whose network it is.
-pub(super) fn share(services: &mut [Service], all: &Fields, project: &Project) -> Result<(), ComposeError> {
+/// Gives all services of a shared network the same mode, and makes them start after the owner of that network.
+pub(super) fn join_shared(services: &mut [Service], all: &Fields, project: &Project) -> Result<(), ComposeError> {
     let mut owners = Vec::new();
     for service in &*services {
         let Mode::Of(wanted) = &service.spec.network.mode else {
@@ -107,7 +107,7 @@ pub(super) fn share(services: &mut [Service], all: &Fields, project: &Project) -
     }
     for (n, owner) in owners.iter().enumerate() {
         let Some(owner) = *owner else { continue };
-        // A circle is refused when the services are put in order.
+        // A cycle is refused later, when the services are put in order.
         let first = std::iter::successors(Some(owner), |it| owners[*it]).take(owners.len()).last().unwrap_or(owner);
         if services[first].spec.network.mode == Mode::Own {
             services[first].spec.network.mode = Mode::Of(services[first].name.to_string());
@@ -119,8 +119,8 @@ pub(super) fn share(services: &mut [Service], all: &Fields, project: &Project) -
     check_addresses(services)
 }
 
-/// Says so if there are more names than a run knows.
-pub(super) fn surplus(services: &[Service]) -> Option<String> {
+/// Returns a note if there are more names than a run can know.
+pub(super) fn too_many_names(services: &[Service]) -> Option<String> {
     let specs = services.iter().map(|service| &service.spec);
     let common: usize =
         specs.clone().map(|it| it.instances * (2 + it.aliases.len() + usize::from(it.hostname.is_some()))).sum();

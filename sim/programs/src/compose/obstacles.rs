@@ -1,4 +1,4 @@
-//! What no simulation has, such as Docker's socket and devices. All of it is told at once, with a file that leaves it out.
+//! Finds what cannot be simulated, such as Docker's socket and devices. Reports it all at once, with a file that leaves it out.
 
 use std::path::{Path, PathBuf};
 
@@ -11,9 +11,9 @@ use super::{
     keys, names,
 };
 
-const SECOND_FILE: &str = "left-out.yaml";
+const OVERRIDE_FILE: &str = "left-out.yaml";
 
-/// Keys, each with what it asks for.
+/// The keys that cannot be simulated, each with what it asks for.
 const KEYS: [(&str, &str); 8] = [
     ("devices", "devices"),
     ("gpus", "a graphics card"),
@@ -25,8 +25,8 @@ const KEYS: [(&str, &str); 8] = [
     ("use_api_socket", "Docker's socket"),
 ];
 
-/// Folders that show the running machine.
-const OF_THE_MACHINE: [&str; 9] = [
+/// Folders that expose the running machine.
+const MACHINE_FOLDERS: [&str; 9] = [
     "/dev",
     "/proc",
     "/sys",
@@ -38,7 +38,7 @@ const OF_THE_MACHINE: [&str; 9] = [
     "/tmp/.X11-unix",
 ];
 
-/// Parts of the names of images that have no work without the engine or the machine.
+/// Parts of the names of images that are useless without the container engine or the real machine.
 #[rustfmt::skip]
 const WATCHERS: [&str; 14] = [
     "acme-companion", "autoheal", "cadvisor", "diun", "docker-gen", "dozzle", "logspout", "nginx-proxy", "node-exporter", "ofelia",
@@ -48,28 +48,28 @@ const WATCHERS: [&str; 14] = [
 #[derive(Default)]
 struct Obstacles {
     sentences: Vec<String>,
-    /// The lines of the second file.
+    /// The lines of the suggested override file.
     lines: Vec<String>,
-    /// An installed program gets a copy of a folder, and an empty one for what does not exist. That only deserves a note.
+    /// If false, a note is enough: an installed program gets a copy of a folder, or an empty one if it does not exist.
     is_fatal: bool,
 }
 
-/// Looks at all services that run.
+/// Checks all services that run.
 pub(super) fn check(services: &Fields, files: &[PathBuf], project: &mut Project) -> Result<(), ComposeError> {
     let mut found = Obstacles::default();
     for (name, field) in &services.0 {
-        found.look_at(name, field, services, project)?;
+        found.inspect(name, field, services, project)?;
     }
     if !found.is_fatal {
         project.notes.extend(found.sentences.iter().map(|it| format!("{it}, which no simulation has")));
         return Ok(());
     }
-    let own = files.iter().map(|file| file.to_string_lossy()).chain([SECOND_FILE.into()]);
+    let own = files.iter().map(|file| file.to_string_lossy()).chain([OVERRIDE_FILE.into()]);
     let flags: Vec<String> =
         own.map(|file| format!("--compose {}", shlex::try_quote(&file).unwrap_or_default())).collect();
     Err(ComposeError(format!(
         "some services ask for what no simulation has:\n  {}\nThis second file leaves all of it out. Save it as \
-         {SECOND_FILE}, and run with `{}`:\n\n  services:\n    {}\n\nIf a service is of \
+         {OVERRIDE_FILE}, and run with `{}`:\n\n  services:\n    {}\n\nIf a service is of \
          no use without it, give that `x-dacapo: {{ skip: true }}`.",
         found.sentences.join("\n  "),
         flags.join(" "),
@@ -78,13 +78,13 @@ pub(super) fn check(services: &Fields, files: &[PathBuf], project: &mut Project)
 }
 
 impl Obstacles {
-    fn look_at(&mut self, name: &str, field: &Field, all: &Fields, project: &Project) -> Result<(), ComposeError> {
+    fn inspect(&mut self, name: &str, field: &Field, all: &Fields, project: &Project) -> Result<(), ComposeError> {
         let mut fields = field.fields()?;
         let mut ours = fields.map("x-dacapo")?;
         let replicas = fields.map("deploy")?.take("replicas").or(fields.take("scale"));
         let is_left_out =
             ours.read("skip", Field::flag)? == Some(true) || replicas.is_some_and(|it| it.text() == Ok("0"));
-        if is_left_out || !keys::is_chosen(&mut fields, project)? {
+        if is_left_out || !keys::is_enabled(&mut fields, project)? {
             return Ok(());
         }
         let (image, is_built) = (fields.text("image")?, fields.take("build").is_some());
@@ -95,7 +95,7 @@ impl Obstacles {
         });
         let mut lines = Vec::new();
         let foreign = fields.take("network_mode").filter(|mode| is_foreign(mode, all, project));
-        let keys = KEYS.iter().filter_map(|&(key, what)| Some((key, what, fields.take(key).filter(asks)?)));
+        let keys = KEYS.iter().filter_map(|&(key, what)| Some((key, what, fields.take(key).filter(is_used)?)));
         for (key, what, field) in keys.chain(foreign.map(|it| ("network_mode", "a container of another project", it))) {
             self.sentences.push(field.error(format!("asks for {what}")).0);
             self.is_fatal = true;
@@ -103,11 +103,11 @@ impl Obstacles {
             lines.push(format!("  {key}: !reset null"));
         }
         let (mounts, mut kept) = (fields.items("volumes")?, Vec::new());
-        let ends: Vec<_> = mounts.iter().map(ends).collect();
+        let paths: Vec<_> = mounts.iter().map(mount_paths).collect();
         let before = self.sentences.len();
-        for (n, (mount, (source, target))) in mounts.iter().zip(&ends).enumerate() {
-            match source.as_ref().map(|source| project.path(source)).and_then(|path| Some((kind(&path)?, path))) {
-                _ if ends[n + 1..].iter().any(|(_, later)| later == target) => {}
+        for (n, (mount, (source, target))) in mounts.iter().zip(&paths).enumerate() {
+            match source.as_ref().map(|source| project.path(source)).and_then(|path| Some((unbindable(&path)?, path))) {
+                _ if paths[n + 1..].iter().any(|(_, later)| later == target) => {}
                 Some((what, path)) => {
                     self.sentences.push(mount.error(format!("binds {}, {what}", path.display())).0);
                     self.is_fatal |= !is_installed || is_special(&path);
@@ -127,12 +127,12 @@ impl Obstacles {
     }
 }
 
-/// Takes those keys of a service that could ask for such a thing, and do not.
-pub(super) fn pass_over(fields: &mut Fields) {
-    fields.0.retain(|(key, field)| KEYS.iter().all(|(other, _)| key != other) || asks(field));
+/// Drops those keys of `KEYS` that are present but ask for nothing, such as an empty list.
+pub(super) fn discard_unused(fields: &mut Fields) {
+    fields.0.retain(|(key, field)| KEYS.iter().all(|(other, _)| key != other) || is_used(field));
 }
 
-fn asks(field: &Field) -> bool {
+fn is_used(field: &Field) -> bool {
     !field.is_null() && field.flag() != Ok(false) && field.to_json() != Value::Array(Vec::new())
 }
 
@@ -141,8 +141,8 @@ fn is_foreign(mode: &Field, services: &Fields, project: &Project) -> bool {
     container.is_some_and(|wanted| names::service_of(wanted, services, project).is_none())
 }
 
-/// The source of a mount if it is a bind, and its target.
-fn ends(mount: &Field) -> (Option<String>, String) {
+/// Returns the source of a mount if it is a bind mount, and its target.
+fn mount_paths(mount: &Field) -> (Option<String>, String) {
     let written = mount.to_json();
     let (source, target) = match written.as_str().map(|text| (text, text.split_once(':'))) {
         Some((_, Some((source, rest)))) => {
@@ -154,8 +154,8 @@ fn ends(mount: &Field) -> (Option<String>, String) {
     (source.map(str::to_owned), target.unwrap_or_default().to_owned())
 }
 
-/// Says what a path is if it cannot be bound. Names count too, so that a file is judged alike on all machines.
-pub(super) fn kind(path: &Path) -> Option<&'static str> {
+/// Describes a path if it cannot be bound. Well-known names are refused too, so that all machines judge a file alike.
+pub(super) fn unbindable(path: &Path) -> Option<&'static str> {
     if ["docker.sock", "podman.sock", "containerd.sock"].iter().any(|name| path.ends_with(name)) {
         return Some("the socket of a container engine");
     }
@@ -166,7 +166,7 @@ pub(super) fn kind(path: &Path) -> Option<&'static str> {
         return Some("a socket or device of this machine");
     }
     let is_whole = ["/", "/run", "/var/run", "/dev/shm"].iter().any(|folder| path == Path::new(folder));
-    let is_below = OF_THE_MACHINE.iter().any(|folder| path.starts_with(folder)) && !path.starts_with("/dev/shm");
+    let is_below = MACHINE_FOLDERS.iter().any(|folder| path.starts_with(folder)) && !path.starts_with("/dev/shm");
     (is_whole || is_below).then_some("a part of the running machine")
 }
 

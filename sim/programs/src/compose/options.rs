@@ -1,4 +1,4 @@
-//! What a command line or a saved plan says about how compose files are read.
+//! The options with which compose files are read. They come from a command line or a saved plan.
 
 use std::{
     collections::BTreeMap,
@@ -17,27 +17,27 @@ use crate::images::{self, CARRIED_IMAGES, Sources};
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ComposeOptions {
-    /// Each service that has an image runs it.
+    /// Whether each service that has an image runs it.
     pub images: bool,
-    /// Archives of images, which count before those that the files name.
+    /// Archives of images, which take precedence over those that the files name.
     pub archives: Vec<PathBuf>,
-    /// These services run these images, and no other image is looked for.
+    /// The exact image of each of these services. If this is set, no other image is looked up.
     pub pins: Option<BTreeMap<String, ImagePin>>,
-    /// The services of `pins` run today's images instead.
+    /// Whether the services of `pins` run their current images instead of the pinned ones.
     pub renews: bool,
-    /// The test in the place of that of the files. It may name a service.
+    /// A test that replaces the one in the files. It may name a service.
     pub test: Option<String>,
-    /// No image is fetched, so the programs that need one cannot run.
+    /// Whether to read the files without fetching any image. The programs that need one then cannot run.
     pub is_outline: bool,
-    /// Files of variables in the place of `.env`. Later ones count before earlier ones.
+    /// Files of variables that replace `.env`. Later ones override earlier ones.
     pub env_files: Vec<PathBuf>,
-    /// The name of a project that states none, in the place of that of its folder.
+    /// The name of a project that states none. It replaces the name of its folder.
     pub default_name: Option<String>,
-    /// Further names that binds leave out.
+    /// Further names of folders that bind mounts leave out.
     pub uncopied: Vec<String>,
 }
 
-/// All that a [`Compose`] was read with.
+/// The files, variables and options that a [`Compose`] was read with.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Origin {
     files: Vec<PathBuf>,
@@ -75,13 +75,13 @@ impl Compose {
         Self::read_as(files, &[], &ComposeOptions { pins: Some(pins), archives, ..ComposeOptions::default() })
     }
 
-    /// What each service runs, in a line.
+    /// A line for each service, which says what it runs.
     #[doc(hidden)]
     pub fn runs(&self) -> &[String] {
         &self.choice_report.lines
     }
 
-    /// A sentence for each service that runs something else, because its image failed to come.
+    /// A sentence for each service that runs something else, because its image could not be obtained.
     #[doc(hidden)]
     pub fn substitutes(&self) -> &[String] {
         &self.choice_report.substitutes
@@ -93,14 +93,14 @@ impl Compose {
         images::pins(&self.programs)
     }
 
-    /// Writes them into a folder.
+    /// Writes the images of its services into a folder.
     #[doc(hidden)]
     pub fn export_images(&self, folder: &Path) -> io::Result<()> {
         Sources::new(self.choice_report.places.clone())?.export(self.images().values(), folder)
     }
 }
 
-/// The images of the plan in a file.
+/// Reads the pinned images from a saved plan.
 pub(crate) fn pins_in(file: &Path) -> io::Result<BTreeMap<String, ImagePin>> {
     Ok(Plan::from_json(&text_file::decode(&fs::read(file)?)?).map_err(io::Error::other)?.details().images)
 }

@@ -1,7 +1,7 @@
-//! The keys that say how a container is run: its terminal, its init and its limits.
+//! Reads the keys that say how a container is run: its terminal, its init and its limits.
 //!
 //! They count as ignored until a service turns out to run its image. A value that cannot be read stays ignored, and a note says
-//! what is wrong with it. It is no error, since a service runs without these keys too.
+//! what is wrong with it. That is not an error, since a service runs without these keys too.
 
 use super::{
     ComposeError, Project,
@@ -20,7 +20,7 @@ const PAGE_BYTES: u64 = 4_096;
 pub(super) fn read(service: &Service, project: &mut Project) -> Result<RuntimeSpec, ComposeError> {
     let mut reader = Reader::default();
     let spec = reader.spec(&mut service.field.fields()?);
-    for key in reader.obeyed {
+    for key in reader.applied_keys {
         project.ignored.entry(key.to_owned()).or_default().remove(service.name.as_str());
     }
     project.ignored.retain(|_, services| !services.is_empty());
@@ -33,26 +33,26 @@ pub(super) fn read(service: &Service, project: &mut Project) -> Result<RuntimeSp
 
 #[derive(Default)]
 struct Reader {
-    obeyed: Vec<&'static str>,
+    applied_keys: Vec<&'static str>,
     errors: Vec<ComposeError>,
 }
 
 impl Reader {
-    fn spec(&mut self, own: &mut Fields) -> RuntimeSpec {
-        let limits = &mut deployed_limits(own).unwrap_or_default();
+    fn spec(&mut self, service: &mut Fields) -> RuntimeSpec {
+        let limits = &mut deployed_limits(service).unwrap_or_default();
         if !limits.0.is_empty() {
-            self.obeyed.push("resources");
+            self.applied_keys.push("resources");
         }
-        let period_us = self.limit(own, "cpu_period", count).unwrap_or(PERIOD_US);
-        let quota = self.limit(own, "cpu_quota", count).map(|quota_us| quota_us.saturating_mul(1_000) / period_us);
-        let shares_pids = own.take("pid").is_some_and(|mode| mode.text() != Ok(""));
+        let period_us = self.limit(service, "cpu_period", count).unwrap_or(PERIOD_US);
+        let quota = self.limit(service, "cpu_quota", count).map(|quota_us| quota_us.saturating_mul(1_000) / period_us);
+        let shares_pids = service.take("pid").is_some_and(|mode| mode.text() != Ok(""));
         RuntimeSpec {
-            has_init: self.flag(own, "init") || shares_pids,
-            has_terminal: self.flag(own, "tty"),
-            has_open_input: self.flag(own, "stdin_open"),
-            memory_bytes: self.limit(limits, "memory", bytes).or(self.limit(own, "mem_limit", bytes)),
-            millicpus: self.limit(limits, "cpus", millicpus).or(self.limit(own, "cpus", millicpus)).or(quota),
-            pids: self.limit(limits, "pids", count).or(self.limit(own, "pids_limit", count)),
+            has_init: self.flag(service, "init") || shares_pids,
+            has_terminal: self.flag(service, "tty"),
+            has_open_input: self.flag(service, "stdin_open"),
+            memory_bytes: self.limit(limits, "memory", bytes).or(self.limit(service, "mem_limit", bytes)),
+            millicpus: self.limit(limits, "cpus", millicpus).or(self.limit(service, "cpus", millicpus)).or(quota),
+            pids: self.limit(limits, "pids", count).or(self.limit(service, "pids_limit", count)),
         }
     }
 
@@ -60,7 +60,7 @@ impl Reader {
         self.take(fields, key, Field::flag).unwrap_or(false)
     }
 
-    /// Reads a limit. Docker takes 0 and -1 for none.
+    /// Reads a limit. For Docker, 0 and -1 mean no limit.
     fn limit(&mut self, fields: &mut Fields, key: &'static str, parse: Parser<u64>) -> Option<u64> {
         self.take(fields, key, parse).filter(|limit| *limit > 0)
     }
@@ -68,7 +68,7 @@ impl Reader {
     fn take<T>(&mut self, fields: &mut Fields, key: &'static str, parse: Parser<T>) -> Option<T> {
         match parse(&fields.take(key)?) {
             Ok(value) => {
-                self.obeyed.push(key);
+                self.applied_keys.push(key);
                 Some(value)
             }
             Err(error) => {

@@ -1,14 +1,14 @@
-//! Values as Compose passes them on: it reads `True`, `010` and `1.10` by their types, and divides commands by rules of its own.
+//! Imitates how Compose passes values on: it types `True`, `010` and `1.10`, and splits commands by rules of its own.
 
 use dacapo_core::calendar;
 
-/// The text of a variable whose value has no quotation marks, if that is a truth value, a number or a date.
+/// Returns the text that Compose makes of an unquoted value, if that is a boolean, a number or a date.
 pub(super) fn typed(text: &str) -> Option<String> {
     if matches!(text, "True" | "TRUE" | "False" | "FALSE") {
         return Some(text.to_ascii_lowercase());
     }
     let digits = text.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)).then(|| text.replace('_', ""))?;
-    date(text).or_else(|| integer(&digits)).or_else(|| fraction(&digits))
+    date(text).or_else(|| integer(&digits)).or_else(|| float(&digits))
 }
 
 fn integer(text: &str) -> Option<String> {
@@ -23,8 +23,8 @@ fn integer(text: &str) -> Option<String> {
     Some(format!("{sign}{number}"))
 }
 
-/// Writes it as Go does: with the fewest digits, and with an exponent if it is very small or has seven places.
-fn fraction(text: &str) -> Option<String> {
+/// Formats a float as Go does: with the fewest digits, and with an exponent if it is very small or at least a million.
+fn float(text: &str) -> Option<String> {
     let number = text.parse::<f64>().ok().filter(|number| number.is_finite())?;
     let scientific = format!("{number:e}");
     let (digits, exponent) = scientific.split_once('e')?;
@@ -33,12 +33,12 @@ fn fraction(text: &str) -> Option<String> {
 }
 
 fn date(text: &str) -> Option<String> {
-    let three = |text: &str, between: char| -> Option<[u64; 3]> {
-        text.split(between).map(|it| it.parse().ok()).collect::<Option<Vec<_>>>()?.try_into().ok()
+    let three = |text: &str, separator: char| -> Option<[u64; 3]> {
+        text.split(separator).map(|it| it.parse().ok()).collect::<Option<Vec<_>>>()?.try_into().ok()
     };
     let (day, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "0:0:0"));
     let (time, zone) = time.split_at(time.find(['Z', '+', '-']).unwrap_or(time.len()));
-    let (time, part) = time.split_at(time.find('.').unwrap_or(time.len()));
+    let (time, subseconds) = time.split_at(time.find('.').unwrap_or(time.len()));
     let ([year, month, day], [hour, minute, second]) = (three(day, '-')?, three(time, ':')?);
     let has_form = text.find('-') == Some(4) && zone.is_empty() != text.contains(['T', 't']);
     if !has_form || hour > 23 || minute.max(second) > 59 {
@@ -50,13 +50,13 @@ fn date(text: &str) -> Option<String> {
         "" | "Z" | "+00:00" => "+0000 UTC".to_owned(),
         zone => format!("{zone} {zone}").replace(':', ""),
     };
-    let part = part.trim_end_matches('0').trim_end_matches('.');
-    Some(format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{part} {zone}"))
+    let subseconds = subseconds.trim_end_matches('0').trim_end_matches('.');
+    Some(format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{subseconds} {zone}"))
 }
 
-/// The words of a container's command, and the rest from the first operator of a shell on, which Compose drops. None if a
-/// quotation mark is open.
-pub(super) fn words(text: &str) -> Option<(Vec<String>, &str)> {
+/// Splits a container's command into words. Also returns the rest from the first shell operator on, which Compose drops.
+/// Returns `None` if a quotation mark is not closed.
+pub(super) fn split_words(text: &str) -> Option<(Vec<String>, &str)> {
     let (mut words, mut word, mut quote, mut rest) = (Vec::new(), None::<String>, None, "");
     let mut letters = text.char_indices();
     while let Some((at, letter)) = letters.next() {

@@ -1,4 +1,4 @@
-//! What a compose file says of one service, or of a client. Nothing here knows how it will be started.
+//! Reads the settings of one service or client from a compose file, independently of how it will be started.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,7 @@ use dacapo_core::ServiceName;
 use super::{
     ComposeError, Project,
     fields::{Field, Fields},
-    keys::{self, is_chosen, needs, variables},
+    keys::{self, dependencies, is_enabled, variables},
     mounts::Mount,
     names, networks,
 };
@@ -19,21 +19,22 @@ use crate::{
     system::{CodeSpec, Condition, Restart},
 };
 
-const OURS: &str = "command, entrypoint, prepare, first_start, keep_locks, ready, port, spared, without, may_exit, one_at_a_time, skip, stands_in_for, ca_files";
+/// The keys that are valid under a service's `x-dacapo`, for error messages.
+const KEYS: &str = "command, entrypoint, prepare, first_start, keep_locks, ready, port, spared, without, may_exit, one_at_a_time, skip, stands_in_for, ca_files";
 
-/// As many as a run can name.
+/// The most replicas that a run can give names to.
 const REPLICAS_MAX: usize = 100;
 
 /// A service.
 #[derive(Debug)]
 pub(super) struct Service {
     pub(super) name: ServiceName,
-    /// Where it is defined.
+    /// Its definition in the file.
     pub(super) field: Field,
     pub(super) image: Option<String>,
     /// The folder that its image is built from.
     pub(super) context: Option<PathBuf>,
-    /// What it says for its container.
+    /// The entrypoint that the file gives its container.
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) command: Option<Vec<String>>,
     pub(super) variables: BTreeMap<String, String>,
@@ -42,26 +43,27 @@ pub(super) struct Service {
     pub(super) replicas: usize,
     pub(super) stop_signal: Option<Field>,
     pub(super) mounts: Vec<Mount>,
-    /// What it depends on, each with whether that has to exist.
+    /// Its dependencies, as (service name, condition, whether it must exist, field for errors).
     pub(super) needs: Vec<(String, Condition, bool, Field)>,
-    /// What goes to its program as it is. The code is still empty.
+    /// The settings that pass to its program unchanged. `code` is still empty.
     pub(super) spec: ProgramSpec,
+    /// The settings under its `x-dacapo`.
     pub(super) ours: DacapoKeys,
 }
 
-/// What stands under its `x-dacapo`.
+/// The settings under a service's `x-dacapo`.
 #[derive(Debug, Default)]
 pub(super) struct DacapoKeys {
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) command: Option<Vec<String>>,
     pub(super) steps: Vec<Vec<String>>,
-    /// Whether its first start is part of the preparation, if it says so.
+    /// Whether its first start is part of the preparation, if the file says so.
     pub(super) starts_once: Option<bool>,
     pub(super) keeps_locks: bool,
 }
 
 impl Service {
-    /// Reads one; none if it is not to run.
+    /// Reads a service. Returns `None` if it is skipped, disabled by its profiles, or has no replicas.
     pub(super) fn read(
         name: &str,
         field: &Field,
@@ -69,7 +71,7 @@ impl Service {
         project: &mut Project,
     ) -> Result<Option<Self>, ComposeError> {
         let mut fields = field.fields()?;
-        // A client is ours anyway, so it needs no `x-dacapo` of its own.
+        // A client is already defined under `x-dacapo`, so it needs no such key of its own.
         let mut ours = fields.map("x-dacapo")?;
         ours.0.extend(fields.take("spared").filter(|_| is_client).map(|spared| ("spared".to_owned(), spared)));
         ours.0.extend(is_client.then(|| fields.take("without")).flatten().map(|kinds| ("without".to_owned(), kinds)));
@@ -77,7 +79,7 @@ impl Service {
         let replicas =
             deploy.take("replicas").or(fields.take("scale")).or_else(|| is_client.then(|| fields.take("replicas"))?);
         let replicas = replicas.map_or(Ok(1), |replicas| replicas.number(0, REPLICAS_MAX))?;
-        if ours.read("skip", Field::flag)? == Some(true) || !is_chosen(&mut fields, project)? || replicas == 0 {
+        if ours.read("skip", Field::flag)? == Some(true) || !is_enabled(&mut fields, project)? || replicas == 0 {
             return Ok(None);
         }
         let restart = restart(fields.take("restart").or(deploy.map("restart_policy")?.take("condition")))?;
@@ -105,7 +107,7 @@ impl Service {
             replicas,
             stop_signal: fields.take("stop_signal"),
             mounts: Mount::read_all(&mut fields, project)?,
-            needs: needs(&mut fields)?,
+            needs: dependencies(&mut fields)?,
             ours: DacapoKeys::read(ours, &mut spec)?,
             spec,
         };
@@ -122,7 +124,7 @@ impl Service {
 impl DacapoKeys {
     fn read(mut fields: Fields, spec: &mut ProgramSpec) -> Result<Self, ComposeError> {
         spec.is_spared = fields.read("spared", Field::flag)?.unwrap_or_default();
-        spec.without = fields.kinds("without")?;
+        spec.without = fields.fault_kinds("without")?;
         let probe = fields.read("ready", |ready| match ready.text()? {
             "setup" => Ok(None),
             path if path.starts_with('/') => Ok(Some(path.to_owned())),
@@ -143,12 +145,12 @@ impl DacapoKeys {
             keeps_locks: fields.read("keep_locks", Field::flag)?.unwrap_or_default(),
             steps: fields.items("prepare")?.iter().map(Field::words).collect::<Result<_, _>>()?,
         };
-        fields.finish_ours(OURS)?;
+        fields.finish_ours(KEYS)?;
         Ok(ours)
     }
 }
 
-/// Whether `deploy` asks for an instance on each node, or starts the new one before it stops the old.
+/// Whether `deploy` asks for an instance on each node, or starts a new instance before it stops the old one.
 fn has_several_at_once(deploy: &Fields) -> bool {
     deploy.0.iter().any(|(key, field)| match key.as_str() {
         "mode" => field.to_json() == "global",
@@ -157,8 +159,8 @@ fn has_several_at_once(deploy: &Fields) -> bool {
     })
 }
 
-/// Without a policy, Compose never starts a service again. But such a file says nothing of how the service is run in
-/// production, so only an end with 0 is final then.
+/// Reads the restart policy. Without one, Compose never restarts a service. But such a file says nothing of how the service
+/// runs in production, so the default here restarts it unless it exits with 0.
 fn restart(field: Option<Field>) -> Result<Restart, ComposeError> {
     let Some(field) = field else { return Ok(Restart::OnFailure) };
     match field.text()?.split(':').next() {

@@ -1,6 +1,6 @@
 //! Puts services that mount the same files on one machine, with one disk.
 //!
-//! Containers share exactly what both mount. Installed programs have the whole disk in common but for `/tmp`, and share no bind.
+//! Containers share exactly what both mount. Installed programs share the whole disk except for `/tmp`, and share no bind mount.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,10 +13,10 @@ use crate::{
     root::{MountSource, below},
 };
 
-/// A mount, and the place of its service.
+/// A mount, with the index of its service.
 type ServiceMount<'a> = (usize, &'a Mount);
 
-/// Gives the programs of these services their machines, and the installed ones their mounts.
+/// Assigns the programs of these services to their machines, and sets up the mounts of the installed ones.
 pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut Project) -> Result<(), ComposeError> {
     let all: Vec<ServiceMount<'_>> =
         services.iter().enumerate().flat_map(|(n, service)| service.mounts.iter().map(move |it| (n, it))).collect();
@@ -31,7 +31,7 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
         }
         install(mount, spec, &mut homes, project);
     }
-    note(project, "read-only in a container, but writable for an installed program", writable);
+    add_note(project, "read-only in a container, but writable for an installed program", writable);
     for (service, Program { spec }) in services.iter().zip(&mut *programs) {
         spec.uncopied.clone_from(&project.uncopied);
         if spec.root.is_none() && super::mounts::is_read_only(service) {
@@ -51,9 +51,9 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
 fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mut Project) {
     let (mut machines, mut is_shared) = ((0..programs.len()).collect::<Vec<_>>(), vec![false; programs.len()]);
     let (mut copied, mut joined) = (BTreeSet::new(), BTreeSet::new());
-    for (place, &(n, mount)) in all.iter().enumerate().filter(|(_, (_, mount))| !mount.is_secret) {
+    for (index, &(n, mount)) in all.iter().enumerate().filter(|(_, (_, mount))| !mount.is_secret) {
         for &(other, earlier) in
-            all[..=place].iter().filter(|(_, it)| !it.is_secret && it.spec.shares_with(&mount.spec))
+            all[..=index].iter().filter(|(_, it)| !it.is_secret && it.spec.shares_with(&mount.spec))
         {
             let both = [(&programs[n].spec, mount), (&programs[other].spec, earlier)];
             if other == n && programs[n].spec.instances == 1 {
@@ -68,23 +68,23 @@ fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mu
                 joined.extend(named);
             }
             (is_shared[n], is_shared[other]) = (true, true);
-            let (gone, kept) = (machines[n], machines[other]);
-            machines.iter_mut().filter(|machine| **machine == gone).for_each(|machine| *machine = kept);
+            let (old, new) = (machines[n], machines[other]);
+            machines.iter_mut().filter(|machine| **machine == old).for_each(|machine| *machine = new);
         }
     }
     for n in (0..programs.len()).filter(|n| is_shared[*n]) {
         programs[n].spec.shared_machine = Some(names::of_machine(&programs[machines[n]]));
         programs[n].spec.has_own_tmp = true;
     }
-    note(project, "binds that containers share, and of which an installed program has a copy", copied);
-    note(
+    add_note(project, "binds that containers share, and of which an installed program has a copy", copied);
+    add_note(
         project,
         "hosts that share a writable bind have one disk and lose their power together, also clients and spared ones",
         joined,
     );
 }
 
-fn note(project: &mut Project, what: &str, list: BTreeSet<String>) {
+fn add_note(project: &mut Project, what: &str, list: BTreeSet<String>) {
     if !list.is_empty() {
         project.notes.push(format!("{what}: {}", Vec::from_iter(list).join(", ")));
     }
@@ -108,7 +108,7 @@ fn check_targets(installed: &[ServiceMount<'_>], programs: &[Program]) -> Result
     Ok(())
 }
 
-/// Whether an installed program has it in its mount table: a tmpfs, or a part of a volume.
+/// Whether an installed program needs an entry in its mount table for this: a tmpfs, or a subpath of a volume.
 fn needs_table(mount: &Mount) -> bool {
     match &mount.spec.source {
         MountSource::Volume(path) => path.iter().count() > 1,
@@ -116,12 +116,13 @@ fn needs_table(mount: &Mount) -> bool {
     }
 }
 
-/// A volume lies where the first installed program mounts it. Where another names it differently, a link leads there.
+/// Sets up a mount for an installed program. A volume is stored where the first such program mounts it, which `homes` records.
+/// If another mounts it elsewhere, a symbolic link leads there.
 fn install(mount: &Mount, spec: &mut ProgramSpec, homes: &mut BTreeMap<PathBuf, PathBuf>, project: &mut Project) {
     let target = mount.target.clone();
     match &mount.spec.source {
         _ if needs_table(mount) => {
-            // It takes the place of a stand-in's own volume.
+            // This mount replaces a stand-in's own volume.
             spec.volumes.retain(|volume| *volume != target);
             spec.mounts.push(crate::root::MountSpec::new(target, mount.spec.source.clone()));
         }

@@ -1,4 +1,4 @@
-//! What a compose file says for a test: `test` under `x-dacapo`, and the ports that services publish.
+//! Reads what a compose file says for a test: `test` under `x-dacapo`, and the ports that services publish.
 
 use std::path::Path;
 
@@ -9,10 +9,10 @@ use super::{
 };
 use crate::trials::{Test, record::service::InService};
 
-/// So many ports of a range are published.
+/// At most this many ports of a range are published.
 const RANGE_MAX: usize = 100;
 
-/// Reads a command, or a map. The test starts in this folder.
+/// Reads `test`, which is a command or a map. The test starts in `folder`.
 pub(super) fn read(field: &Field, folder: &Path) -> Result<Test, ComposeError> {
     if field.is_text() {
         return Ok(Test::new(field.text()?).within(folder));
@@ -32,7 +32,7 @@ pub(super) fn read(field: &Field, folder: &Path) -> Result<Test, ComposeError> {
     Ok(test)
 }
 
-/// Reads the service that a test names, whatever its profiles are. If its own command is the test, it leaves `services`.
+/// Reads the service that a test names, whatever its profiles are. If its own command is the test, it is removed from `services`.
 pub(super) fn service(
     test: &Test,
     services: &mut Fields,
@@ -47,7 +47,7 @@ pub(super) fn service(
         return Err(ComposeError(format!("the test names the service {name:?}; use one of: {}", names.join(", "))));
     };
     field.remove("profiles");
-    choose_needed(&field, services)?;
+    enable_dependencies(&field, services)?;
     let mut service = Service::read(&name, &field, false, project)?
         .ok_or_else(|| field.error("is the test, but is skipped; name another"))?;
     service.variables.extend(variables);
@@ -55,7 +55,7 @@ pub(super) fn service(
         (service.entrypoint, service.ours.entrypoint) = (Some(Vec::new()), None);
     }
     if command.is_empty() {
-        services.pass_over(&[&name]);
+        services.discard(&[&name]);
     } else {
         service.ours.command = service.ours.command.and(Some(command.clone()));
         service.command = Some(command);
@@ -69,20 +69,20 @@ pub(super) fn service(
     Ok(Some(service))
 }
 
-/// Lets the services run that this one depends on, whatever their profiles are.
-fn choose_needed(field: &Field, services: &mut Fields) -> Result<(), ComposeError> {
+/// Enables the services that this one depends on, whatever their profiles are.
+fn enable_dependencies(field: &Field, services: &mut Fields) -> Result<(), ComposeError> {
     for (name, _) in field.fields()?.map("depends_on")?.0 {
         if let Some((_, needed)) = services.0.iter_mut().find(|(other, _)| *other == name)
             && needed.remove("profiles")
         {
             let needed = needed.clone();
-            choose_needed(&needed, services)?;
+            enable_dependencies(&needed, services)?;
         }
     }
     Ok(())
 }
 
-/// The ports of `localhost`, each with that of the service. Entries without a fixed port of TCP publish nothing.
+/// Reads `ports` as (port on `localhost`, port of the service). Entries without a fixed TCP port publish nothing.
 pub(super) fn ports(field: &Field) -> Vec<(u16, u16)> {
     let range = |text: &str| {
         let (first, last) = text.split_once('-').unwrap_or((text, text));

@@ -1,4 +1,4 @@
-//! Variables: `${…}` in values, and the files that define them.
+//! Interpolates `${…}` in values, and parses the files that define variables, such as `.env`.
 
 use std::{
     cell::RefCell,
@@ -7,43 +7,43 @@ use std::{
 
 use super::{
     ComposeError,
-    yaml::{Node, Place, Value},
+    yaml::{Location, Node, Value},
 };
 
-/// Of `${A:-${B:-…}}`.
+/// The deepest nesting of `${A:-${B:-…}}`.
 const DEPTH_MAX: usize = 32;
 
-/// Values that are built of others could double with each line.
+/// The limit on a value's size. Values that are built from others could double with each line.
 const VALUE_BYTES_MAX: usize = 1 << 20;
 
-/// What files of variables say, in order.
-pub(super) type Read = Vec<(String, String)>;
+/// The (name, value) pairs of files of variables, in order.
+pub(super) type Pairs = Vec<(String, String)>;
 
 /// The variables that values may name.
 #[derive(Debug, Default)]
 pub(super) struct Variables {
     pub(super) values: BTreeMap<String, String>,
-    /// Those that were named without a default, and have no value.
+    /// The variables that were used without a default, and have no value.
     pub(super) unset: BTreeSet<String>,
-    /// Sentences about values that services get otherwise than they are written. They hold no value, which may be a secret.
+    /// Notes on values that services get in another form than they are written. They quote no value, since it may be a secret.
     pub(super) surprises: BTreeSet<String>,
-    /// All that were asked for.
+    /// The names of all variables that were looked up.
     pub(super) named: RefCell<BTreeSet<String>>,
 }
 
 impl Variables {
-    /// The value of a variable that a file names.
+    /// Returns the value of a variable, and records that it was used.
     pub(super) fn get(&self, name: &str) -> Option<&String> {
         self.named.borrow_mut().insert(name.to_owned());
         self.values.get(name)
     }
 
-    /// Fills in all values of a tree. Keys stay as they are.
+    /// Interpolates all values of a tree. Keys stay as they are.
     pub(super) fn fill(&mut self, node: &mut Node) -> Result<(), ComposeError> {
         match &mut node.value {
             Value::Null => Ok(()),
             Value::Text(text) => {
-                let filled = self.filled(text, &[], 0).map_err(|why| node.place.error(why))?;
+                let filled = self.expand(text, &[], 0).map_err(|why| node.place.error(why))?;
                 if filled != *text {
                     (node.written, node.has_type) = (Some(std::mem::replace(text, filled)), false);
                 }
@@ -54,14 +54,14 @@ impl Variables {
         }
     }
 
-    /// `earlier` are the lines above in a file of variables.
-    fn filled(&mut self, text: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
+    /// Interpolates a text. `earlier` holds the assignments above it in a file of variables.
+    fn expand(&mut self, text: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
         let (mut filled, mut rest) = (String::new(), text);
         while let Some((before, after)) = rest.split_once('$') {
             filled.push_str(before);
             let (expression, length) = match after.strip_prefix('{') {
                 Some(inner) => {
-                    closed(inner).map(|it| (it, it.len() + 2)).ok_or("a `${` is not closed; write `$$` for a `$`")?
+                    in_braces(inner).map(|it| (it, it.len() + 2)).ok_or("a `${` is not closed; write `$$` for a `$`")?
                 }
                 None => (name_in(after), name_in(after).len()),
             };
@@ -70,7 +70,7 @@ impl Variables {
                 rest = after.strip_prefix('$').unwrap_or(after);
                 continue;
             }
-            filled.push_str(&self.value(expression, earlier, depth)?);
+            filled.push_str(&self.evaluate(expression, earlier, depth)?);
             rest = &after[length..];
             if filled.len() > VALUE_BYTES_MAX || depth > DEPTH_MAX {
                 return Err("its variables make a value of more than 1 MiB, or are nested too deeply".to_owned());
@@ -79,8 +79,8 @@ impl Variables {
         Ok(filled + rest)
     }
 
-    /// The value of what stands between `${` and `}`.
-    fn value(&mut self, expression: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
+    /// Evaluates the expression between `${` and `}`.
+    fn evaluate(&mut self, expression: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
         let (name, rest) = expression.split_at(name_in(expression).len());
         let own = || earlier.iter().rev().find(|(other, _)| other == name).map(|(_, value)| value);
         let value = self.get(name).or_else(own).filter(|value| !(rest.starts_with(':') && value.is_empty())).cloned();
@@ -91,7 +91,7 @@ impl Variables {
                 String::new()
             })),
             (Some('-' | '?'), Some(value)) => Ok(value),
-            (Some('-'), None) | (Some('+'), Some(_)) => self.filled(letters.as_str(), earlier, depth + 1),
+            (Some('-'), None) | (Some('+'), Some(_)) => self.expand(letters.as_str(), earlier, depth + 1),
             (Some('+'), None) => Ok(String::new()),
             (Some('?'), None) => Err(format!(
                 "the variable {name} is needed ({}); set it, or put it into .env or your --env-file",
@@ -103,12 +103,12 @@ impl Variables {
         }
     }
 
-    /// Adds the variables in a file such as `.env` to those of earlier files, which it may name.
-    pub(super) fn read(&mut self, file: &str, text: &str, is_raw: bool, all: &mut Read) -> Result<(), ComposeError> {
+    /// Parses a file such as `.env`, and appends its variables to `all`. It may refer to those of earlier files.
+    pub(super) fn read(&mut self, file: &str, text: &str, is_raw: bool, all: &mut Pairs) -> Result<(), ComposeError> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
-        let (mut lines, mut behind) = (text.lines().enumerate(), None);
-        while let Some((index, line)) = behind.take().or_else(|| lines.next()) {
-            let (place, line) = (Place { file: file.into(), line: index + 1 }, line.trim_start());
+        let (mut lines, mut pending) = (text.lines().enumerate(), None);
+        while let Some((index, line)) = pending.take().or_else(|| lines.next()) {
+            let (place, line) = (Location { file: file.into(), line: index + 1 }, line.trim_start());
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -126,14 +126,14 @@ impl Variables {
                 Some(_) if is_raw => value.map(|value| Ok(value.to_owned())),
                 Some(quoted) if quoted.starts_with(['"', '\'']) => {
                     let (inner, rest) =
-                        unquoted(quoted, lines.by_ref().map(|(_, line)| line)).map_err(|why| place.error(why))?;
+                        parse_quoted(quoted, lines.by_ref().map(|(_, line)| line)).map_err(|why| place.error(why))?;
                     // A further variable may follow in the same line.
                     let is_next =
                         rest.trim().split_once('=').is_some_and(|(name, _)| !name.is_empty() && name == name_in(name));
-                    behind = is_next.then_some((index, rest));
-                    Some(self.filled(&inner, all, 0))
+                    pending = is_next.then_some((index, rest));
+                    Some(self.expand(&inner, all, 0))
                 }
-                Some(plain) => Some(self.filled(plain.split(" #").next().unwrap_or_default().trim_end(), all, 0)),
+                Some(plain) => Some(self.expand(plain.split(" #").next().unwrap_or_default().trim_end(), all, 0)),
             };
             all.extend(value.transpose().map_err(|why| place.error(why))?.map(|value| (name.to_owned(), value)));
         }
@@ -141,7 +141,7 @@ impl Variables {
     }
 }
 
-/// What Compose makes of a value in a file of variables, if its writer hardly meant that.
+/// Describes what Compose makes of a value in a file of variables, if that is probably not what its author meant.
 fn surprise(value: &str) -> Option<&'static str> {
     if value.starts_with(' ') && value.trim_start().starts_with('#') {
         return Some("has its comment as its value; write '' for an empty one");
@@ -151,14 +151,14 @@ fn surprise(value: &str) -> Option<&'static str> {
         .then_some("has a control character; single quotation marks keep a backslash")
 }
 
-/// The name with which a text begins; it may be empty.
+/// Returns the variable name with which a text begins. It may be empty.
 fn name_in(text: &str) -> &str {
     let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len());
     if text.starts_with(|c: char| c.is_ascii_digit()) { "" } else { &text[..end] }
 }
 
-/// What stands before the brace that closes an open one, or else before the last.
-fn closed(text: &str) -> Option<&str> {
+/// Returns the text before the brace that closes an already open one, or else before the last closing brace.
+fn in_braces(text: &str) -> Option<&str> {
     let mut depth = 1;
     let end = text.find(|c| {
         depth += i32::from(c == '{') - i32::from(c == '}');
@@ -167,9 +167,9 @@ fn closed(text: &str) -> Option<&str> {
     end.or_else(|| text.rfind('}')).map(|end| &text[..end])
 }
 
-/// The text within quotation marks, which may go on in further lines, and the rest of its last line. A `$` that stands for
-/// itself is doubled.
-fn unquoted<'a>(first: &'a str, further: impl Iterator<Item = &'a str>) -> Result<(String, &'a str), String> {
+/// Parses a quoted text, which may continue in `further` lines. Returns its content and the rest of its last line.
+/// A literal `$` is doubled, so that interpolation leaves it alone.
+fn parse_quoted<'a>(first: &'a str, further: impl Iterator<Item = &'a str>) -> Result<(String, &'a str), String> {
     let (quote, mut text) = (if first.starts_with('"') { '"' } else { '\'' }, String::new());
     for line in [&first[1..]].into_iter().chain(further) {
         let mut letters = line.char_indices().peekable();
@@ -215,7 +215,7 @@ mod tests {
             ("${EMPTY+x},${EMPTY:+x},${NONE+x},${A:?why}${EMPTY?why}", "x,,,a"),
             ("${NONE:-{\"a\":1}}", "{\"a\":1}"),
         ] {
-            assert_eq!(variables().filled(text, &[], 0).as_deref(), Ok(expected));
+            assert_eq!(variables().expand(text, &[], 0).as_deref(), Ok(expected));
         }
         for (text, expected) in [
             ("${EMPTY:?why}", "is needed (why)"),
@@ -223,14 +223,14 @@ mod tests {
             ("${A/x}", "is no variable"),
             ("${}", "is no variable"),
         ] {
-            assert!(variables().filled(text, &[], 0).is_err_and(|why| why.contains(expected)), "{text}");
+            assert!(variables().expand(text, &[], 0).is_err_and(|why| why.contains(expected)), "{text}");
         }
     }
 
     #[test]
     fn a_file_of_variables_has_quotes_comments_and_several_lines() {
         let text = "# c\r\nexport B = x#y $A # c\r\nC=\"1\\n\\$B $B\r\n2\" # c\r\n\r\nD='$B\\n\\''\r\nA\r\nNONE\r\nE=";
-        let mut all = Read::new();
+        let mut all = Pairs::new();
         variables().read(".env", text, false, &mut all).unwrap();
         let read: Vec<String> = all.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(read, ["B=x#y a", "C=1\n$B x#y a\n2", "D=$B\\n'", "A=a", "E="]);

@@ -1,4 +1,4 @@
-//! A YAML file as a tree whose nodes know their lines. Aliases and merge keys are resolved; every scalar is a text.
+//! Parses a YAML file into a tree whose nodes know their lines. Aliases and merge keys are resolved; every scalar is a string.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -7,18 +7,18 @@ use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
 
 use super::{ComposeError, lenient};
 
-/// Limits far above any real file. Aliases of aliases would fill the memory.
+/// These limits are far above any real file. Without them, aliases of aliases could fill the memory.
 const NODES_MAX: usize = 200_000;
 const DEPTH_MAX: usize = 64;
 
 /// A line of a file.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct Location {
     pub(super) file: Arc<str>,
     pub(super) line: usize,
 }
 
-impl Place {
+impl Location {
     pub(super) fn error(&self, message: impl fmt::Display) -> ComposeError {
         ComposeError(format!("{}:{}: {message}", self.file, self.line))
     }
@@ -29,11 +29,11 @@ pub(super) enum Value {
     Null,
     Text(String),
     List(Vec<Node>),
-    /// In the order of the file.
+    /// The entries, in the order of the file.
     Map(Vec<(String, Node)>),
 }
 
-/// How a node of a later file meets that of an earlier one.
+/// How a node of a later file is merged with that of an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Merging {
     Usual,
@@ -43,25 +43,25 @@ pub(super) enum Merging {
     Removes,
 }
 
-/// A value. That of a map's entry has the place of its key.
+/// A value with its location. The value of a map's entry has the location of its key.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
     pub(super) value: Value,
-    pub(super) place: Place,
+    pub(super) place: Location,
     pub(super) merging: Merging,
-    /// It is written so that it may be a number, a truth value or a date.
+    /// Whether it is unquoted or tagged, so that it may be a number, a boolean or a date.
     pub(super) has_type: bool,
-    /// Its text before variables were filled in, if a file beside the first could say the same.
+    /// Its text before interpolation. It is kept only if an override file beside the first file could use the same text.
     pub(super) written: Option<String>,
 }
 
 impl Node {
-    /// Another value at the same place.
+    /// Returns a node with another value at the same location.
     pub(super) fn with(&self, value: Value) -> Self {
         Self { value, place: self.place.clone(), merging: self.merging, has_type: false, written: None }
     }
 
-    /// Its entries; none unless it is a map.
+    /// Returns its entries, or nothing if it is not a map.
     pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut (String, Self)> {
         match &mut self.value {
             Value::Map(entries) => entries.iter_mut(),
@@ -104,7 +104,7 @@ impl Node {
         }
     }
 
-    /// The node as JSON, as a further file would write it.
+    /// The node as JSON, as an override file would have to write it.
     pub(super) fn to_written(&self) -> serde_json::Value {
         match &self.value {
             Value::Text(text) => self.written.clone().unwrap_or_else(|| text.replace('$', "$$")).into(),
@@ -121,7 +121,7 @@ impl Node {
         }
     }
 
-    /// How many nodes it has, a long text counting as several, and how deep they lie.
+    /// Returns its number of nodes and its depth. A long string counts as several nodes.
     fn extent(&self) -> (usize, usize) {
         let add = |(count, depth): (usize, usize), node: &Self| {
             let (more, below) = node.extent();
@@ -136,19 +136,19 @@ impl Node {
     }
 }
 
-/// The documents of a file.
+/// Parses the documents of a file.
 pub(super) fn read(file: &str, text: &str) -> Result<Vec<Node>, ComposeError> {
     let file: Arc<str> = file.into();
     let (mut anchors, mut count) = (BTreeMap::<usize, Node>::new(), 0);
-    // The lists and maps that have begun: each with its anchor and its nodes so far.
+    // `open` is the stack of unfinished lists and maps, each with its anchor and its nodes so far.
     let (mut open, mut documents) = (Vec::<(Node, usize, Vec<Node>)>::new(), Vec::new());
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     for event in Parser::new_from_str(&lenient::repaired(&text)) {
         let (event, span) = event.map_err(|error| {
-            let place = Place { file: file.clone(), line: error.marker().line() };
+            let place = Location { file: file.clone(), line: error.marker().line() };
             place.error(format!("this is no YAML: {}", error.info()))
         })?;
-        let place = Place { file: file.clone(), line: span.start.line() };
+        let place = Location { file: file.clone(), line: span.start.line() };
         let new = |value, tag: Option<&Tag>| Node {
             value,
             place: place.clone(),
@@ -193,7 +193,7 @@ pub(super) fn read(file: &str, text: &str) -> Result<Vec<Node>, ComposeError> {
     Ok(documents)
 }
 
-/// A value, and whether it may have another type than text.
+/// Converts a scalar. The `bool` says whether it may have another type than string.
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> (Value, bool) {
     let decoded = || String::from_utf8(BASE64_STANDARD.decode(text.replace(char::is_whitespace, "")).ok()?).ok();
     let is_plain = style == ScalarStyle::Plain;
@@ -205,7 +205,7 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> (Value, bool) {
     }
 }
 
-fn too_large(place: &Place) -> ComposeError {
+fn too_large(place: &Location) -> ComposeError {
     place.error(format!("the file is too large, or nested more than {DEPTH_MAX} times; look for aliases of aliases"))
 }
 
@@ -217,7 +217,7 @@ fn merging(tag: Option<&Tag>) -> Merging {
     }
 }
 
-/// The entries of a map from its keys and values in turns. Those that `<<` brings count where it has none of its own.
+/// Builds a map's entries from alternating keys and values. Entries merged in by `<<` apply only to keys that it lacks.
 fn entries(nodes: Vec<Node>) -> Result<Vec<(String, Node)>, ComposeError> {
     let (mut own, mut merged, mut nodes) = (Vec::new(), Vec::new(), nodes.into_iter());
     let mut lines = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The cookies of customers. They are kept for each service, as a browser keeps them for a site.
+//! The cookies of customers. They are stored per service, as a browser stores them per site.
 
 use std::{
     collections::BTreeMap,
@@ -8,7 +8,7 @@ use std::{
 use dacapo_core::ServiceName;
 use dacapo_properties::Operation;
 
-/// Those of all customers, by customer, service, path and name.
+/// The cookies of all customers, by customer, service, path and name.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Cookies(BTreeMap<(u32, ServiceName, String, String), Cookie>);
 
@@ -18,12 +18,12 @@ struct Cookie {
     expires: Option<SystemTime>,
 }
 
-/// A request, as far as cookies depend on it.
+/// The parts of a request that determine its cookies.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Visit<'a> {
     pub(super) customer: u32,
     pub(super) service: &'a ServiceName,
-    /// It may have a query.
+    /// The path, which may include a query.
     pub(super) path: &'a str,
     pub(super) now: SystemTime,
 }
@@ -39,8 +39,8 @@ impl<'a> Visit<'a> {
 }
 
 impl Cookies {
-    /// Takes the `Set-Cookie` headers of an answer. `Domain` and `Secure` mean nothing in a run.
-    pub(super) fn keep(&mut self, visit: Visit<'_>, headers: &[(String, String)]) {
+    /// Stores the `Set-Cookie` headers of a response. `Domain` and `Secure` are ignored in a run.
+    pub(super) fn store(&mut self, visit: Visit<'_>, headers: &[(String, String)]) {
         for (_, header) in headers.iter().filter(|(name, _)| name == "set-cookie") {
             let mut parts =
                 header.split(';').map(|part| part.split_once('=').map(|(name, value)| (name.trim(), value.trim())));
@@ -52,7 +52,7 @@ impl Cookies {
             let path = attribute("path").filter(|path| path.starts_with('/')).unwrap_or(folder).trim_end_matches('/');
             let expires = match attribute("max-age").and_then(|seconds| seconds.parse::<i64>().ok()) {
                 Some(seconds) => visit.now.checked_add(Duration::from_secs(seconds.max(0).unsigned_abs())),
-                // Some write the date with dashes.
+                // Some servers write the date with dashes.
                 None => attribute("expires").and_then(|date| httpdate::parse_http_date(&date.replace('-', " ")).ok()),
             };
             let key = (visit.customer, visit.service.clone(), path.to_owned(), name.to_owned());
@@ -61,7 +61,7 @@ impl Cookies {
     }
 
     /// The cookies for a request, each as `name=value`; those of longer paths first.
-    pub(super) fn of(&self, visit: Visit<'_>) -> Vec<String> {
+    pub(super) fn get(&self, visit: Visit<'_>) -> Vec<String> {
         let is_below = |folder: &str| {
             visit.path().strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
@@ -88,14 +88,14 @@ mod tests {
             now: SystemTime::UNIX_EPOCH + Duration::from_secs(seconds),
         };
         let set = |header: &str| [("set-cookie".to_owned(), header.to_owned())];
-        cookies.keep(at(10, "/login?to=/a/b"), &set("session=a=b; HttpOnly; Secure"));
-        cookies.keep(at(10, "/"), &set("step=1; path=/cart; Max-Age=5"));
-        assert_eq!(cookies.of(at(11, "/cart/7")), ["step=1", "session=a=b"]);
-        assert_eq!(cookies.of(at(11, "/cartoon")), ["session=a=b"]);
-        assert_eq!(cookies.of(at(15, "/cart")), ["session=a=b"]);
-        assert!(cookies.of(Visit { customer: 0, ..at(11, "/") }).is_empty());
-        assert!(cookies.of(Visit { service: &other, ..at(11, "/") }).is_empty());
-        cookies.keep(at(20, "/logout"), &set("session=; Path=/; Expires=Thu, 01-Jan-1970 00:00:01 GMT"));
-        assert!(cookies.of(at(20, "/")).is_empty());
+        cookies.store(at(10, "/login?to=/a/b"), &set("session=a=b; HttpOnly; Secure"));
+        cookies.store(at(10, "/"), &set("step=1; path=/cart; Max-Age=5"));
+        assert_eq!(cookies.get(at(11, "/cart/7")), ["step=1", "session=a=b"]);
+        assert_eq!(cookies.get(at(11, "/cartoon")), ["session=a=b"]);
+        assert_eq!(cookies.get(at(15, "/cart")), ["session=a=b"]);
+        assert!(cookies.get(Visit { customer: 0, ..at(11, "/") }).is_empty());
+        assert!(cookies.get(Visit { service: &other, ..at(11, "/") }).is_empty());
+        cookies.store(at(20, "/logout"), &set("session=; Path=/; Expires=Thu, 01-Jan-1970 00:00:01 GMT"));
+        assert!(cookies.get(at(20, "/")).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! One request over HTTP/1.1, on a connection of its own.
+//! Sends one request over HTTP/1.1, on a connection of its own.
 
 use std::{
     fmt,
@@ -14,10 +14,10 @@ use tokio::net::TcpSocket;
 use super::spelling::{Respelling, Spelling};
 use crate::{entry::AnyError, observe::protocols::http::Message, supervisor::host};
 
-/// The largest answer that a customer reads.
+/// The largest response body that a customer reads.
 pub(super) const BODY_BYTES_MAX: usize = 8 << 20;
 
-/// One attempt at a request between two hosts, by their places in the run.
+/// One attempt at a request. `from` and `to` are the indices of the two hosts in the run.
 pub(super) struct Attempt<'a> {
     pub(super) from: usize,
     pub(super) to: usize,
@@ -27,7 +27,7 @@ pub(super) struct Attempt<'a> {
     pub(super) body: &'a [u8],
 }
 
-/// What came back.
+/// The response to an attempt.
 #[derive(Debug, Clone)]
 pub(super) struct Response {
     pub(super) status: u16,
@@ -35,15 +35,15 @@ pub(super) struct Response {
     pub(super) body: String,
 }
 
-/// Why nothing did.
+/// Why an attempt got no response.
 pub(super) enum NoResponse {
-    /// HTTP has no way to say this request.
+    /// The request cannot be expressed in HTTP.
     Unsendable(AnyError),
-    /// What came is not HTTP.
+    /// What was received is not HTTP.
     NotHttp(AnyError),
-    /// The connection was made, and ended before any answer.
+    /// The connection was made, and closed before any response.
     Closed(AnyError),
-    /// The answer has more than [`BODY_BYTES_MAX`].
+    /// The response has more than [`BODY_BYTES_MAX`].
     TooLarge,
     /// Anything else, such as a refused connection.
     Other(AnyError),
@@ -66,13 +66,13 @@ fn address(host: usize, port: u16) -> SocketAddr {
     SocketAddrV4::new(Ipv4Addr::from_bits(host::address(host)), port).into()
 }
 
-/// Asks at a port that is found where the call arrives.
+/// Sends a request to port 0, for which the simulator chooses the port of the receiving host.
 pub(super) async fn ask(attempt: Attempt<'_>) -> Result<Response, NoResponse> {
     let Message { status, headers, body, .. } = exchange(attempt, 0, Spelling::default()).await?;
     Ok(Response { status, headers, body: String::from_utf8_lossy(&body).into_owned() })
 }
 
-/// Names of headers are sent in small letters, unless the `spelling` has them.
+/// Sends a request to a given port. Header names are sent in lower case, unless `spelling` has another form for them.
 pub(super) async fn exchange(attempt: Attempt<'_>, port: u16, spelling: Spelling) -> Result<Message, NoResponse> {
     let Attempt { from, to, method, path, headers, body } = attempt;
     let head = hyper::Request::builder().method(method).uri(spelling.placeholder().as_deref().unwrap_or(path));
@@ -83,8 +83,8 @@ pub(super) async fn exchange(attempt: Attempt<'_>, port: u16, spelling: Spelling
     socket.bind(address(from, 0)).map_err(other)?;
     let stream = Respelling::new(socket.connect(address(to, port)).await.map_err(other)?, spelling);
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(other)?;
-    let _driving = Ends(tokio::task::spawn_local(async move {
-        // What becomes of the connection is told to whoever waits for the answer.
+    let _driving = AbortOnDrop(tokio::task::spawn_local(async move {
+        // An error of the connection also reaches the caller that waits for the response.
         let _ = connection.await;
     }));
     let response = sender.send_request(request).await.map_err(|error| {
@@ -99,10 +99,10 @@ pub(super) async fn exchange(attempt: Attempt<'_>, port: u16, spelling: Spelling
     Ok(Message { status: head.status.as_u16(), headers, body: body.to_bytes().into(), ..Message::default() })
 }
 
-/// Ends a task when it is dropped, be it by a deadline.
-struct Ends(tokio::task::JoinHandle<()>);
+/// Aborts a task when it is dropped, such as after a timeout.
+struct AbortOnDrop(tokio::task::JoinHandle<()>);
 
-impl Drop for Ends {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }

@@ -1,5 +1,5 @@
-//! What customers have learned from the workload. The supervisor keeps it, since another process asks in the end, and
-//! after a restore.
+//! What customers have learnt from the workload. The supervisor stores it, since a new customers' process sends the final reads,
+//! and the requests after a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,24 +9,25 @@ use dacapo_properties::Operation;
 use super::{
     cookies::{Cookies, Visit},
     http::Response,
-    wall,
+    wall_time,
 };
 use crate::run_request::RunRequest;
 
-/// Cookies, and the answers that requests at the end come after.
+/// The cookies, and the responses of the operations that later requests come `after`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Memory {
     pub(super) cookies: Cookies,
     pub(super) answers: Vec<(Operation, Response)>,
     /// The number of each operation's last attempt.
     pub(super) attempts: BTreeMap<u64, u32>,
-    /// The operations whose last attempt is under way, or has an answer.
+    /// The operations whose last attempt is in flight, or has a response.
     not_failed: BTreeSet<u64>,
     epoch_us: u64,
+    /// The operations whose responses must be stored.
     needed: BTreeSet<u64>,
-    /// The operations that have no answer yet, with their paths as they were sent.
+    /// The operations that have no response yet, with their paths as they were sent.
     open: BTreeMap<u64, Operation>,
-    /// Those of the answer that is recorded next.
+    /// The headers of the response that is recorded next.
     headers: Vec<(String, String)>,
 }
 
@@ -47,9 +48,9 @@ impl Memory {
         self.open.contains_key(&operation)
     }
 
-    /// Forgets what was learned since `earlier`. Returns the customer, operation and number of each attempt whose outcome is
-    /// unknown by that.
-    pub(crate) fn go_back_to(&mut self, earlier: Self) -> Vec<(u32, u64, u32)> {
+    /// Rolls back to `earlier`. Returns the customer, operation and attempt number of each attempt whose outcome is unknown as a
+    /// result.
+    pub(crate) fn roll_back_to(&mut self, earlier: Self) -> Vec<(u32, u64, u32)> {
         let Self { attempts, not_failed, .. } = std::mem::replace(self, earlier);
         self.attempts = attempts;
         self.not_failed.clear();
@@ -57,7 +58,7 @@ impl Memory {
         lost.map(|operation| (operation.customer, operation.id, self.attempts[&operation.id])).collect()
     }
 
-    /// Takes a record of a customer.
+    /// Updates the memory from a record of a customer.
     pub(crate) fn observe(&mut self, what: &What, now_ns: u64) {
         match what {
             What::OperationSent { operation, attempt, path, .. } => {
@@ -71,7 +72,7 @@ impl Memory {
             What::OperationAnswered { operation, status, body, .. } => {
                 let headers = std::mem::take(&mut self.headers);
                 let Some(operation) = self.open.remove(operation) else { return };
-                self.cookies.keep(Visit::of(&operation, wall(self.epoch_us, now_ns)), &headers);
+                self.cookies.store(Visit::of(&operation, wall_time(self.epoch_us, now_ns)), &headers);
                 if self.needed.contains(&operation.id) {
                     self.answers.push((operation, Response { status: *status, headers, body: body.clone() }));
                 }

@@ -1,13 +1,13 @@
-//! The process that does what customers do. It is simulated like all others: each customer has an address of its own,
-//! does one thing at a time, and repeats a request with the same idempotency key until its outcome is known.
+//! The process that sends the customers' requests. It is simulated like all others. Each customer has an address of its own,
+//! sends one request at a time, and repeats it with the same idempotency key until its outcome is known.
 //!
 //! | module | content |
 //! |---|---|
 //! | `request`, `http` | what is sent for an operation; one attempt at it |
-//! | `memory` | what requests at the end know of the workload |
-//! | `player` | the requests of a recorded test, in the place of a workload |
-//! | `meeting` | a rival that is sent while a step is held |
-//! | `cookies` | what services have set |
+//! | `memory` | what final reads need to know of the workload |
+//! | `player` | sends the requests of a recorded test, instead of a workload |
+//! | `meeting` | sends a rival while a step of the first request is held |
+//! | `cookies` | the cookies that services have set |
 //! | `patience` | when an attempt is given up |
 
 mod cookies;
@@ -59,43 +59,43 @@ use crate::{
     run_request::{Ending, RunRequest},
 };
 
-/// The time between two probes of a program that is not ready, and how long one may take.
+/// The time between two probes of a program that is not ready. `PROBE_WITHIN` is the timeout of each probe.
 const PROBE_EVERY: Duration = Duration::from_millis(100);
 const PROBE_WITHIN: Duration = Duration::from_secs(5);
 
-/// So often customers look for news of the log, if any request waits for it.
+/// How often customers poll for news of the log, if any request waits for an event.
 const NEWS_EVERY: Duration = Duration::from_millis(20);
 
-/// After so many attempts, a customer's pauses grow to about ten seconds. A long outage would cost thousands of requests.
+/// After this many attempts, a customer's pauses grow to about ten seconds. Otherwise a long outage costs thousands of requests.
 const QUICK_ATTEMPTS: u32 = 10;
 
-/// What is to be done, and what is known of the hosts.
+/// The operations that this process must send, and what it knows of the hosts.
 #[derive(Debug)]
 pub(crate) struct Work {
     operations: Vec<Operation>,
-    /// Operations of an earlier process that these come after, with their answers.
+    /// The operations of an earlier customers' process that these come after, with their responses.
     earlier: Vec<(Operation, Response)>,
     /// How many attempts earlier processes have made at each operation.
     earlier_attempts: BTreeMap<u64, u32>,
     settings: Settings,
     chance: Chance,
     patience: Patience,
-    /// Until when a request that keeps failing is repeated ever more slowly.
+    /// Until this time of the plan, a request that keeps failing is repeated ever more slowly.
     slows_until_us: u64,
     /// Hosts of programs with their services, in the order of their addresses.
     hosts: Vec<(NodeName, ServiceName)>,
-    /// The hosts of a rolling update. One that fails at a request is asked again, since another release would hide that.
+    /// The hosts of a rolling update. If one fails at a request, the retry goes to it again, since another release would hide that.
     updated: BTreeSet<NodeName>,
-    /// What is done instead of a request over HTTP.
+    /// The offset of a function that is called instead of sending HTTP.
     client: Option<usize>,
     /// When the time of the plan began.
     origin: SystemTime,
-    /// None in a plan of a version that has none.
+    /// This is `None` for a plan of a version without cookies.
     cookies: Option<RefCell<Cookies>>,
 }
 
 impl Work {
-    /// These operations of a run, whose plan began so long after the run did.
+    /// Creates the work for these operations. `origin_ns` is the time of the run at which the plan began.
     pub(crate) fn of(request: &RunRequest, operations: &[Operation], origin_ns: u64, memory: &Memory) -> Self {
         Self {
             operations: operations.to_vec(),
@@ -108,30 +108,30 @@ impl Work {
             updated: updated_hosts(&request.plan),
             client: request.system.client,
             hosts: request.system.hosts.iter().map(|host| (host.name.clone(), host.service.clone())).collect(),
-            origin: wall(request.plan.details().epoch_us(), origin_ns),
+            origin: wall_time(request.plan.details().epoch_us(), origin_ns),
             cookies: request.plan.behaviour().cookies.then(|| RefCell::new(memory.cookies.clone())),
         }
     }
 
-    /// Does all of it; returns the exit code.
+    /// Sends all operations, and returns the exit code of the process.
     pub(crate) fn run(self) -> i32 {
         let pending = RefCell::new(PendingOperations::new(&self.operations));
         for (operation, response) in &self.earlier {
             pending.borrow_mut().add(operation.clone().without_waits());
-            settle(&mut pending.borrow_mut(), operation.id, response);
+            complete(&mut pending.borrow_mut(), operation.id, response);
         }
-        let all = Rc::new(Customers { pending, changed: Notify::new(), speak_http: RefCell::default(), work: self });
+        let shared = Rc::new(Customers { pending, changed: Notify::new(), http_hosts: RefCell::default(), work: self });
         run_all(|| {
-            if all.pending.borrow().has_waits() {
-                // It ends with the last customer.
-                spawn_local(Rc::clone(&all).read_news());
+            if shared.pending.borrow().has_waits() {
+                // This task ends with the last customer.
+                spawn_local(Rc::clone(&shared).read_news());
             }
-            (0..all.work.settings.customers).map(|n| spawn_local(Rc::clone(&all).run(n))).collect()
+            (0..shared.work.settings.customers).map(|n| spawn_local(Rc::clone(&shared).run(n))).collect()
         })
     }
 }
 
-/// Where the supervisor puts news for the requests that wait for the log.
+/// The file in which the supervisor puts the numbered batch of news for requests that wait for an event.
 pub(crate) fn news_file(number: usize) -> PathBuf {
     format!("/dacapo-news-{number}.json").into()
 }
@@ -146,12 +146,12 @@ fn updated_hosts(plan: &Plan) -> BTreeSet<NodeName> {
     all
 }
 
-/// What the clocks of customers show at this time of the run.
-fn wall(epoch_us: u64, now_ns: u64) -> SystemTime {
+/// The wall-clock time that customers see at `now_ns` of the run.
+fn wall_time(epoch_us: u64, now_ns: u64) -> SystemTime {
     UNIX_EPOCH + Duration::from_micros(epoch_us) + Duration::from_nanos(now_ns)
 }
 
-/// Asks each host for the path of its probe until it answers with a 2xx; returns the exit code.
+/// Returns a function that requests each host's probe path until it responds with a 2xx, and then returns the exit code.
 pub(crate) fn probe(request: &RunRequest) -> impl FnOnce() -> i32 + Send + use<> {
     let probes = request
         .system
@@ -160,23 +160,23 @@ pub(crate) fn probe(request: &RunRequest) -> impl FnOnce() -> i32 + Send + use<>
         .enumerate()
         .filter_map(|(to, host)| Some((to, host.name.clone(), host.probe.clone()?)));
     let (probes, from): (Vec<_>, _) = (probes.collect(), request.system.hosts.len());
-    let one = move |(to, name, path): (usize, NodeName, String)| async move {
+    let poll = move |(to, name, path): (usize, NodeName, String)| async move {
         loop {
             let headers = vec![("host".to_owned(), name.to_string())];
             match timeout(PROBE_WITHIN, http::ask(Attempt { from, to, method: "GET", path: &path, headers, body: &[] }))
                 .await
             {
-                Ok(Ok(Response { status: 200..300, .. })) => return note(Note::Ready(to)),
+                Ok(Ok(Response { status: 200..300, .. })) => return send_note(Note::Ready(to)),
                 Ok(Err(NoResponse::Unsendable(error))) => {
-                    let why =
+                    let reason =
                         format!("the probe {path:?} of {name} cannot be sent: {error}; name a path such as /health");
-                    return note(Note::End(Ending::Unusable(why)));
+                    return send_note(Note::End(Ending::Unusable(reason)));
                 }
                 _ => sleep(PROBE_EVERY).await,
             }
         }
     };
-    move || run_all(|| probes.into_iter().map(|probe| spawn_local(one(probe))).collect())
+    move || run_all(|| probes.into_iter().map(|probe| spawn_local(poll(probe))).collect())
 }
 
 fn run_all(start: impl FnOnce() -> Vec<JoinHandle<()>>) -> i32 {
@@ -201,30 +201,30 @@ fn record(customer: u32, what: What) {
     HostMessage::Record(Record { step: 0, at: Timestamp(0), node: cast::customer(customer), what }).send();
 }
 
-fn note(note: Note) {
+fn send_note(note: Note) {
     HostMessage::Note(note).send();
 }
 
-/// What the attempts at one request have met so far.
+/// The failures of the attempts at one request so far.
 #[derive(Default)]
 struct Setbacks {
-    /// How often it has run out of the long wait.
+    /// How many attempts have timed out after the long wait.
     long_waits: u32,
-    /// The host of a rolling update that has failed at the latest attempts, and at how many.
+    /// The host of a rolling update at which the latest attempts have failed, and their number.
     failing: Option<(NodeName, u32)>,
 }
 
 struct Customers {
     work: Work,
     pending: RefCell<PendingOperations>,
-    /// An operation has ended, or there is news of the log.
+    /// Is notified when an operation ends, or when there is news of the log.
     changed: Notify,
-    /// The hosts that are known to speak HTTP, by their places.
-    speak_http: RefCell<BTreeSet<usize>>,
+    /// The indices of the hosts that are known to speak HTTP.
+    http_hosts: RefCell<BTreeSet<usize>>,
 }
 
 impl Customers {
-    /// The time of the plan.
+    /// The current time of the plan.
     fn now_us(&self) -> u64 {
         now().duration_since(self.work.origin).unwrap_or_default().as_micros() as u64
     }
@@ -255,7 +255,7 @@ impl Customers {
                 Next::Finished => return,
                 Next::Wait => {
                     let left = due_us.map_or(Duration::from_secs(3_600), |due| Duration::from_micros(due - now));
-                    // Whichever comes first; both are looked at again.
+                    // Wait for the next due time or a change, whichever comes first. The loop then checks both.
                     let _ = timeout(left, self.changed.notified()).await;
                 }
                 Next::Skip { operation, because } => {
@@ -279,18 +279,18 @@ impl Customers {
         let Work { settings, chance, hosts, patience, .. } = &self.work;
         let (id, customer, service) = (operation.id, operation.customer, operation.service.clone());
         let attempt = self.pending.borrow_mut().begin(id) + self.work.earlier_attempts.get(&id).unwrap_or(&0);
-        let of_service = hosts.iter().filter(|(_, of)| *of == service).map(|(name, _)| name.clone());
+        let instances = hosts.iter().filter(|(_, of)| *of == service).map(|(name, _)| name.clone());
         let (to, failures) = setbacks
             .failing
             .take()
-            .unwrap_or_else(|| (asking::instance(chance, operation, attempt, of_service.collect()), 0));
+            .unwrap_or_else(|| (asking::instance(chance, operation, attempt, instances.collect()), 0));
         let (method, path, body) = (request.method.clone(), operation.path.clone(), operation.body.clone());
         record(customer, What::OperationSent { operation: id, attempt, service, method, path, body });
         let wait_us = patience.wait_us(self.now_us(), setbacks.long_waits);
-        let outcome = timeout(Duration::from_micros(wait_us), self.ask(&to, request)).await;
+        let outcome = timeout(Duration::from_micros(wait_us), self.send(&to, request)).await;
         let has_failed = matches!(outcome, Ok(Ok(Response { status: 500, .. }) | Err(NoResponse::Closed(_))));
         let error = match outcome {
-            Ok(Ok(response)) if asking::is_known(response.status) => return self.learn(operation, attempt, response),
+            Ok(Ok(response)) if asking::is_known(response.status) => return self.finish(operation, attempt, response),
             Ok(Ok(Response { status, body, .. })) => asking::unsettled(&to, status, &body),
             Ok(Err(error)) => format!("{to}: {error}"),
             Err(_) => {
@@ -302,7 +302,7 @@ impl Customers {
         record(customer, What::OperationUnknown { operation: id, attempt, error: error.clone() });
         if has_failed && self.work.updated.contains(&to) {
             let (line, in_a_row) = (format!("{} {}", request.method, operation.path), failures + 1);
-            note(Note::Failed(FailedRequest { operation: id, host: to.clone(), line, error, in_a_row }));
+            send_note(Note::Failed(FailedRequest { operation: id, host: to.clone(), line, error, in_a_row }));
             setbacks.failing = Some((to, in_a_row));
         }
         let usual_us = asking::back_off_us(settings, chance, id, attempt);
@@ -311,12 +311,12 @@ impl Customers {
         sleep(Duration::from_micros(slow_us.min(left_us).max(usual_us))).await;
     }
 
-    fn learn(&self, operation: &Operation, attempt: u32, response: Response) {
+    fn finish(&self, operation: &Operation, attempt: u32, response: Response) {
         let (id, customer) = (operation.id, operation.customer);
-        settle(&mut self.pending.borrow_mut(), id, &response);
+        complete(&mut self.pending.borrow_mut(), id, &response);
         let Response { status, headers, body } = response;
         if let Some(cookies) = &self.work.cookies {
-            cookies.borrow_mut().keep(Visit::of(operation, now()), &headers);
+            cookies.borrow_mut().store(Visit::of(operation, now()), &headers);
         }
         if !headers.is_empty() {
             record(customer, What::Program(InProgram::Headers { operation: id, headers }));
@@ -325,7 +325,7 @@ impl Customers {
         self.changed.notify_waiters();
     }
 
-    async fn ask(&self, host: &NodeName, request: &Request) -> Result<Response, NoResponse> {
+    async fn send(&self, host: &NodeName, request: &Request) -> Result<Response, NoResponse> {
         let Request { operation, method, .. } = request;
         if let Some(client) = self.work.client {
             let operation = operation.clone().with_method(method);
@@ -335,45 +335,45 @@ impl Customers {
         let to = self.work.hosts.iter().position(|(name, _)| name == host).expect("it was chosen among these");
         let from = self.work.hosts.len() + operation.customer as usize;
         let (path, body) = (&operation.path, operation.body.as_bytes());
-        let kept = self.work.cookies.as_ref().map(|it| it.borrow().of(Visit::of(operation, now()))).unwrap_or_default();
+        let jar = self.work.cookies.as_ref().map(|it| it.borrow().get(Visit::of(operation, now()))).unwrap_or_default();
         let is_after_faults = self.now_us() > self.work.settings.duration_us;
-        let asked = http::ask(Attempt { from, to, method, path, headers: request.headers(host, kept), body }).await;
-        match &asked {
-            Ok(_) => drop(self.speak_http.borrow_mut().insert(to)),
-            Err(NoResponse::Unsendable(error)) => note(Note::End(Ending::Unusable(format!(
+        let reply = http::ask(Attempt { from, to, method, path, headers: request.headers(host, jar), body }).await;
+        match &reply {
+            Ok(_) => drop(self.http_hosts.borrow_mut().insert(to)),
+            Err(NoResponse::Unsendable(error)) => send_note(Note::End(Ending::Unusable(format!(
                 "the request {method} {path:?} cannot be sent: {error}; write a space in a path as %20, and no line break \
                  into a header"
             )))),
-            Err(NoResponse::TooLarge) => note(Note::End(Ending::BeyondLimits(format!(
+            Err(NoResponse::TooLarge) => send_note(Note::End(Ending::BeyondLimits(format!(
                 "the response of {host} to {method} {path} has more than the {} MiB that a customer reads; ask for less",
                 http::BODY_BYTES_MAX >> 20
             )))),
-            Err(NoResponse::NotHttp(_)) => note(Note::NotHttp(to, "responds with something else".to_owned())),
-            Err(NoResponse::Closed(_)) if is_after_faults => self.ask_anything(from, to, host).await,
+            Err(NoResponse::NotHttp(_)) => send_note(Note::NotHttp(to, "responds with something else".to_owned())),
+            Err(NoResponse::Closed(_)) if is_after_faults => self.probe_http(from, to, host).await,
             Err(NoResponse::Closed(_) | NoResponse::Other(_)) => {}
         }
-        asked
+        reply
     }
 
-    /// A handler that fails and a database both close the connection. Only the former has an answer to `OPTIONS`. A connection
-    /// that was made while there were faults says nothing, even if its reset arrives after them.
-    async fn ask_anything(&self, from: usize, to: usize, host: &NodeName) {
-        if self.speak_http.borrow().contains(&to) {
+    /// Tests whether a host speaks HTTP. A failing handler and a database both close the connection, but only the former responds to
+    /// `OPTIONS`. A connection that was made during the faults proves nothing, even if its reset arrives after them.
+    async fn probe_http(&self, from: usize, to: usize, host: &NodeName) {
+        if self.http_hosts.borrow().contains(&to) {
             return;
         }
         let headers = vec![("host".to_owned(), host.to_string())];
         match http::ask(Attempt { from, to, method: "OPTIONS", path: "/", headers, body: &[] }).await {
-            Ok(_) => drop(self.speak_http.borrow_mut().insert(to)),
+            Ok(_) => drop(self.http_hosts.borrow_mut().insert(to)),
             Err(NoResponse::Closed(_) | NoResponse::NotHttp(_)) => {
-                note(Note::NotHttp(to, "closes each connection without a response".to_owned()));
+                send_note(Note::NotHttp(to, "closes each connection without a response".to_owned()));
             }
             Err(_) => {}
         }
     }
 }
 
-/// Ends an operation with its answer, which others may use.
-fn settle(pending: &mut PendingOperations, id: u64, response: &Response) {
+/// Completes an operation with its response, which later operations may use.
+fn complete(pending: &mut PendingOperations, id: u64, response: &Response) {
     pending.heard(id, &response.body);
     pending.heard_headers(id, &response.headers);
     pending.answered(id, response.status);

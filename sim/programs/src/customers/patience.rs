@@ -1,7 +1,7 @@
-//! When a customer gives an attempt up, and asks again.
+//! Decides when a customer gives up an attempt and retries.
 //!
-//! Asking again is what shows a request that takes effect twice, so customers are impatient where a fault is on. Where
-//! none is, a slow answer is only slow.
+//! A retry is what reveals a request that takes effect twice, so customers use a short timeout while a fault is active.
+//! Without a fault, a slow response is only slow, and they use a long one.
 
 use std::ops::Range;
 
@@ -9,16 +9,16 @@ use dacapo_harness::{Trigger, fault::points};
 
 use crate::script::ParsedPlan;
 
-/// How long a customer waits where no fault is on. After that it waits twice as long.
+/// How long a customer waits while no fault is active. After one such timeout, it waits twice as long.
 const LONG_WAIT_US: u64 = 60_000_000;
 
-/// The rules of a plan. Times are those of the plan, in microseconds.
+/// The timeout rules of a plan. Times are those of the plan, in microseconds.
 #[derive(Debug, Clone)]
 pub(crate) struct Patience {
     short_us: u64,
-    /// When the short wait counts.
+    /// The periods in which the short wait applies.
     impatient: Vec<Range<u64>>,
-    /// Whether it counts from when the trouble begins, and so also for an attempt that is under way by then.
+    /// If true, the short wait counts from the start of a period, and so also applies to an attempt that is in flight by then.
     is_default: bool,
 }
 
@@ -26,7 +26,7 @@ impl Patience {
     #[expect(clippy::single_range_in_vec_init, reason = "it is a list of stretches of time")]
     pub(crate) fn of(plan: &ParsedPlan) -> Self {
         let (default_us, end_us) = (plan.settings.attempt_deadline_us, plan.settings.duration_us);
-        let begins = |fault: &dacapo_harness::Fault| match fault.trigger {
+        let period_of = |fault: &dacapo_harness::Fault| match fault.trigger {
             Trigger::At { us } if us <= end_us => Some(us..us.saturating_add(fault.duration_us).min(end_us) + 1),
             Trigger::At { .. } => None,
             Trigger::On { .. } => Some(points::earliest_us(&fault.trigger)..end_us + 1),
@@ -38,13 +38,13 @@ impl Patience {
             }
             None => Self {
                 short_us: default_us,
-                impatient: plan.faults.iter().filter_map(begins).collect(),
+                impatient: plan.faults.iter().filter_map(period_of).collect(),
                 is_default: true,
             },
         }
     }
 
-    /// How long an attempt may take that begins now. The operation has had so many attempts that ran out of the long wait.
+    /// Returns the timeout of an attempt that begins now. `long_waits` counts the earlier attempts that used up the long wait.
     pub(crate) fn wait_us(&self, now_us: u64, long_waits: u32) -> u64 {
         let impatient =
             self.impatient.iter().filter(|time| now_us < time.end && (self.is_default || time.start <= now_us));
@@ -52,7 +52,7 @@ impl Patience {
         waits.chain([self.long_us() << long_waits.min(1)]).min().unwrap_or(self.short_us)
     }
 
-    /// The wait where no fault is on.
+    /// The timeout while no fault is active.
     pub(crate) fn long_us(&self) -> u64 {
         self.short_us.max(LONG_WAIT_US)
     }

@@ -1,4 +1,4 @@
-//! Plays the script of a trial: sends recorded requests with the values of this run, and tells each answer.
+//! The *player* runs the script of a trial: it sends recorded requests with the values of this run, and reports each response.
 
 use std::{
     cell::{Cell, RefCell},
@@ -20,7 +20,7 @@ use tokio::{
 use super::{
     cookies::{Cookies, Visit},
     http::{self, Attempt, BODY_BYTES_MAX},
-    meeting, note, now, record, run_all,
+    meeting, now, record, run_all, send_note,
     spelling::Spelling,
 };
 use crate::{
@@ -40,16 +40,16 @@ use crate::{
     },
 };
 
-/// How long an answer may take, and how long all requests together wait for programs that start again.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout of a request, and also the total time that all requests together wait for programs that restart.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long an answer may take when that time is used up.
-const IMPATIENCE: Duration = Duration::from_secs(5);
+/// The timeout of a request once the time for restarts is used up.
+const SHORT_WAIT: Duration = Duration::from_secs(5);
 
-/// So often a request that fails after the trial is repeated, since a pool may hold a few dead connections.
+/// How often a request that fails after the trial is repeated. A connection pool may still hold a few dead connections.
 const REPEATS: u32 = 3;
 
-/// How much of a body the records and the stories have.
+/// How many characters of a body go into records. `SHOWN_CHARS_MAX` is the limit for stories.
 const RECORDED_CHARS_MAX: usize = 2_000;
 const SHOWN_CHARS_MAX: usize = 100;
 
@@ -57,19 +57,20 @@ pub(crate) struct Player {
     trial: Trial,
     /// The service of each host.
     hosts: Vec<ServiceName>,
-    /// What is left of the time for starting again.
+    /// The remaining time that requests may spend waiting for programs to restart.
     recovery: Cell<Duration>,
+    /// Whether the tried request has received a response that confirms it.
     is_confirmed: Cell<bool>,
-    /// Log-ins that change something are repeated only in a run in which a restart may end their sessions.
+    /// Whether log-ins are repeated. Those that change something are repeated only if a restart may end their sessions.
     repeats_log_ins: bool,
     state: RefCell<State>,
 }
 
 #[derive(Default)]
 struct State {
-    /// The answer of each request that later ones use.
-    kept: BTreeMap<u32, BestAnswer>,
-    /// How often each was sent.
+    /// The best response so far to each request, by request id. Later requests take values from it.
+    best: BTreeMap<u32, BestAnswer>,
+    /// How often each request was sent, minus one.
     sent: BTreeMap<u32, u64>,
     /// The instance that gets the next request.
     replica: usize,
@@ -78,12 +79,12 @@ struct State {
     cookies: Cookies,
     /// The response to the tried request in a baseline.
     confirmation: Option<Answer>,
-    /// When the background work of the test's last request has ended.
-    settled: Option<Instant>,
+    /// The time at which the background work of the test's last request will have ended.
+    idle_at: Option<Instant>,
 }
 
 struct BestAnswer {
-    /// A good answer comes before any other, and then that of the first racer.
+    /// Lower is better: a good response (`false`) wins over any other, and then the earlier part, such as the first racer.
     rank: (bool, Part),
     answer: Answer,
     places: Option<Places>,
@@ -107,27 +108,27 @@ impl Player {
         Self {
             repeats_log_ins: restarts || trial.requests.iter().all(|it| it.is_read || !it.is_intrusive),
             hosts: request.system.hosts.iter().map(|host| host.service.clone()).collect(),
-            recovery: PATIENCE.max(Duration::from_micros(request.system.recovery_us)).into(),
+            recovery: TIMEOUT.max(Duration::from_micros(request.system.recovery_us)).into(),
             is_confirmed: false.into(),
             state: State { secrets: trial.secrets.clone(), ..State::default() }.into(),
             trial,
         }
     }
 
-    /// Plays all of it; returns the exit code.
+    /// Plays the whole script, and returns the exit code of the process.
     pub(crate) fn run(self, script: Script) -> i32 {
-        run_all(|| vec![spawn_local(self.play_with_sequel(script))])
+        run_all(|| vec![spawn_local(self.play_script(script))])
     }
 
-    /// A run with a trunk begins with an empty one, and gets the rest piece by piece.
-    async fn play_with_sequel(mut self, script: Script) {
+    /// Plays a script. A run with a trunk starts with only a branch point, and gets its script from the supervisor piece by piece.
+    async fn play_script(mut self, script: Script) {
         if !matches!(script.0[..], [Move::BranchPoint]) {
             return self.play(&script.0).await;
         }
         let mut point = 0;
         let whole = loop {
-            note(Note::BranchPoint);
-            // The supervisor writes the file when this turn is over.
+            send_note(Note::BranchPoint);
+            // The supervisor writes the file while this process sleeps.
             sleep(Duration::from_millis(1)).await;
             let handover = std::fs::read(Handover::file(point)).expect("the supervisor has written it");
             let leg = match serde_json::from_slice(&handover).expect("both are of one build") {
@@ -152,72 +153,72 @@ impl Player {
                 Move::Send(Part::LogIn, _) if !self.repeats_log_ins => {}
                 Move::Send(part, id) => {
                     let mut response = self.send(part, id, usize::from(part == Part::Tried(1)), 0).await;
-                    // A page may show a message once. What stays is what counts, unless the page itself is shown only once.
+                    // A page may show a message only once. So a second fetch counts, unless the page itself is gone by then.
                     if matches!(part, Part::Look | Part::LookAgain) && response.answer.is_page() {
                         let again = self.send(part, id, 0, 0).await;
                         if again.answer.is_page() || again.answer.has_failed() || self.trial.revision == 0 {
                             response = again;
                         }
                     }
-                    note(Note::Response(response));
+                    send_note(Note::Response(response));
                 }
                 Move::Together([(part, id), (other_part, other)], gap_us) => {
                     let [first_us, second_us] = [gap_us.min(0), gap_us.max(0)].map(|us| us.unsigned_abs().into());
                     let both =
                         tokio::join!(self.send(part, id, 0, first_us), self.send(other_part, other, 1, second_us));
-                    note(Note::Response(both.0));
-                    note(Note::Response(both.1));
+                    send_note(Note::Response(both.0));
+                    send_note(Note::Response(both.1));
                 }
                 Move::Meet([(part, id), (other_part, other)]) => {
                     let hold = hold.expect("a script names its hold first");
                     for response in
-                        meeting::meet(hold, self.send(part, id, 0, 0), self.send(other_part, other, 1, 0)).await
+                        meeting::race(hold, self.send(part, id, 0, 0), self.send(other_part, other, 1, 0)).await
                     {
-                        note(Note::Response(response));
+                        send_note(Note::Response(response));
                     }
-                    note(Note::Stage(Stage::Idle));
+                    send_note(Note::Stage(Stage::Idle));
                 }
                 Move::Burst { id, is_in_turn: false } => self.send_at_once(id, Circumstance::BURST).await,
                 Move::Burst { id, is_in_turn: true } => self.send_in_turn(id, Circumstance::BURST).await,
-                Move::Greet(ref service, port) => self.greet(service, port).await,
+                Move::Greet(ref service, port) => self.warm_up(service, port).await,
                 Move::ToReplica(replica) => self.state.borrow_mut().replica = replica,
                 Move::Watch(id) => {
-                    note(Note::Sending(Part::Unheard, id));
-                    note(Note::Answered(Part::Unheard, id));
+                    send_note(Note::Sending(Part::Unheard, id));
+                    send_note(Note::Answered(Part::Unheard, id));
                 }
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
                 // The supervisor finds these in the script.
                 Move::Aim(_) | Move::Trace | Move::ReadStacks | Move::KeepHabits | Move::BranchPoint => {}
                 Move::Reach(Stage::Idle) if hold.is_some() => {
-                    meeting::released().await;
-                    note(Note::Stage(Stage::Idle));
+                    meeting::wait_for_release().await;
+                    send_note(Note::Stage(Stage::Idle));
                 }
                 Move::Rest(us) => sleep(Duration::from_micros(us)).await,
                 Move::Pass(us) => {
-                    note(Note::Pass(us));
+                    send_note(Note::Pass(us));
                     sleep(Duration::from_micros(us)).await;
                 }
                 Move::PassUntilHeld(us) => {
-                    note(Note::Pass(us));
-                    meeting::held_within(Duration::from_micros(us)).await;
+                    send_note(Note::Pass(us));
+                    meeting::wait_for_hold(Duration::from_micros(us)).await;
                 }
-                Move::Renew => self.state.borrow_mut().kept.values_mut().for_each(|it| it.rank = (true, Part::Before)),
-                Move::Reseed(offset) => note(Note::Reseed(offset)),
-                Move::Reach(stage) => note(Note::Stage(stage)),
+                Move::Renew => self.state.borrow_mut().best.values_mut().for_each(|it| it.rank = (true, Part::Before)),
+                Move::Reseed(offset) => send_note(Note::Reseed(offset)),
+                Move::Reach(stage) => send_note(Note::Stage(stage)),
                 Move::Expect(ref answer) => self.state.borrow_mut().confirmation = Some(answer.clone()),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
                 Move::Load(id) => {
-                    note(Note::Load(id));
+                    send_note(Note::Load(id));
                     sleep(Duration::from_millis(1)).await;
                 }
                 Move::Ask(ref question) => {
-                    note(Note::Ask(question.clone()));
+                    send_note(Note::Ask(question.clone()));
                     sleep(Duration::from_millis(1)).await;
                 }
                 Move::ReadTables(part) => {
-                    note(Note::ReadTables(part));
+                    send_note(Note::ReadTables(part));
                     // The supervisor ends this sleep only when it has read them.
                     sleep(Duration::from_millis(1)).await;
                 }
@@ -225,17 +226,17 @@ impl Player {
         }
     }
 
-    /// The first copy is the tried request.
+    /// Sends `copies` copies of a request concurrently. The first copy is the tried request.
     async fn send_at_once(&self, id: u32, copies: usize) {
         if copies == 1 {
-            return note(Note::Response(self.send(Part::Tried(0), id, 0, 0).await));
+            return send_note(Note::Response(self.send(Part::Tried(0), id, 0, 0).await));
         }
         tokio::join!(Box::pin(self.send_at_once(id, copies - 1)), self.send(Part::Unheard, id, 0, 0));
     }
 
-    /// Ends at the first copy that gets no response.
+    /// Sends `copies` copies of a request one after the other. Stops at the first that gets no response.
     async fn send_in_turn(&self, id: u32, copies: usize) {
-        note(Note::Response(self.send(Part::Tried(0), id, 0, 0).await));
+        send_note(Note::Response(self.send(Part::Tried(0), id, 0, 0).await));
         for _ in 1..copies {
             if self.send(Part::Unheard, id, 0, 0).await.answer.status == 0 {
                 break;
@@ -243,8 +244,8 @@ impl Player {
         }
     }
 
-    /// Asks each instance for what any browser asks for, twice at once, since a race needs two workers.
-    async fn greet(&self, service: &ServiceName, port: u16) {
+    /// Warms up each instance with the request that any browser sends, twice at once, since a race needs two workers.
+    async fn warm_up(&self, service: &ServiceName, port: u16) {
         let ask = async |to| loop {
             let (from, headers) = (self.hosts.len(), vec![("host".to_owned(), "localhost".to_owned())]);
             let attempt = Attempt { from, to, method: "GET", path: "/favicon.ico", headers, body: &[] };
@@ -258,12 +259,12 @@ impl Player {
             }
         };
         for to in (0..self.hosts.len()).filter(|n| self.hosts[*n] == *service) {
-            // The test's own requests show it if nobody answers.
-            _ = timeout(PATIENCE, async { tokio::join!(ask(to), ask(to)) }).await;
+            // A timeout is ignored, since the test's own requests will show it if nothing responds.
+            _ = timeout(TIMEOUT, async { tokio::join!(ask(to), ask(to)) }).await;
         }
     }
 
-    /// The second of two requests has the `lane` 1: it asks another instance if there is one, from the same address.
+    /// Sends a request. The second of two has `lane` 1: it goes to another instance if there is one, from the same address.
     async fn send(&self, part: Part, id: u32, lane: usize, delay_us: u64) -> RunResponse {
         let request = self.trial.request(id).expect("scripts are made of their trial");
         let TrialRequest { service, port, method, is_read, .. } = request;
@@ -279,7 +280,7 @@ impl Player {
         let (from, to) =
             (self.hosts.len(), instances[if self.trial.asks_one_instance { 0 } else { replica % instances.len() }]);
         let (shown_path, shown_body, mut attempt) =
-            (self.shown(&path), self.shown(&multipart::describe(&body).unwrap_or_else(|| text_of(&body, false))), 0);
+            (self.mask(&path), self.mask(&multipart::describe(&body).unwrap_or_else(|| text_of(&body, false))), 0);
         let answer = loop {
             attempt += 1;
             let (began, is_patient) = (Instant::now(), !self.recovery.get().is_zero());
@@ -294,25 +295,23 @@ impl Player {
                     body: shown_body.clone(),
                 },
             );
-            note(Note::Sending(part, id));
-            let asked = http::exchange(
+            send_note(Note::Sending(part, id));
+            let exchange = http::exchange(
                 Attempt { from, to, method, path: &path, headers: headers.clone(), body: &body },
                 *port,
                 self.spelling(request, &path),
             );
-            let answered = timeout(if is_patient { PATIENCE } else { IMPATIENCE }, asked).await;
-            note(Note::Answered(part, id));
-            let answer = match answered
-                .map_err(|_| Answer::TOO_LATE.to_owned())
-                .and_then(|it| it.map_err(|no| no.to_string()))
-            {
-                Ok(mut message) => {
-                    message.decompress(BODY_BYTES_MAX);
-                    Answer::of(&message)
-                }
-                Err(body) => Answer { body, ..Answer::default() },
-            };
-            let (status, body) = (answer.status, self.shown(&answer.body));
+            let result = timeout(if is_patient { TIMEOUT } else { SHORT_WAIT }, exchange).await;
+            send_note(Note::Answered(part, id));
+            let answer =
+                match result.map_err(|_| Answer::TOO_LATE.to_owned()).and_then(|it| it.map_err(|no| no.to_string())) {
+                    Ok(mut message) => {
+                        message.decompress(BODY_BYTES_MAX);
+                        Answer::of(&message)
+                    }
+                    Err(body) => Answer { body, ..Answer::default() },
+                };
+            let (status, body) = (answer.status, self.mask(&answer.body));
             let is_starting =
                 matches!(status, 0 | 502..=504) && (part >= Part::LogIn || id == 1 && part == Part::Before);
             let repeats =
@@ -332,7 +331,7 @@ impl Player {
             self.recovery.set(self.recovery.get().saturating_sub(began.elapsed()));
         };
         if !matches!(part, Part::Unheard | Part::Look | Part::LookAgain) {
-            self.keep(part, request, &path, &answer);
+            self.store_response(part, request, &path, &answer);
         }
         let sent = clipped(&shown_body.split_whitespace().collect::<Vec<_>>().join(" "), SHOWN_CHARS_MAX);
         let line = format!("{method} {}{}", clipped(&shown_path, SHOWN_CHARS_MAX), called_in(body));
@@ -358,18 +357,18 @@ impl Player {
     }
 
     fn fill(&self, request: &TrialRequest, part: Part) -> FilledRequest {
-        let (State { kept, secrets, cookies, shares_response, .. }, mut is_guessed) =
+        let (State { best, secrets, cookies, shares_response, .. }, mut is_guessed) =
             (&mut *self.state.borrow_mut(), false);
-        // No racer knows the other's answer, so it does not in a baseline either.
+        // No racer knows the other's response, so in a baseline it must not use that response either.
         let may_know = *shares_response && part == Part::Tried(1);
         let is_known =
-            |kept: &&mut BestAnswer| may_know || !matches!((part, kept.rank.1), (Part::Tried(_), Part::Tried(_)));
+            |best: &&mut BestAnswer| may_know || !matches!((part, best.rank.1), (Part::Tried(_), Part::Tried(_)));
         let value = &mut |from: &[u32], place: &str| {
-            // A new session counts before the renewals of the old one.
+            // A new session takes precedence over the renewals of the old one.
             let mut from = from.to_vec();
-            from.sort_by_key(|id| kept.get(id).is_none_or(|kept| kept.rank.1 < Part::LogIn));
+            from.sort_by_key(|id| best.get(id).is_none_or(|best| best.rank.1 < Part::LogIn));
             let found = from.iter().find_map(|id| {
-                let BestAnswer { answer, places, .. } = kept.get_mut(id).filter(is_known)?;
+                let BestAnswer { answer, places, .. } = best.get_mut(id).filter(is_known)?;
                 places.get_or_insert_with(|| Places::of(answer)).at(place)
             });
             is_guessed |= found.is_none();
@@ -384,12 +383,12 @@ impl Player {
         if !body.is_empty() || ["POST", "PUT", "PATCH"].contains(&request.method.as_str()) {
             headers.push(("content-length".to_owned(), body.len().to_string()));
         }
-        let jar = cookies.of(Visit { customer: 0, service: &request.service, path: &path, now: now() });
+        let jar = cookies.get(Visit { customer: 0, service: &request.service, path: &path, now: now() });
         headers.extend((!jar.is_empty()).then(|| ("cookie".to_owned(), jar.join("; "))));
         FilledRequest { path, headers, body, is_guessed }
     }
 
-    fn keep(&self, part: Part, request: &TrialRequest, path: &str, answer: &Answer) {
+    fn store_response(&self, part: Part, request: &TrialRequest, path: &str, answer: &Answer) {
         let is_confirmed = self.confirms(part, answer);
         let rank = (!is_confirmed || self.lacks_values(part, request.id, answer), part);
         let state = &mut *self.state.borrow_mut();
@@ -397,25 +396,25 @@ impl Player {
             self.is_confirmed.set(is_confirmed);
         }
         if matches!(part, Part::Before | Part::After) && self.trial.revision > 0 {
-            state.settled = Some(Instant::now() + Duration::from_micros(wait_us(request)));
+            state.idle_at = Some(Instant::now() + Duration::from_micros(wait_us(request)));
         }
         if self.trial.keeps_cookies {
-            state.cookies.keep(Visit { customer: 0, service: &request.service, path, now: now() }, &answer.headers);
+            state.cookies.store(Visit { customer: 0, service: &request.service, path, now: now() }, &answer.headers);
         }
         if !answer.has_failed()
-            && state.kept.get(&request.id).is_none_or(|other| rank < other.rank || rank == (false, Part::LogIn))
+            && state.best.get(&request.id).is_none_or(|other| rank < other.rank || rank == (false, Part::LogIn))
         {
-            state.kept.insert(request.id, BestAnswer { rank, answer: answer.clone(), places: None });
+            state.best.insert(request.id, BestAnswer { rank, answer: answer.clone(), places: None });
         }
     }
 
-    /// The test's own pause, or longer if background work still goes on.
+    /// Returns the pause before a request: the test's own, or longer if background work is still running.
     fn pause_us(&self, request: &TrialRequest) -> u64 {
-        let left = self.state.borrow().settled.map(|at| at.saturating_duration_since(Instant::now()));
+        let left = self.state.borrow().idle_at.map(|at| at.saturating_duration_since(Instant::now()));
         request.pause_us.max(left.unwrap_or_default().as_micros() as u64)
     }
 
-    /// A client cannot see effects, so it retries after any response of an unusual structure.
+    /// Whether a response confirms its request. A client cannot see effects, so it retries after one of an unusual structure.
     fn confirms(&self, part: Part, answer: &Answer) -> bool {
         if self.trial.revision == 0 {
             return answer.is_good();
@@ -425,7 +424,7 @@ impl Player {
         answer.is_success() && baseline.is_none_or(|baseline| answer.has_shape_of(baseline))
     }
 
-    /// Whether the response to a request that is sent twice lacks a value that others take from it, as a refusal with a 200 does.
+    /// Whether the response to a repeated request lacks a value that others take from it, as a refusal with status 200 does.
     fn lacks_values(&self, part: Part, id: u32, answer: &Answer) -> bool {
         if self.trial.revision == 0 || !matches!(part, Part::Tried(_) | Part::LogIn) {
             return false;
@@ -437,8 +436,8 @@ impl Player {
         )
     }
 
-    /// A text for the records. It is cut only after it was masked, so that no half of a secret stays.
-    fn shown(&self, text: &str) -> String {
+    /// Masks secrets in a text for the records, and shortens it. The final cut comes after masking, so that no half secret remains.
+    fn mask(&self, text: &str) -> String {
         clipped(&masked(&clipped(text, 4 * RECORDED_CHARS_MAX), &self.state.borrow().secrets), RECORDED_CHARS_MAX)
     }
 }

@@ -1,4 +1,4 @@
-//! An operation of a plan as the request that a customer sends.
+//! Turns an operation of a plan into the request that a customer sends.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use dacapo_core::{
 use dacapo_harness::engine::asking;
 use dacapo_properties::Operation;
 
-/// What all attempts at an operation have in common. Its texts have answers filled in, and carry no details.
+/// What all attempts at an operation have in common. Its texts have earlier responses filled in, and carry no details.
 pub(super) struct Request {
-    /// The method in here is only the nearest that the bus has.
+    /// Its method is only the closest one that the bus knows. `method` holds the real one.
     pub(super) operation: Operation,
     pub(super) method: String,
     headers: BTreeMap<String, String>,
@@ -25,10 +25,10 @@ impl Request {
         Self { operation, method, headers, encoding: details.encoding }
     }
 
-    /// The default headers, the cookies that the customer has kept, and its own headers, which replace defaults.
-    pub(super) fn headers(&self, host: &NodeName, kept: impl IntoIterator<Item = String>) -> Vec<(String, String)> {
+    /// Returns the default headers, the customer's stored cookies, and the operation's own headers, which replace defaults.
+    pub(super) fn headers(&self, host: &NodeName, stored: impl IntoIterator<Item = String>) -> Vec<(String, String)> {
         let (operation, mut own) = (&self.operation, self.headers.clone());
-        let cookies: Vec<String> = own.remove("cookie").into_iter().chain(kept).collect();
+        let cookies: Vec<String> = own.remove("cookie").into_iter().chain(stored).collect();
         let defaults = [
             ("host", Some(host.to_string())),
             ("idempotency-key", Some(asking::idempotency_key(operation.id))),

@@ -1,4 +1,4 @@
-//! Sends the names of headers as a test has spelled them. `hyper` writes small letters, and some applications tell the difference.
+//! Sends header names as a test has spelled them. `hyper` writes lower case, and some applications notice the difference.
 //!
 //! `hyper` also refuses or cuts targets that servers accept, such as a query with `"`. It gets a placeholder of the same length,
 //! which is replaced here.
@@ -15,37 +15,37 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// How a recorded request differs from what `hyper` would write.
 #[derive(Default)]
 pub(super) struct Spelling {
-    /// The names of headers that have capitals.
+    /// The header names that contain capital letters.
     pub(super) names: BTreeSet<String>,
     /// The path and query, if they are sent without any check.
     pub(super) target: Option<String>,
 }
 
 impl Spelling {
-    /// Sends this target as it is. Only what would end it on the wire is encoded, since a test client needs no wire.
+    /// Sends this target unchanged. Only characters that would end it on the wire are encoded; a test client may allow them.
     pub(super) fn keep_target(&mut self, target: &str) {
         let mut sent = String::new();
-        for sign in target.chars() {
-            if sign == ' ' || sign.is_ascii_control() {
-                sent.push_str(percent_encoding::percent_encode_byte(sign as u8));
+        for character in target.chars() {
+            if character == ' ' || character.is_ascii_control() {
+                sent.push_str(percent_encoding::percent_encode_byte(character as u8));
             } else {
-                sent.push(sign);
+                sent.push(character);
             }
         }
         self.target = Some(sent);
     }
 
-    /// What `hyper` gets in the place of the target.
+    /// The placeholder that `hyper` gets instead of the target.
     pub(super) fn placeholder(&self) -> Option<String> {
         self.target.as_ref().map(|target| "/".repeat(target.len()))
     }
 }
 
-/// A stream for one request, whose first write offers the whole head.
+/// A stream for one request, which rewrites its head. The first write must contain the whole head.
 pub(super) struct Respelling<S> {
     stream: S,
     spelling: Spelling,
-    /// What is left to send of the first write.
+    /// The rewritten bytes of the first write that have not been sent yet.
     first: Option<Vec<u8>>,
 }
 
@@ -55,7 +55,7 @@ impl<S> Respelling<S> {
     }
 }
 
-/// The start of a request with this spelling of its head. Its length stays.
+/// Returns the start of a request with its head rewritten in this spelling. Its length does not change.
 fn respelled(request: &[u8], Spelling { names, target }: &Spelling) -> Vec<u8> {
     let mut bytes = request.to_vec();
     if let Some(target) = target

@@ -1,6 +1,6 @@
-//! The bytecode that Python has written to one disk, as the beginning of others.
+//! Saves the bytecode that Python has written to one disk, so that other disks can begin with it.
 //!
-//! It is kept as numbered folders, with a list of their paths.
+//! It is stored as numbered folders, with a list of their paths.
 
 use std::{
     fs::{self, File, Permissions},
@@ -12,7 +12,7 @@ use std::{
 
 use super::{Disk, entry::Origin, names_in, view::PUT_AT};
 
-pub(super) const CACHE: &str = "__pycache__";
+pub(super) const PYCACHE: &str = "__pycache__";
 const LIST: &str = "paths.json";
 
 impl Disk {
@@ -23,7 +23,7 @@ impl Disk {
         while let Some(path) = waiting.pop() {
             let Some(folder) = self.entry(&path)?.filter(|it| it.is_folder() && self.holds(it)) else { continue };
             let inside = names_in(&folder.real)?.into_iter().filter_map(|name| Some(path.join(name.to_str()?)));
-            if !path.ends_with(CACHE) {
+            if !path.ends_with(PYCACHE) {
                 waiting.extend(inside);
                 continue;
             }
@@ -43,12 +43,12 @@ impl Disk {
         for (number, path) in paths.iter().enumerate() {
             self.copy(&saved.join(number.to_string()), path, Origin::Real(Vec::new()))?;
         }
-        // The search for databases has a limit, which these folders must not use up.
+        // These folders are removed from `copied`, since the search for databases has a limit that they must not use up.
         self.copied.truncate(searched);
         self.check()
     }
 
-    /// Programs see the permissions and the times, so those are the same wherever this is done.
+    /// Copies files with fixed permissions and times. Programs see those, so they must not depend on the real machine.
     fn save_files(&self, paths: &[PathBuf], to: &Path) -> io::Result<()> {
         fs::create_dir(to)?;
         fs::set_permissions(to, Permissions::from_mode(0o755))?;

@@ -1,7 +1,7 @@
-//! Copies to a disk, as far as programs touch them. A folder gets its entries when a path first leads to it, and a file its
-//! bytes when it is first opened. Until then they are *pending*. The tree gets a file's bytes when it is first changed.
+//! Copies to a disk lazily. A folder gets its entries when a path first leads to it, and a file its bytes when it is first
+//! opened. Until then they are *pending*; afterwards they are *filled*. The tree gets a file's bytes when it is first changed.
 //!
-//! Unlike with the lower layer of an image, programs cannot tell: a pending file is the disk's own from the beginning.
+//! Unlike with the lower layer of an image, programs cannot notice this: a pending file belongs to the disk from the beginning.
 
 use std::{
     collections::BTreeMap,
@@ -30,26 +30,26 @@ use super::{
 /// The largest file that is copied. Each run that opens it has it in memory.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// Of a pending folder, or of a file whose bytes the tree does not have.
+/// The original of a pending folder, or of a file whose bytes the tree does not have.
 #[derive(Debug)]
 pub(super) struct Source {
     pub(super) entry: Entry,
-    /// The size and the time that the original had when the file was filled; none while it is pending.
+    /// The size and modification time that the original had when the file was filled. `None` while it is pending.
     filled: Option<(u64, i64, i64)>,
 }
 
 impl Source {
     /// Returns the bytes with which the file was filled.
     pub(super) fn read(&self) -> io::Result<Vec<u8>> {
-        let bytes = fs::read(&self.entry.real).map_err(|error| failed(&self.entry, &error))?;
+        let bytes = fs::read(&self.entry.real).map_err(|error| copy_error(&self.entry, &error))?;
         if self.filled != Some(stamp(&self.entry.real.metadata()?)) {
-            return Err(failed(&self.entry, &io::Error::other("it has changed during the run; run again")));
+            return Err(copy_error(&self.entry, &io::Error::other("it has changed during the run; run again")));
         }
         Ok(bytes)
     }
 }
 
-/// The first name in a copy of each file that has several.
+/// For each file of a copy that has several hard links, its first real path and its inode.
 type HardLinks = BTreeMap<u32, (PathBuf, Inode)>;
 
 impl Disk {
@@ -58,7 +58,7 @@ impl Disk {
         Entry::of(source, origin)?.map_or(Ok(()), |entry| self.put_entry(path, entry))
     }
 
-    /// A folder that is there keeps what else it has.
+    /// Puts an entry on the disk. An existing folder keeps its other contents.
     pub(super) fn put_entry(&mut self, path: &Path, entry: Entry) -> io::Result<()> {
         self.copied.push((path.to_owned(), entry.clone()));
         let above = path.parent().unwrap_or(path);
@@ -67,7 +67,7 @@ impl Disk {
         self.merge(folder, &below(&self.root, path), entry, &mut HardLinks::new())
     }
 
-    /// Fills the file or folder at a real path, if it is pending. After a failure [`check`](Self::check) tells why.
+    /// Fills the file or folder at a real path, if it is pending. After a failure, [`check`](Self::check) returns the error.
     pub(crate) fn fill(&mut self, real: &Path) -> bool {
         let filled = real.symlink_metadata().and_then(|found| self.fill_found(real, &found));
         filled.map_err(|error| self.failure = Some(error)).is_ok()
@@ -78,7 +78,7 @@ impl Disk {
         self.failure.take().map_or(Ok(()), Err)
     }
 
-    /// Returns what the file with this real status is a copy of, if it is pending.
+    /// Returns the original of the file with this real metadata, if the file is pending.
     pub(super) fn pending(&self, found: &Metadata) -> Option<&Entry> {
         self.sources.get(&real::number(found)?).filter(|source| source.filled.is_none()).map(|source| &source.entry)
     }
@@ -87,18 +87,18 @@ impl Disk {
         let Some((file, mut entry)) = real::number(found).zip(self.pending(found).cloned()) else { return Ok(()) };
         if entry.is_folder() {
             self.sources.remove(&file);
-            self.add_all(file, real, &entry, &mut HardLinks::new()).map_err(|error| failed(&entry, &error))?;
+            self.add_all(file, real, &entry, &mut HardLinks::new()).map_err(|error| copy_error(&entry, &error))?;
         } else {
-            let original = fill_file(&entry.real, real, found.mode()).map_err(|error| failed(&entry, &error))?;
+            let original = fill_file(&entry.real, real, found.mode()).map_err(|error| copy_error(&entry, &error))?;
             entry.size = original.len();
             self.sources.insert(file, Source { entry, filled: Some(stamp(&original)) });
         }
-        real::set_times(real, file, real::changed(found))?;
+        real::set_times(real, file, real::modified(found))?;
         self.mark_pending(file, false)
     }
 
-    /// A file has only holes again.
-    pub(super) fn is_pending_again(&mut self, file: Inode) -> io::Result<()> {
+    /// Marks a file as pending again, since it holds only holes again.
+    pub(super) fn reset_to_pending(&mut self, file: Inode) -> io::Result<()> {
         if let Some(source) = self.sources.get_mut(&file) {
             source.filled = None;
         }
@@ -110,10 +110,10 @@ impl Disk {
             Ok(found) if found.is_dir() && entry.is_folder() => {
                 self.fill_found(real, &found)?;
                 let file = real::number(&found).unwrap_or(ROOT);
-                for inside in entry.inside()?.into_iter().rev() {
+                for inside in entry.children()?.into_iter().rev() {
                     self.merge(file, &real.join(&inside.name), inside, linked)?;
                 }
-                return self.give_facts(real, file, &entry);
+                return self.set_attributes(real, file, &entry);
             }
             Ok(_) => fs::remove_file(real)?,
             Err(_) => {}
@@ -121,23 +121,23 @@ impl Disk {
         self.add(folder, real, entry, linked)
     }
 
-    /// The order gives files their numbers, on which the power cuts of saved plans depend.
+    /// Adds all entries of a folder. Their order determines inode numbers, on which the power cuts of saved plans depend.
     fn add_all(&mut self, folder: Inode, real: &Path, entry: &Entry, linked: &mut HardLinks) -> io::Result<()> {
-        entry.inside()?.into_iter().rev().try_for_each(|it| self.add(folder, &real.join(&it.name), it, linked))
+        entry.children()?.into_iter().rev().try_for_each(|it| self.add(folder, &real.join(&it.name), it, linked))
     }
 
-    /// Makes something durable where there is nothing.
+    /// Creates a durable entry at a path that is free.
     fn add(&mut self, folder: Inode, real: &Path, entry: Entry, linked: &mut HardLinks) -> io::Result<()> {
         let (kind, name) = (entry.mode & S_IFMT, real.file_name().unwrap_or_default().as_bytes());
         if let Some((first, file)) = entry.shared.filter(|_| kind != S_IFDIR).and_then(|it| linked.get(&it)) {
             self.journal.iter_mut().for_each(|(_, tree)| tree.put(folder, name, *file, entry.mode));
             if !self.has_pending_folders {
-                // In those plans each name takes a number.
-                self.next_file()?;
+                // In plans without pending folders, each hard link uses up an inode number.
+                self.next_inode()?;
             }
             return fs::hard_link(first, real);
         }
-        let file = self.next_file()?;
+        let file = self.next_inode()?;
         self.journal.iter_mut().for_each(|(_, tree)| tree.put(folder, name, file, entry.mode));
         match kind {
             S_IFDIR => fs::create_dir(real)?,
@@ -145,21 +145,21 @@ impl Disk {
             S_IFLNK => {
                 let target = fs::read_link(&entry.real)?;
                 symlink(&target, real)?;
-                self.journal.iter_mut().for_each(|(_, it)| it.begins_with(file, target.as_os_str().as_bytes().into()));
+                self.journal.iter_mut().for_each(|(_, it)| it.set_initial(file, target.as_os_str().as_bytes().into()));
             }
             _ => File::create_new(real)?.set_len(entry.size)?,
         }
         if kind != S_IFLNK {
             fs::set_permissions(real, Permissions::from_mode(entry.mode & 0o7777))?;
         }
-        // A file's first name must still be there when it gets the next.
+        // Such a folder is filled at once, since a file's first name must still exist when its next hard link is created.
         let is_filled = kind == S_IFDIR && (entry.shared.is_some() || !self.has_pending_folders);
         if is_filled {
             self.add_all(file, real, &entry, linked)?;
         } else if let Some(shared) = entry.shared {
             linked.insert(shared, (real.to_owned(), file));
         }
-        self.give_facts(real, file, &entry)?;
+        self.set_attributes(real, file, &entry)?;
         if kind == S_IFDIR && !is_filled || kind == S_IFREG && entry.size > 0 {
             if self.sources.is_empty() {
                 self.mark_pending(Inode(0), true)?;
@@ -173,7 +173,7 @@ impl Disk {
         Ok(())
     }
 
-    fn give_facts(&self, real: &Path, file: Inode, entry: &Entry) -> io::Result<()> {
+    fn set_attributes(&self, real: &Path, file: Inode, entry: &Entry) -> io::Result<()> {
         match entry.time.filter(|_| self.keeps_times || entry.owner.is_some()) {
             Some(time) => real::set_times(real, file, real::shifted(time))?,
             None => real::mark(real, file)?,
@@ -187,12 +187,12 @@ impl Disk {
     }
 }
 
-/// Returns the status of the original.
+/// Copies the bytes of `original` into the file at `real`. Returns the metadata of the original.
 fn fill_file(original: &Path, real: &Path, mode: u32) -> io::Result<Metadata> {
     if original.metadata()?.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it has more than 1 GiB; programs can read it where it is, or in their image"));
     }
-    // A write needs the permission, and takes away the set-user-ID bit.
+    // A write needs write permission, and clears the set-user-ID bit.
     let set_mode = |new: u32| {
         if mode & 0o6_200 == 0o200 { Ok(()) } else { fs::set_permissions(real, Permissions::from_mode(new & 0o7777)) }
     };
@@ -205,6 +205,6 @@ fn stamp(found: &Metadata) -> (u64, i64, i64) {
     (found.len(), found.mtime(), found.mtime_nsec())
 }
 
-fn failed(entry: &Entry, error: &io::Error) -> io::Error {
+fn copy_error(entry: &Entry, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot copy {} to a simulated disk: {error}", entry.real.display()))
 }

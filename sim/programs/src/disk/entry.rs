@@ -1,4 +1,4 @@
-//! What is to be copied to a disk: a file or a folder of the real machine, of an image, or of a saved disk.
+//! Describes what is to be copied to a disk: a file or a folder of the real machine, of an image, or of a saved disk.
 
 use std::{
     fs::{self, Metadata},
@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 use super::{names, names_in, owners::Owner, view::PUT_AT};
 use crate::{bound::bound_entries, root::Root};
 
-/// Where a file comes from. That decides what the copy keeps of it.
+/// Where a file comes from. This decides which of its attributes the copy keeps.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Origin {
-    /// The real machine, for an installed program, but for these names. Files keep their times. Folders do not, since
-    /// theirs change with what is left out.
+    /// The real machine, for an installed program. The listed names are left out. Files keep their times. Folders do not, since
+    /// their times change with what is left out.
     Real(Vec<String>),
     /// The real machine, for a container. The copy has no owner and a fixed time, and is the same under the usual values of
     /// `umask`, 002 and 022. So it is the same in every checkout.
@@ -31,7 +31,7 @@ pub(super) enum Origin {
     Saved,
 }
 
-/// A file, a folder or a link, as a disk is to have it.
+/// A file, a folder or a link, as it is to appear on a disk.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Entry {
     #[serde(with = "names")]
@@ -39,12 +39,12 @@ pub(super) struct Entry {
     /// Type and permissions of the disk's real file.
     pub(super) mode: u32,
     pub(super) size: u64,
-    /// Its time of modification for programs, in seconds and nanoseconds. Without one, that is when it is first looked at.
+    /// Its modification time for programs, as [seconds, nanoseconds]. Without one, it gets the time of its first access.
     pub(super) time: Option<[i64; 2]>,
     pub(super) owner: Option<Owner>,
-    /// A number that all names of a file with several have in common. A folder has one if anything below it has.
+    /// A number that all hard links of one file have in common. A folder has one if anything below it has.
     pub(super) shared: Option<u32>,
-    /// Where its content is. For a folder of a saved disk that is a file with its entries.
+    /// The real path of its content. For a folder of a saved disk, this is a file that lists its entries.
     #[serde(with = "names")]
     pub(super) real: PathBuf,
     pub(super) origin: Rc<Origin>,
@@ -53,7 +53,7 @@ pub(super) struct Entry {
 impl Entry {
     /// Describes what a real path leads to. A socket or a pipe is not copied.
     pub(super) fn of(real: &Path, origin: Origin) -> io::Result<Option<Self>> {
-        Self::at(real.canonicalize()?, &Rc::new(origin))
+        Self::describe(real.canonicalize()?, &Rc::new(origin))
     }
 
     /// Reads the entries of a folder of a saved disk.
@@ -69,8 +69,8 @@ impl Entry {
         self.mode & S_IFMT == S_IFDIR
     }
 
-    /// Returns what is in a folder, in the order of the names.
-    pub(super) fn inside(&self) -> io::Result<Vec<Self>> {
+    /// Returns the entries of a folder, sorted by name.
+    pub(super) fn children(&self) -> io::Result<Vec<Self>> {
         let left_out = match &*self.origin {
             Origin::Saved => return Self::read(&self.real),
             Origin::Real(left_out) | Origin::Bind(left_out) => left_out.as_slice(),
@@ -82,10 +82,10 @@ impl Entry {
             _ => bound_entries(&self.real)?,
         };
         paths.retain(|path| left_out.iter().all(|name| !path.ends_with(name)));
-        paths.into_iter().filter_map(|path| Self::at(path, &self.origin).transpose()).collect()
+        paths.into_iter().filter_map(|path| Self::describe(path, &self.origin).transpose()).collect()
     }
 
-    fn at(real: PathBuf, origin: &Rc<Origin>) -> io::Result<Option<Self>> {
+    fn describe(real: PathBuf, origin: &Rc<Origin>) -> io::Result<Option<Self>> {
         let is_copied = |found: &Metadata| found.is_dir() || found.is_file() || found.is_symlink();
         let found = match real.symlink_metadata() {
             Ok(found) if is_copied(&found) => found,
@@ -96,7 +96,7 @@ impl Entry {
             Origin::Real(_) | Origin::Saved => None,
             Origin::Bind(_) => {
                 let mode = found.mode() & if found.mode() & 0o002 == 0 { !0o6_020 } else { !0o6_000 };
-                // A folder that not even its owner may read is empty, and is there to be filled.
+                // A folder that not even its owner may read counts as empty. It gets permissions, since programs are to fill it.
                 let is_closed = found.is_dir() && mode & 0o500 != 0o500;
                 Some((Owner::of(ANYBODY, if is_closed { mode | 0o700 } else { mode }), PUT_AT))
             }
@@ -106,7 +106,7 @@ impl Entry {
         };
         let (mode, time) = match owned {
             Some((owner, seconds)) => (owner.mode & S_IFMT | real_mode(owner.mode), Some([seconds, 0])),
-            // Whoever runs the simulation has to fill a folder, and to remove it.
+            // The real user who runs the simulation must be able to fill a folder, and to remove it.
             None if found.is_dir() => (found.mode() | 0o700, None),
             None => (found.mode(), Some([found.mtime(), found.mtime_nsec()])),
         };

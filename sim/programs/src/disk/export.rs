@@ -1,4 +1,4 @@
-//! Copies a disk out for a person, without the simulator's marks.
+//! Copies a disk to a real folder for a person to inspect, without the simulator's markers.
 
 use std::{
     fs::{self, File, Permissions},
@@ -42,8 +42,8 @@ impl Disk {
         self.entry(source)?.map_or(Ok(()), |entry| self.export_entry(source, &entry, &below(to, target), true))
     }
 
-    /// Leaves out the links that stand for deleted files, and gives files the times that programs have seen. What is pending
-    /// stays so, since the run goes on.
+    /// Exports one entry. Leaves out the links that mark deleted files, and gives files the times that programs have seen.
+    /// Pending files stay pending, since the run continues.
     fn export_entry(&self, path: &Path, entry: &Entry, to: &Path, is_top: bool) -> io::Result<()> {
         match entry.mode & S_IFMT {
             S_IFDIR => {
@@ -52,10 +52,10 @@ impl Disk {
                 let all: io::Result<Vec<_>> = if self.holds(entry) {
                     names_in(&entry.real)?.into_iter().filter_map(own).collect()
                 } else {
-                    entry.inside()
+                    entry.children()
                 };
-                for inside in all? {
-                    self.export_entry(&path.join(&inside.name), &inside, &to.join(&inside.name), false)?;
+                for child in all? {
+                    self.export_entry(&path.join(&child.name), &child, &to.join(&child.name), false)?;
                 }
             }
             S_IFREG => _ = sparse::copy(&entry.real, &File::create(to)?)?,

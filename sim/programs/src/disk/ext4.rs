@@ -1,4 +1,4 @@
-//! Which changes of names a power cut can undo on ext4 with its default options.
+//! Models which changes of names a power cut can undo on ext4 with its default options.
 //!
 //! ext4 has one journal for all folders, and commits it in order. So a cut undoes the latest changes, back to the last
 //! commit at most. A file that replaces another by `rename` has its data written before that is committed
@@ -17,9 +17,9 @@ pub(super) struct Change {
     pub(super) name: String,
     pub(super) before: Option<Inode>,
     pub(super) after: Option<Inode>,
-    /// It is the second half of a rename.
-    pub(super) is_together: bool,
-    /// So many operations on the file `after` reach the disk before this change does.
+    /// Whether it is the second half of a rename, and so is committed together with the previous change.
+    pub(super) joins_previous: bool,
+    /// This many operations on the file `after` reach the disk before this change does.
     pub(super) flushes: Option<usize>,
 }
 
@@ -44,7 +44,7 @@ impl Journal {
         self.pending.push(change);
     }
 
-    /// The number of all changes so far, for [`Self::commit_until`].
+    /// The number of changes so far, committed or not, for [`Self::commit_until`].
     pub(super) fn position(&self) -> usize {
         self.committed + self.pending.len()
     }
@@ -59,12 +59,12 @@ impl Journal {
 
     pub(super) fn commit_until(&mut self, position: usize) {
         let mut count = position.saturating_sub(self.committed);
-        count += self.pending[count..].iter().take_while(|change| change.is_together).count();
+        count += self.pending[count..].iter().take_while(|change| change.joins_previous).count();
         self.committed += count;
         self.flushed.extend(self.pending.drain(..count).filter_map(|change| change.after.zip(change.flushes)));
     }
 
-    /// Forgets all files but these.
+    /// Forgets all files except these.
     pub(super) fn retain(&mut self, files: &BTreeSet<Inode>) {
         self.flushed.retain(|file, _| files.contains(file));
     }
@@ -79,21 +79,21 @@ impl Journal {
         }
         // Any other process of a real machine may have caused a commit.
         let drawn = seed.between("last commit", &cut, (0, self.pending.len() as u64 - 1)) as usize;
-        self.pending[..=drawn].iter().rposition(|change| !change.is_together).unwrap_or(0)
+        self.pending[..=drawn].iter().rposition(|change| !change.joins_previous).unwrap_or(0)
     }
 
-    /// How many of the pending changes must survive to come closest to `left`, with every change that shows there.
-    pub(super) fn closest_to(&self, left: &Directory) -> usize {
+    /// Returns how many pending changes must survive to come closest to `survived`, including every change that is visible there.
+    pub(super) fn closest_to(&self, survived: &Directory) -> usize {
         let (mut explained, mut differences, mut best) = (BTreeSet::new(), 0, (0, 0));
         for (count, change) in (1_usize..).zip(&self.pending) {
-            let found = left.find(&change.name);
+            let found = survived.find(&change.name);
             differences += i64::from(change.before == found) - i64::from(change.after == found);
             if change.before == found {
                 explained.insert(&change.name);
             } else if change.after == found && explained.insert(&change.name) {
                 best.0 = i64::MAX;
             }
-            if self.pending.get(count).is_none_or(|next| !next.is_together) {
+            if self.pending.get(count).is_none_or(|next| !next.joins_previous) {
                 best = best.min((differences, count));
             }
         }

@@ -12,20 +12,20 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use super::{real, tree::ROOT};
 
-/// How the folders of runs are called.
+/// The prefix of the names of these folders.
 const PREFIX: &str = "dacapo-disks-";
 
-/// With so many free bytes a file system is as good as any: a file of the largest size fits, with its journal.
+/// More free bytes than this make no difference: a file of the largest size fits, with its journal.
 const AMPLE_BYTES: u64 = 2 << 30;
 
-/// The library has 512 bytes for the folder of a disk, of which its own name takes some.
+/// The longest path of a parent. The preload library has 512 bytes for a disk's path, which includes the disk's own name.
 const PARENT_BYTES_MAX: usize = 256;
 
-/// A folder that no other run has. It is removed with this value.
+/// A folder that belongs to one run. It is removed when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct RunFolder {
     pub(crate) path: PathBuf,
-    /// Its lock says that the run is alive.
+    /// The lock on the folder, which shows that the run is alive.
     _lock: File,
 }
 
@@ -40,7 +40,7 @@ impl RunFolder {
 
     fn in_best_of(parents: &[PathBuf]) -> io::Result<Self> {
         let (mut parents, mut errors) = (parents.to_vec(), Vec::new());
-        // What killed runs have left may be what makes the first one small.
+        // The leftovers of killed runs may be why the first candidate has little space.
         parents.iter().take(1).for_each(|first| remove_abandoned(first));
         let first = parents.first().cloned();
         parents.sort_by_cached_key(|parent| Reverse(fitness(parent)));
@@ -48,7 +48,7 @@ impl RunFolder {
             if Some(parent) != first.as_ref() {
                 remove_abandoned(parent);
             }
-            match Self::inside(parent) {
+            match Self::create_in(parent) {
                 Ok(folder) => return Ok(folder),
                 Err(error) => errors.push(format!("{}: {error}", parent.display())),
             }
@@ -59,8 +59,8 @@ impl RunFolder {
         )))
     }
 
-    fn inside(parent: &Path) -> io::Result<Self> {
-        // The library compares it with paths that the kernel gives.
+    fn create_in(parent: &Path) -> io::Result<Self> {
+        // The path must be canonical, since the preload library compares it with paths that the kernel returns.
         let parent = parent.canonicalize()?;
         if parent.as_os_str().len() > PARENT_BYTES_MAX {
             return Err(io::Error::other("the path is too long"));
@@ -83,7 +83,7 @@ impl Drop for RunFolder {
     }
 }
 
-/// Whether programs can be executed in a folder, and its free bytes as far as they matter.
+/// Rates a folder: whether programs can be executed in it, and its free bytes up to `AMPLE_BYTES`.
 fn fitness(folder: &Path) -> Option<(bool, u64)> {
     let found = statvfs(folder).ok()?;
     // A tmpfs without a limit has no blocks.
@@ -91,7 +91,7 @@ fn fitness(folder: &Path) -> Option<(bool, u64)> {
     Some((!found.f_flag.contains(StatVfsMountFlags::NOEXEC), free.min(AMPLE_BYTES)))
 }
 
-/// Frees the room that killed runs have left. A folder that is still empty may be about to be locked.
+/// Removes the folders that killed runs have left. An empty folder stays, since its run may be about to lock it.
 fn remove_abandoned(parent: &Path) {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     for entry in entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())) {
@@ -105,14 +105,14 @@ fn remove_abandoned(parent: &Path) {
     }
 }
 
-/// Makes a folder that no other run has. A run that was killed, or one in another namespace, may have this process's number.
+/// Creates a folder that no other run has. A killed run, or one in another namespace, may have had this process id.
 fn new_folder(parent: &Path) -> io::Result<PathBuf> {
     let mut attempt = 0_u32;
     loop {
         let folder = parent.join(format!("{PREFIX}{}-{attempt}", std::process::id()));
         match DirBuilder::new().mode(0o700).create(&folder) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => attempt += 1,
-            made => return made.map(|()| folder),
+            result => return result.map(|()| folder),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The index of an unpacked image: owner, mode and time of each file, by the number that is its real time of modification.
+//! The index of an unpacked image: owner, mode and time of each file. A file's real modification time encodes its entry number.
 //! The library's [`lower`](dacapo_preload::files::lower) describes the format.
 
 use std::{
@@ -21,27 +21,27 @@ use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use super::owners::Owner;
 use crate::root::{Attributes, Root, below};
 
-/// The first entry begins with this and the version of the format. Version 1 has no shared files.
+/// The first entry begins with this magic number and the version of the format. Version 1 has no shared files.
 const MAGIC: u32 = u32::from_le_bytes(*b"indx");
 const VERSION: u32 = 2;
 
 impl Root {
-    /// Numbers the files, makes them accessible, and writes the index. A file without attributes is root's. Afterwards folder
-    /// and index may be moved, or copied with their times.
+    /// Numbers the files, makes them accessible, and writes the index. A file without attributes belongs to root. Afterwards the
+    /// folder and the index may be moved, or copied with their times.
     ///
-    /// Other images may have the real files of `shared` too. All must give such a file the same place and attributes.
+    /// `shared` gives the slot of each real file that other images may have too. All must give it the same slot and attributes.
     pub(crate) fn seal(
         &self,
         shared: &BTreeMap<PathBuf, usize>,
         attributes: impl Fn(&Path) -> Option<Attributes>,
     ) -> io::Result<()> {
-        let (mut entries, mut left, mut linked) = (vec![Entry::default()], vec![PathBuf::from("/")], BTreeSet::new());
-        let mut places = vec![Entry::default(); shared.values().max().map_or(0, |last| last + 1)];
-        while let Some(path) = left.pop() {
+        let (mut entries, mut stack, mut linked) = (vec![Entry::default()], vec![PathBuf::from("/")], BTreeSet::new());
+        let mut slots = vec![Entry::default(); shared.values().max().map_or(0, |last| last + 1)];
+        while let Some(path) = stack.pop() {
             let real = below(&self.folder, &path);
             let found = real.symlink_metadata()?;
-            let place = shared.get(&path).copied();
-            if place.is_none() && !found.is_dir() && found.nlink() > 1 && !linked.insert(found.ino()) {
+            let slot = shared.get(&path).copied();
+            if slot.is_none() && !found.is_dir() && found.nlink() > 1 && !linked.insert(found.ino()) {
                 continue;
             }
             let mode = if found.is_dir() { 0o755 } else { found.mode() };
@@ -51,14 +51,14 @@ impl Root {
                 fs::set_permissions(&real, fs::Permissions::from_mode(real_mode(mode) & !0o022))?;
             }
             if found.is_dir() {
-                left.extend(super::names_in(&real)?.into_iter().map(|name| path.join(name)));
+                stack.extend(super::names_in(&real)?.into_iter().map(|name| path.join(name)));
             }
-            let mark = place.map_or(entries.len() as u32, |place| FIRST_SHARED + place as u32);
+            let mark = slot.map_or(entries.len() as u32, |slot| FIRST_SHARED + slot as u32);
             let time = Timespec { tv_sec: FIRST_SECOND + i64::from(mark), tv_nsec: 0 };
             let times = Timestamps { last_access: time, last_modification: time };
             utimensat(CWD, &real, &times, AtFlags::SYMLINK_NOFOLLOW)?;
-            if let Some(place) = place {
-                let [number, names, ..] = &mut places[place];
+            if let Some(slot) = slot {
+                let [number, names, ..] = &mut slots[slot];
                 *names += 1;
                 if *names > 1 {
                     continue;
@@ -68,11 +68,11 @@ impl Root {
             entries.push([stated.user, stated.group, mode, stated.modified.clamp(0, u32::MAX.into()) as u32]);
         }
         entries[0] = [MAGIC, VERSION, entries.len() as u32, 0];
-        entries.extend(places);
+        entries.extend(slots);
         fs::write(&self.index, bytes(entries.as_flattened()))
     }
 
-    /// Whether it was sealed in a known format, and has kept its times.
+    /// Whether the image was sealed in a known format, and its files still have their times.
     pub(crate) fn is_sealed(&self) -> bool {
         matches!(self.entry(0), Ok([MAGIC, 1..=VERSION, ..]))
             && self.folder.metadata().is_ok_and(|top| top.mtime() == FIRST_SECOND + 1)
@@ -87,11 +87,11 @@ impl Root {
         Ok((Owner { user, group, mode, origin }, modified.into()))
     }
 
-    /// Returns the number of the file whose real time has this mark.
+    /// Returns the entry number of the file whose real modification time encodes `mark`.
     fn number(&self, mark: u32) -> io::Result<u32> {
-        let Some(place) = mark.checked_sub(FIRST_SHARED) else { return Ok(mark) };
-        let [_, _, first_place, _] = self.entry(0)?;
-        self.entry(first_place.saturating_add(place)).map(|[number, ..]| number)
+        let Some(slot) = mark.checked_sub(FIRST_SHARED) else { return Ok(mark) };
+        let [_, _, first_slot, _] = self.entry(0)?;
+        self.entry(first_slot.saturating_add(slot)).map(|[number, ..]| number)
     }
 
     fn entry(&self, number: u32) -> io::Result<Entry> {

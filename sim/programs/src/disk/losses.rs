@@ -1,4 +1,4 @@
-//! What a power cut has changed, file by file, in words.
+//! Describes in words what a power cut has changed, file by file.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use super::{
     view::MEMORY,
 };
 
-/// Files that are told of one cut.
+/// At most this many files are reported for one cut.
 const FILES_MAX: usize = 20;
 
-/// What is added to a loss that only POSIX allows.
+/// The note that is added to a loss that POSIX allows, but that ext4 would not cause.
 const NOT_ON_EXT4: &str = "; POSIX allows this, but ext4 would not have done it (fault `unordered-names`)";
 
-/// The files of a disk as programs saw them; the content only of those that were not synced.
+/// The files of a disk as programs saw them before a cut, by path. Only unsynced files have their content stored.
 pub(super) struct Before(BTreeMap<String, (Inode, Option<SparseCopy>)>);
 
 impl Before {
@@ -32,17 +32,17 @@ impl Before {
     pub(super) fn losses(self, tree: &Tree, on_ext4: &RecoveredState) -> Vec<(String, String)> {
         let (mut after, mut losses) = (files(tree), Vec::new());
         for (path, (inode, content)) in self.0 {
-            let left = after.remove(&path);
-            let is_as_on_ext4 = match left {
+            let survivor = after.remove(&path);
+            let is_as_on_ext4 = match survivor {
                 Some((same, node)) if same == inode => on_ext4.flushed.get(&inode) != Some(&node.content.operations()),
                 _ => find(&on_ext4.names, &path) == tree.find(&path),
             };
-            let change = match left {
+            let change = match survivor {
                 None => Some("is gone: its directory was not synced after it got this name".to_owned()),
                 Some((other, _)) if other != inode => {
                     Some("is an older file again: its directory was not synced after the rename".to_owned())
                 }
-                Some((_, node)) => content.and_then(|content| change(&content, node.content.view())),
+                Some((_, node)) => content.and_then(|content| describe_change(&content, node.content.view())),
             };
             losses.extend(change.map(|change| (path, change, is_as_on_ext4)));
         }
@@ -50,9 +50,9 @@ impl Before {
             let is_as_on_ext4 = find(&on_ext4.names, &path) == Some(inode);
             losses.push((path, "is back: its directory was not synced after it was removed".to_owned(), is_as_on_ext4));
         }
-        // Not all are told, so those that ext4 would not have had come first.
+        // Not all losses are reported, so those that ext4 would not have caused come first.
         losses.sort_by_key(|(.., is_as_on_ext4)| *is_as_on_ext4);
-        let shown = |path: String| String::from_utf8_lossy(&names::bytes(&path)).into_owned();
+        let shown = |path: String| String::from_utf8_lossy(&names::unescape(&path)).into_owned();
         let listed = losses.into_iter().take(FILES_MAX);
         listed
             .map(|(path, change, is_as_on_ext4)| (shown(path), change + if is_as_on_ext4 { "" } else { NOT_ON_EXT4 }))
@@ -60,7 +60,7 @@ impl Before {
     }
 }
 
-fn change(before: &SparseCopy, after: &[u8]) -> Option<String> {
+fn describe_change(before: &SparseCopy, after: &[u8]) -> Option<String> {
     let (was, is) = (before.size, after.len());
     let differing = before.differing(after);
     let size = match is {
@@ -74,14 +74,14 @@ fn change(before: &SparseCopy, after: &[u8]) -> Option<String> {
     (!changes.is_empty()).then(|| format!("{}: it was not synced", changes.join(", and ")))
 }
 
-/// All files by their paths, but for those in memory, which nobody expects to survive.
+/// Returns all files by their paths, except for those in memory, which nobody expects to survive.
 fn files(tree: &Tree) -> BTreeMap<String, (Inode, &Node)> {
     let (mut files, mut folders) = (BTreeMap::new(), vec![(String::new(), ROOT)]);
     while let Some((above, folder)) = folders.pop() {
         if above == IN_MEMORY || above == MEMORY {
             continue;
         }
-        for (name, inode, node) in tree.inside(folder) {
+        for (name, inode, node) in tree.children(folder) {
             match node.mode & S_IFMT {
                 S_IFDIR => folders.push((format!("{above}/{name}"), inode)),
                 S_IFREG => drop(files.insert(format!("{above}/{name}"), (inode, node))),
@@ -98,9 +98,9 @@ mod tests {
 
     #[test]
     fn what_a_file_has_lost_is_counted() {
-        assert_eq!(change(&SparseCopy::of(b"abc"), b"abc"), None);
-        assert_eq!(change(&SparseCopy::of(b"abc"), b"").unwrap(), "lost all its 3 bytes: it was not synced");
+        assert_eq!(describe_change(&SparseCopy::of(b"abc"), b"abc"), None);
+        assert_eq!(describe_change(&SparseCopy::of(b"abc"), b"").unwrap(), "lost all its 3 bytes: it was not synced");
         let torn = "lost the last 2 of its 5 bytes, and has 2 bytes that are not what was written: it was not synced";
-        assert_eq!(change(&SparseCopy::of(b"abcde"), b"a\0\0").unwrap(), torn);
+        assert_eq!(describe_change(&SparseCopy::of(b"abcde"), b"a\0\0").unwrap(), torn);
     }
 }

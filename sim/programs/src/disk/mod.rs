@@ -1,7 +1,7 @@
-//! The disk of a machine: a real folder, which its processes take for the whole tree of files, and which outlives them.
+//! The disk of a machine: a real folder, which its processes see as their whole file system, and which outlives them.
 //!
-//! Beside the folder are two files: the page that the processes share about it, and, if the machine's power can be cut,
-//! the journal of all that they do to it.
+//! Beside the folder are two files: a page of state that the processes share, and, if the machine's power can be cut, the
+//! *journal* of all their operations on the disk. The journal is applied to the *tree*, a model of what a power cut would leave.
 
 mod bytecode;
 mod copies;
@@ -65,35 +65,35 @@ pub(crate) use self::{
 };
 use crate::root::below;
 
-/// A journal as large as this is taken into the tree before the next power cut, so that it does not grow for ever.
+/// A journal of this size is applied to the tree without waiting for a power cut, so that it does not grow for ever.
 const JOURNAL_MAX: u64 = 64 << 20;
 
-/// So often the system writes down what nobody has synced, in simulated time.
+/// How often the system writes back what nobody has synced, in simulated time.
 const WRITTEN_BACK_EVERY_NS: u64 = 30_000_000_000;
 
 /// What is wrong with a disk at the moment. Shares are in thousandths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Impairment {
-    /// Reads that fail.
+    /// The share of reads that fail.
     pub(crate) reads_fail_permille: u32,
-    /// Syncs that fail: what they should have written may be lost for good.
+    /// The share of syncs that fail. What they should have written may be lost for good.
     pub(crate) syncs_fail_permille: u32,
-    /// Syncs that say they are done and have done nothing.
+    /// The share of syncs that report success, but have done nothing.
     pub(crate) syncs_lie_permille: u32,
-    /// Syncs that take `stall_ns` longer.
+    /// The share of syncs that take `stall_ns` longer.
     pub(crate) syncs_stall_permille: u32,
-    /// How long that is.
+    /// How long a sync stalls.
     pub(crate) stall_ns: u64,
     /// How long a write takes.
     pub(crate) write_ns: u64,
     /// How long a sync takes.
     pub(crate) sync_ns: u64,
-    /// Bytes by which files may still grow; none: there is room enough.
+    /// The bytes by which files may still grow. `None` means no limit.
     pub(crate) room_bytes: Option<u64>,
 }
 
 impl Default for Impairment {
-    /// None, on a disk that syncs in half a millisecond.
+    /// No impairment, on a disk that syncs in half a millisecond.
     fn default() -> Self {
         Self {
             reads_fail_permille: 0,
@@ -108,47 +108,47 @@ impl Default for Impairment {
     }
 }
 
-/// A disk, for its machine and for each life that may wait for a pending file.
+/// A disk that is shared by its machine and by each incarnation that may wait for a pending file.
 pub(crate) type SharedDisk = Rc<RefCell<Disk>>;
 
-/// See the module.
+/// A simulated disk. A copied file or folder is *pending* until a program first uses it, and is *filled* then.
 #[derive(Debug)]
 pub(crate) struct Disk {
     root: PathBuf,
     state: File,
-    /// The journal, and what it has told so far.
+    /// The journal file, and the tree to which its records have been applied so far.
     journal: Option<(File, Tree)>,
     mapped: MappedFiles,
     sources: BTreeMap<Inode, Source>,
-    /// The root of the saved disk that it has begun as.
+    /// The root of the saved disk that this one began as.
     saved: Option<Entry>,
-    /// What was copied to it before the run, and to where.
+    /// What was copied to it before the run, as (destination, entry).
     copied: Vec<(PathBuf, Entry)>,
-    /// Why something pending could not be filled.
+    /// The error with which a pending file or folder could not be filled.
     failure: Option<io::Error>,
-    /// Copies for installed programs keep their times.
+    /// Whether copies for installed programs keep their modification times.
     pub(crate) keeps_times: bool,
-    /// Otherwise all files of a copy get their numbers at once.
+    /// Whether folders may be pending. Otherwise all files of a copy get their inode numbers at once.
     pub(crate) has_pending_folders: bool,
     seed: u64,
     written_back_ns: u64,
-    /// When ext4 last committed by itself, and how long the journal was then, until the tree has heard of that.
+    /// When ext4 last committed by itself. `committed_bytes` is the journal's length then, until the tree has applied that commit.
     committed_ns: u64,
     committed_bytes: Option<u64>,
 }
 
 impl Disk {
-    /// An empty disk in a new folder. If its power can be cut, everything that happens to it is noted.
+    /// Creates an empty disk in a new folder. If its power can be cut, all operations on it are journalled.
     pub(crate) fn new(root: PathBuf, seed: u64, can_lose_power: bool) -> io::Result<Self> {
         fs::create_dir_all(&root)?;
-        let beside = |end: &str| {
+        let open_beside = |end: &str| {
             let mut path = root.clone().into_os_string();
             path.push(end);
             File::options().read(true).write(true).create(true).truncate(true).open(path)
         };
-        let state = beside(STATE)?;
+        let state = open_beside(STATE)?;
         state.set_len(size_of::<machine::Disk>() as u64)?;
-        let journal = can_lose_power.then(|| beside(JOURNAL)).transpose()?.map(|file| (file, Tree::default()));
+        let journal = can_lose_power.then(|| open_beside(JOURNAL)).transpose()?.map(|file| (file, Tree::default()));
         let disk = Self {
             root,
             state,
@@ -165,8 +165,8 @@ impl Disk {
             committed_ns: 0,
             committed_bytes: None,
         };
-        disk.set(offset_of!(machine::Disk, files), &ROOT.0.to_ne_bytes())?;
-        disk.set(offset_of!(machine::Disk, is_journaled), &u32::from(can_lose_power).to_ne_bytes())?;
+        disk.write_state(offset_of!(machine::Disk, files), &ROOT.0.to_ne_bytes())?;
+        disk.write_state(offset_of!(machine::Disk, is_journaled), &u32::from(can_lose_power).to_ne_bytes())?;
         mark(&disk.root, ROOT)?;
         disk.set_impairment(&Impairment::default())?;
         Ok(disk)
@@ -193,7 +193,7 @@ impl Disk {
         }
     }
 
-    /// Tells a new process of the machine where it is.
+    /// Tells a new process of the machine where the disk's real folder is.
     pub(crate) fn prepare(&self, page: &SharedPage) {
         let root = self.root.as_os_str().as_bytes();
         debug_assert!(root.len() <= page.root.len(), "folders of runs have short names");
@@ -201,7 +201,7 @@ impl Disk {
         page.root_length.store(root.len() as u32, Relaxed);
     }
 
-    /// What goes wrong from now on.
+    /// Sets what goes wrong from now on.
     pub(crate) fn set_impairment(&self, impairment: &Impairment) -> io::Result<()> {
         let Impairment { reads_fail_permille, syncs_fail_permille, syncs_lie_permille, syncs_stall_permille, .. } =
             *impairment;
@@ -211,7 +211,7 @@ impl Disk {
             (offset_of!(machine::Disk, syncs_lie_permille), syncs_lie_permille),
             (offset_of!(machine::Disk, syncs_stall_permille), syncs_stall_permille),
         ] {
-            self.set(at, &permille.to_ne_bytes())?;
+            self.write_state(at, &permille.to_ne_bytes())?;
         }
         for (at, number) in [
             (offset_of!(machine::Disk, stall_ns), impairment.stall_ns),
@@ -219,43 +219,43 @@ impl Disk {
             (offset_of!(machine::Disk, sync_ns), impairment.sync_ns),
             (offset_of!(machine::Disk, room_bytes), impairment.room_bytes.unwrap_or(u64::MAX)),
         ] {
-            self.set(at, &number.to_ne_bytes())?;
+            self.write_state(at, &number.to_ne_bytes())?;
         }
         Ok(())
     }
 
-    /// The processes map the same pages.
-    fn set(&self, at: usize, bytes: &[u8]) -> io::Result<()> {
+    /// Writes to the state page, which the processes have mapped.
+    fn write_state(&self, at: usize, bytes: &[u8]) -> io::Result<()> {
         self.state.write_all_at(bytes, at as u64)
     }
 
-    /// Puts a file on the disk before the run, with all the folders that it needs. A script can be run.
+    /// Puts a file on the disk before the run, with all the folders that it needs. A script is made executable.
     pub(crate) fn put(&mut self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        self.make(path, mode_of_text(bytes), bytes)
+        self.create(path, mode_of_text(bytes), bytes)
     }
 
     /// Puts a symbolic link on the disk. It replaces an empty folder.
     pub(crate) fn put_link(&mut self, path: &Path, target: &Path) -> io::Result<()> {
         let _ = fs::remove_dir(below(&self.root, path));
-        self.make(path, S_IFLNK | 0o777, target.as_os_str().as_bytes())
+        self.create(path, S_IFLNK | 0o777, target.as_os_str().as_bytes())
     }
 
-    /// Puts a folder on the disk in which nothing shows of the real machine's, unless the disk has it already.
+    /// Puts a folder on the disk that hides the real machine's entries at that path, unless the disk has the folder already.
     pub(crate) fn put_volume(&mut self, path: &Path) -> io::Result<()> {
         let is_new = !below(&self.root, path).exists();
         self.put_folder(path)?;
         let shows_real = is_new && !crate::file::is_temporary(path);
         let real = fs::read_dir(path).into_iter().flatten().flatten().filter(|_| shows_real);
         let names: BTreeSet<_> = real.map(|entry| entry.file_name()).collect();
-        names.into_iter().try_for_each(|name| self.make(&path.join(name), S_IFLNK | 0o777, DELETED.to_bytes()))
+        names.into_iter().try_for_each(|name| self.create(&path.join(name), S_IFLNK | 0o777, DELETED.to_bytes()))
     }
 
     /// Puts an empty folder on the disk.
     pub(crate) fn put_folder(&mut self, path: &Path) -> io::Result<()> {
-        self.make(path, S_IFDIR | 0o755, &[])
+        self.create(path, S_IFDIR | 0o755, &[])
     }
 
-    /// Returns what is at a path, and fills the folders on the way. No link is followed, since it may lead out of the disk.
+    /// Returns the metadata at a path, and fills the folders on the way. No link is followed, since it may lead out of the disk.
     fn metadata(&mut self, path: &Path) -> Option<Metadata> {
         let mut real = self.root.clone();
         path.iter().skip(1).try_fold(real.metadata().ok()?, |above, name| {
@@ -268,8 +268,8 @@ impl Disk {
         })
     }
 
-    /// Makes something durable, with the folders above it. It replaces a file that is there.
-    fn make(&mut self, path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+    /// Creates a durable file, folder, pipe or link, with the folders above it. It replaces a file that is there.
+    fn create(&mut self, path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
         let mut names: Vec<&OsStr> = Vec::new();
         for part in path.components() {
             match part {
@@ -278,10 +278,10 @@ impl Disk {
                 _ => {}
             }
         }
-        let mut whole = PathBuf::from("/");
+        let mut current = PathBuf::from("/");
         for (index, name) in names.iter().enumerate() {
-            whole.push(name);
-            let real = below(&self.root, &whole);
+            current.push(name);
+            let real = below(&self.root, &current);
             let mode = if index + 1 == names.len() { mode } else { S_IFDIR | 0o755 };
             // A link that was copied may lead out of the disk, so none is followed.
             match real.symlink_metadata() {
@@ -301,11 +301,11 @@ impl Disk {
             if mode & S_IFMT != S_IFLNK {
                 fs::set_permissions(&real, fs::Permissions::from_mode(mode & 0o7777))?;
             }
-            let file = self.next_file()?;
+            let file = self.next_inode()?;
             mark(&real, file)?;
             if let Some((_, tree)) = &mut self.journal {
                 let named = Record { mode, ..Record::of(What::Name, file.0, DURABLE) };
-                tree.apply(&named, whole.as_os_str().as_bytes(), self.seed);
+                tree.apply(&named, current.as_os_str().as_bytes(), self.seed);
                 if !matches!(mode & S_IFMT, S_IFDIR | S_IFIFO) {
                     tree.apply(&Record::of(What::Write, file.0, 0), bytes, self.seed);
                     tree.apply(&Record::of(What::Sync, file.0, 0), &[], self.seed);
@@ -315,7 +315,7 @@ impl Disk {
         Ok(())
     }
 
-    fn next_file(&self) -> io::Result<Inode> {
+    fn next_inode(&self) -> io::Result<Inode> {
         let (at, mut number) = (offset_of!(machine::Disk, files) as u64, [0; 4]);
         self.state.read_exact_at(&mut number, at)?;
         let next = u32::from_ne_bytes(number) + 1;
@@ -323,16 +323,16 @@ impl Disk {
         Ok(Inode(next))
     }
 
-    /// A process of the machine has had its turn. A file that it has begun to sync may have changed through memory.
-    pub(crate) fn follow(&mut self, life: &Life) -> io::Result<()> {
+    /// Is called after a process of the machine has run. A file that it has begun to sync may have changed through mapped memory.
+    pub(crate) fn after_turn(&mut self, life: &Life) -> io::Result<()> {
         self.check()?;
         let (has_mapped, has_synced) = life.take_news_of_disk();
-        if has_mapped || (has_synced && !self.mapped.is_empty()) { self.catch_up() } else { Ok(()) }
+        if has_mapped || (has_synced && !self.mapped.is_empty()) { self.apply_journal() } else { Ok(()) }
     }
 
-    /// Keeps the journal short, and writes down what has waited for long. To be called now and then, while none of the
-    /// machine's processes runs.
-    pub(crate) fn tidy(&mut self, now_ns: u64) -> io::Result<()> {
+    /// Keeps the journal short, and writes back what has waited for long. Call this now and then, while none of the machine's
+    /// processes runs.
+    pub(crate) fn maintain(&mut self, now_ns: u64) -> io::Result<()> {
         let Some((file, _)) = &self.journal else { return Ok(()) };
         let is_due = now_ns >= self.written_back_ns + WRITTEN_BACK_EVERY_NS;
         let bytes = file.metadata()?.len();
@@ -340,33 +340,33 @@ impl Disk {
             (self.committed_ns, self.committed_bytes) = (now_ns, Some(bytes));
         }
         if is_due || bytes > JOURNAL_MAX {
-            self.catch_up()?;
+            self.apply_journal()?;
         }
         if is_due && let Some((_, tree)) = &mut self.journal {
-            self.mapped.look_at_all(&self.root, tree)?;
+            self.mapped.read_back_all(&self.root, tree)?;
             tree.write_back();
             self.written_back_ns = now_ns;
         }
         Ok(())
     }
 
-    /// The power is gone, and the machine's processes with it: what was not synced is kept, lost or torn. Returns the
-    /// files that this has changed, each with the rest of a sentence.
+    /// Cuts the power, after the machine's processes have ended: what was not synced is kept, lost or torn. Returns each file that
+    /// this has changed, with the rest of a sentence about it.
     pub(crate) fn cut(&mut self, cut: Cut) -> io::Result<Vec<(String, String)>> {
-        self.catch_up()?;
+        self.apply_journal()?;
         let Some((_, tree)) = &mut self.journal else {
             return Err(io::Error::new(ErrorKind::Unsupported, "nobody has noted what was written to this disk"));
         };
-        std::mem::take(&mut self.mapped).look_at_all(&self.root, tree)?;
+        std::mem::take(&mut self.mapped).read_back_all(&self.root, tree)?;
         let before = Before::of(tree);
         let on_ext4 = tree.cut(cut, self.seed);
         let losses = before.losses(tree, &on_ext4);
-        real::restore(tree, &self.sources, &self.root)?.into_iter().try_for_each(|file| self.is_pending_again(file))?;
+        real::restore(tree, &self.sources, &self.root)?.into_iter().try_for_each(|file| self.reset_to_pending(file))?;
         Ok(losses)
     }
 
-    /// Takes what the journal tells into the tree, and begins it anew.
-    fn catch_up(&mut self) -> io::Result<()> {
+    /// Applies the journal to the tree, and empties it.
+    fn apply_journal(&mut self) -> io::Result<()> {
         let Some((file, tree)) = &mut self.journal else { return Ok(()) };
         file.seek(SeekFrom::Start(0))?;
         let mut reader = BufReader::with_capacity(1 << 16, &*file);
@@ -386,7 +386,7 @@ impl Disk {
             if record.what == MAPPED || matches!(What::of(record.what), Some(What::Write | What::Resize)) {
                 let file = Inode(record.file);
                 if let Some(source) = self.sources.remove(&file) {
-                    tree.begins_with(file, source.read()?);
+                    tree.set_initial(file, source.read()?);
                 }
             }
             match What::of(record.what) {
@@ -394,8 +394,8 @@ impl Disk {
                     self.mapped.add(Inode(record.file));
                     continue;
                 }
-                Some(What::SyncBegins) => self.mapped.look_at(Inode(record.file), &self.root, tree)?,
-                Some(What::Sync) if record.file == EVERYTHING => self.mapped.look_at_all(&self.root, tree)?,
+                Some(What::SyncBegins) => self.mapped.read_back(Inode(record.file), &self.root, tree)?,
+                Some(What::Sync) if record.file == EVERYTHING => self.mapped.read_back_all(&self.root, tree)?,
                 _ => {}
             }
             tree.apply(&record, &bytes, self.seed);
@@ -404,7 +404,7 @@ impl Disk {
     }
 }
 
-/// Returns what is at an absolute path below a folder. No link is followed, since it may lead out of that.
+/// Returns the metadata at an absolute path below `root`. No link is followed, since it may lead out of that folder.
 fn metadata_below(root: &Path, path: &Path) -> Option<Metadata> {
     let mut real = root.to_owned();
     path.iter().skip(1).try_fold(root.metadata().ok()?, |above, name| {

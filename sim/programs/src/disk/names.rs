@@ -1,5 +1,5 @@
-//! Names of files are any bytes, and the tree keeps texts. A byte that is no UTF-8 is kept as one of the last 256 characters
-//! for private use; so are the bytes of those characters themselves.
+//! Converts between file names, which are arbitrary bytes, and the strings that the tree stores. A byte that is not valid UTF-8
+//! becomes one of the last 256 private-use characters. The bytes of those characters themselves are escaped in the same way.
 
 use std::{
     ffi::OsString,
@@ -9,14 +9,14 @@ use std::{
 
 use serde::{Deserialize as _, Deserializer, Serializer};
 
-const FIRST: u32 = 0x10_ff00;
+const FIRST_ESCAPE: u32 = 0x10_ff00;
 
 fn byte_of(character: char) -> Option<u8> {
-    u8::try_from(u32::from(character).checked_sub(FIRST)?).ok()
+    u8::try_from(u32::from(character).checked_sub(FIRST_ESCAPE)?).ok()
 }
 
-pub(super) fn text(bytes: &[u8]) -> String {
-    let escaped = |byte: &u8| char::from_u32(FIRST + u32::from(*byte));
+pub(super) fn escape(bytes: &[u8]) -> String {
+    let escaped = |byte: &u8| char::from_u32(FIRST_ESCAPE + u32::from(*byte));
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
@@ -30,7 +30,7 @@ pub(super) fn text(bytes: &[u8]) -> String {
     text
 }
 
-pub(super) fn bytes(text: &str) -> Vec<u8> {
+pub(super) fn unescape(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
     for character in text.chars() {
         match byte_of(character) {
@@ -42,11 +42,11 @@ pub(super) fn bytes(text: &str) -> Vec<u8> {
 }
 
 pub(super) fn serialize<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&text(path.as_os_str().as_bytes()))
+    serializer.serialize_str(&escape(path.as_os_str().as_bytes()))
 }
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PathBuf, D::Error> {
-    Ok(OsString::from_vec(bytes(&String::deserialize(deserializer)?)).into())
+    Ok(OsString::from_vec(unescape(&String::deserialize(deserializer)?)).into())
 }
 
 #[cfg(test)]
@@ -55,10 +55,10 @@ mod tests {
 
     #[test]
     fn every_name_comes_back() {
-        assert_eq!(text("/zoë".as_bytes()), "/zoë");
+        assert_eq!(escape("/zoë".as_bytes()), "/zoë");
         for [one, other] in (0..=u16::MAX).map(u16::to_be_bytes) {
             for name in [vec![one, other], vec![0xf4, 0x8f, one, other, b'/']] {
-                assert_eq!(bytes(&text(&name)), name);
+                assert_eq!(unescape(&escape(&name)), name);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The files of a disk beside those with which it has begun, for the reader of tables. Looking fills nothing that is pending.
+//! Gives the reader of database tables a disk's current files and their originals. Reading never fills a pending file.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -19,9 +19,9 @@ use crate::{
     tables::{FileState, Files, server::Product, sqlite},
 };
 
-/// The search for databases that nobody has opened looks at so many files of a machine, and not into these folders.
+/// The search for databases that nobody has opened inspects at most this many files of a machine, and skips `CODE_FOLDERS`.
 const SEARCHED_FILES_MAX: usize = 20_000;
-const FOLDERS_OF_CODE: [&str; 4] = [".git", "node_modules", "site-packages", bytecode::CACHE];
+const CODE_FOLDERS: [&str; 4] = [".git", "node_modules", "site-packages", bytecode::PYCACHE];
 
 /// The disk of a machine, and how its hosts see it.
 pub(crate) struct MachineFiles<'a> {
@@ -29,9 +29,10 @@ pub(crate) struct MachineFiles<'a> {
     pub(crate) hosts: Vec<Viewer<'a>>,
 }
 
+/// A host of a machine, with its view of the disk.
 pub(crate) struct Viewer<'a> {
-    /// Its place in the run.
-    pub(crate) place: usize,
+    /// The host's index in the run.
+    pub(crate) index: usize,
     pub(crate) spec: &'a HostSpec,
     pub(crate) view: View,
 }
@@ -39,7 +40,7 @@ pub(crate) struct Viewer<'a> {
 /// A database on a disk.
 pub(crate) enum Store {
     Sqlite,
-    /// A data directory. Without `is_open`, no server has started in it, or a power cut has hidden that.
+    /// A server's data directory. If `is_open` is false, no server has started in it, or a power cut has hidden that.
     Server {
         product: Product,
         is_open: bool,
@@ -47,7 +48,7 @@ pub(crate) enum Store {
 }
 
 impl MachineFiles<'_> {
-    /// Searches the folders that programs have touched, but not their bytecode, which may be thousands of files.
+    /// Finds the databases in the folders that programs have touched. Skips bytecode, which may be thousands of files.
     pub(crate) fn stores(&self) -> Vec<(PathBuf, Store)> {
         let (disk, mut stores, mut folders) = (self.disk.borrow(), Vec::new(), vec![PathBuf::from("/")]);
         while let Some(folder) = folders.pop() {
@@ -60,7 +61,7 @@ impl MachineFiles<'_> {
                 stores.push((folder, Store::Server { product, is_open }));
                 continue;
             }
-            for name in names.into_iter().filter(|name| name != bytecode::CACHE) {
+            for name in names.into_iter().filter(|name| name != bytecode::PYCACHE) {
                 let real = real.join(&name);
                 match real.symlink_metadata() {
                     Ok(found) if found.is_dir() && disk.pending(&found).is_none() => folders.push(folder.join(name)),
@@ -74,7 +75,7 @@ impl MachineFiles<'_> {
         stores
     }
 
-    /// The files that programs have opened or made, but for those of databases, of code, and in memory.
+    /// The files that programs have opened or created, except for those of databases, of code, and in memory.
     pub(crate) fn opened_plain_files(&self) -> Vec<PathBuf> {
         let mut left_out = BTreeSet::from([PathBuf::from(MEMORY)]);
         for (store, _) in self.stores() {
@@ -83,7 +84,7 @@ impl MachineFiles<'_> {
         }
         let (mut found, mut waiting) = (Vec::new(), vec![PathBuf::from("/")]);
         while let Some(path) = waiting.pop() {
-            if left_out.contains(&path) || FOLDERS_OF_CODE.iter().any(|name| path.ends_with(name)) {
+            if left_out.contains(&path) || CODE_FOLDERS.iter().any(|name| path.ends_with(name)) {
                 continue;
             }
             match self.state(&path) {
@@ -99,7 +100,7 @@ impl MachineFiles<'_> {
         self.stores().into_iter().filter(|(_, store)| matches!(store, Store::Sqlite)).map(|(path, _)| path).collect()
     }
 
-    /// Searches all that the disk has begun with, and the working directories, from the top down.
+    /// Finds the SQLite files that no program has opened, breadth first, in the disk's initial copies and the working directories.
     pub(crate) fn unopened_sqlite(&self) -> BTreeSet<PathBuf> {
         let mut waiting = VecDeque::from(self.disk.borrow().copied.clone());
         for host in &self.hosts {
@@ -114,9 +115,8 @@ impl MachineFiles<'_> {
             if !entry.is_folder() {
                 let is_database = sqlite::is_database(&FileState::Opened { real: entry.real, bytes: entry.size });
                 found.extend((is_database && self.state(&path) == FileState::Untouched).then_some(path));
-            } else if seen + waiting.len() < SEARCHED_FILES_MAX && !FOLDERS_OF_CODE.iter().any(|it| path.ends_with(it))
-            {
-                waiting.extend(entry.inside().unwrap_or_default().into_iter().map(|it| (path.join(&it.name), it)));
+            } else if seen + waiting.len() < SEARCHED_FILES_MAX && !CODE_FOLDERS.iter().any(|it| path.ends_with(it)) {
+                waiting.extend(entry.children().unwrap_or_default().into_iter().map(|it| (path.join(&it.name), it)));
             }
         }
         found
@@ -129,10 +129,10 @@ impl MachineFiles<'_> {
 
     /// The path on the disk of the file that a host knows by this name.
     pub(crate) fn path_of(&self, host: usize, name: &Path) -> Option<PathBuf> {
-        Some(self.hosts.iter().find(|it| it.place == host)?.view.on_disk(name))
+        Some(self.hosts.iter().find(|it| it.index == host)?.view.on_disk(name))
     }
 
-    /// Where the bytes are of the file that a host knows by this name.
+    /// The real path that holds the bytes of the file that a host knows by this name.
     pub(crate) fn file_of(&self, host: usize, name: &Path) -> Option<PathBuf> {
         self.current(&self.path_of(host, name)?)
     }
@@ -157,7 +157,7 @@ impl Files for MachineFiles<'_> {
         let disk = self.disk.borrow();
         let copied = disk.copied.iter().rev().find_map(|(top, entry)| entry.find(path.strip_prefix(top).ok()?));
         match copied {
-            // A link may say that the preparation has deleted the lower file.
+            // A symbolic link may mark that the preparation has deleted the lower file.
             Some(entry) => Some(entry.real).filter(|real| !real.is_symlink()),
             None => self.lower(path),
         }
@@ -172,13 +172,13 @@ impl Files for MachineFiles<'_> {
 }
 
 impl Viewer<'_> {
-    /// The name by which it knows a path of the disk, if it sees that.
+    /// The name by which this host knows a path of the disk, if it can see that path.
     pub(crate) fn name_of(&self, path: &Path) -> Option<PathBuf> {
         let is_plain = self.view.image.is_none() && !path.starts_with(MOUNTED);
         self.view.name_of(path).or_else(|| is_plain.then(|| path.to_owned()))
     }
 
-    /// The file of its image, or of the real machine, that it sees where the disk has none.
+    /// The *lower* file: that of its image, or of the real machine, which this host sees where the disk has none.
     fn lower(&self, path: &Path) -> Option<PathBuf> {
         let name = self.name_of(path)?;
         if let Some(image) = &self.view.image {
@@ -203,11 +203,11 @@ impl Disk {
 }
 
 impl Entry {
-    /// What is at a relative path below this.
+    /// Returns the entry at a relative path below this one.
     fn find(&self, path: &Path) -> Option<Self> {
         let mut entry = self.clone();
         for name in path {
-            let inside = entry.is_folder().then(|| entry.inside())?.ok()?;
+            let inside = entry.is_folder().then(|| entry.children())?.ok()?;
             entry = inside.into_iter().find(|it| it.name == name)?;
         }
         Some(entry)

@@ -1,4 +1,4 @@
-//! The named pipes of an image. They are on the disk of each container, since all runs would share one in the image's folder.
+//! Creates the named pipes of an image on each container's disk. In the image's own folder, all runs would share them.
 
 use std::{fs, io, path::Path};
 
@@ -8,10 +8,10 @@ use super::{Disk, owners::Owner, view::View};
 use crate::root::{Attributes, MountSource, MountSpec, Pipe, Root};
 
 impl View {
-    /// Makes those that no mount hides.
+    /// Creates the pipes that no mount hides.
     pub(super) fn put_pipes(&self, disk: &mut Disk, image: &Root, mounts: &[MountSpec]) -> io::Result<()> {
-        // Version 0.2 has unpacked no pipes.
-        let Ok(list) = fs::read(image.list_of_pipes()) else { return Ok(()) };
+        // Images that version 0.2 unpacked have no list of pipes.
+        let Ok(list) = fs::read(image.pipes_file()) else { return Ok(()) };
         let mut hidden = vec!["/dev".into()];
         for mount in mounts.iter().filter(|mount| !shows_image(mount)) {
             hidden.push(self.resolve(disk, &mount.target)?);
@@ -21,7 +21,7 @@ impl View {
             if hidden.iter().any(|folder| path.starts_with(folder)) {
                 continue;
             }
-            self.provide(disk, path.parent().unwrap_or(path), true)?;
+            self.ensure(disk, path.parent().unwrap_or(path), true)?;
             let owner = Owner { user, group, mode: S_IFIFO | mode, origin: 0 };
             disk.make_owned(&self.on_disk(path), (owner, modified.clamp(0, u32::MAX.into())), &[])?;
         }

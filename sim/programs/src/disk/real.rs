@@ -1,4 +1,4 @@
-//! The real folder of a disk: what it knows that the journal does not, and how it is repaired after a power cut.
+//! Works on the real folder of a disk: reads what the journal does not know, and repairs the folder after a power cut.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +27,7 @@ use super::{
 
 const UNCHANGED: Timespec = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT };
 
-/// Gives a file the number by which programs and the journal know it.
+/// Gives a file the inode number by which programs and the journal know it. The number is stored in its real access time.
 pub(super) fn mark(path: &Path, file: Inode) -> io::Result<()> {
     set_times(path, file, UNCHANGED)
 }
@@ -38,18 +38,18 @@ pub(super) fn set_times(path: &Path, file: Inode, last_modification: Timespec) -
     Ok(utimensat(CWD, path, &Timestamps { last_access, last_modification }, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-/// Returns the real time of modification for one that programs are told.
+/// Converts a modification time that programs see into the real one that stores it.
 pub(super) const fn shifted([seconds, nanoseconds]: [i64; 2]) -> Timespec {
     Timespec { tv_sec: marks::shifted(abi::Timespec { seconds, nanoseconds }).seconds, tv_nsec: nanoseconds }
 }
 
-/// The reverse. There is none if nobody has looked at the file since the real system has set its time.
+/// The reverse of `shifted`. Returns `None` if no program has seen the file's time since the real system set it.
 pub(super) fn simulated_time(metadata: &Metadata) -> Option<[i64; 2]> {
     let seconds = metadata.mtime() - shifted([0, 0]).tv_sec;
     (seconds >= 0).then(|| [seconds, metadata.mtime_nsec()])
 }
 
-pub(super) fn changed(metadata: &Metadata) -> Timespec {
+pub(super) fn modified(metadata: &Metadata) -> Timespec {
     Timespec { tv_sec: metadata.mtime(), tv_nsec: metadata.mtime_nsec() }
 }
 
@@ -57,12 +57,13 @@ pub(super) fn make_pipe(path: &Path) -> io::Result<()> {
     Ok(mknodat(CWD, path, FileType::Fifo, Mode::RWXU, 0)?)
 }
 
+/// Reads the inode number that `mark` has stored.
 pub(super) fn number(metadata: &Metadata) -> Option<Inode> {
     (metadata.atime() == marks::of_number(0).seconds).then(|| Inode(metadata.atime_nsec() as u32))
 }
 
-/// All files below a folder, each with one of its paths.
-fn all(root: &Path) -> BTreeMap<Inode, PathBuf> {
+/// Returns all files below a folder, each with one of its paths.
+fn files_below(root: &Path) -> BTreeMap<Inode, PathBuf> {
     let (mut all, mut folders) = (BTreeMap::new(), vec![root.to_owned()]);
     while let Some(folder) = folders.pop() {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
@@ -76,7 +77,7 @@ fn all(root: &Path) -> BTreeMap<Inode, PathBuf> {
     all
 }
 
-/// The files that programs have mapped to write to them, each with where it was last seen.
+/// The files that programs have mapped for writing, each with its last known real path.
 #[derive(Debug, Default)]
 pub(super) struct MappedFiles(BTreeMap<Inode, PathBuf>);
 
@@ -89,32 +90,32 @@ impl MappedFiles {
         self.0.is_empty()
     }
 
-    /// Tells the tree what was written to this file through memory, if it is one of them.
-    pub(super) fn look_at(&mut self, file: Inode, root: &Path, tree: &mut Tree) -> io::Result<()> {
+    /// Updates the tree with what was written to this file through memory, if it is mapped.
+    pub(super) fn read_back(&mut self, file: Inode, root: &Path, tree: &mut Tree) -> io::Result<()> {
         let Some(path) = self.0.get_mut(&file) else { return Ok(()) };
         if path.symlink_metadata().ok().as_ref().and_then(number) != Some(file) {
-            // It may have no name yet, or none any more.
-            let Some(found) = all(root).remove(&file) else { return Ok(()) };
+            // The file may have no name yet, or none any more.
+            let Some(found) = files_below(root).remove(&file) else { return Ok(()) };
             *path = found;
         }
-        tree.holds(file, &fs::read(path)?);
+        tree.observe_bytes(file, &fs::read(path)?);
         Ok(())
     }
 
-    pub(super) fn look_at_all(&mut self, root: &Path, tree: &mut Tree) -> io::Result<()> {
+    pub(super) fn read_back_all(&mut self, root: &Path, tree: &mut Tree) -> io::Result<()> {
         self.0.retain(|file, _| tree.has(*file));
         let files: Vec<Inode> = self.0.keys().copied().collect();
-        files.into_iter().try_for_each(|file| self.look_at(file, root, tree))
+        files.into_iter().try_for_each(|file| self.read_back(file, root, tree))
     }
 }
 
-/// Makes the folder hold what the tree holds, and leaves alone what is right. Files keep their times. Returns those with a
-/// source that were made anew, with only holes.
+/// Makes the real folder match the tree, and leaves alone what already does. Files keep their times. Returns the files with a
+/// source that were recreated with only holes, and so are pending again.
 pub(super) fn restore(tree: &Tree, sources: &BTreeMap<Inode, Source>, root: &Path) -> io::Result<Vec<Inode>> {
     let (times, kept, named, hollow) = Default::default();
     let mut restoring = Restoring { tree, sources, times, kept, named, hollow };
     restoring.prune(Some(ROOT), root)?;
-    restoring.folder(ROOT, root)?;
+    restoring.restore_folder(ROOT, root)?;
     Ok(restoring.hollow)
 }
 
@@ -122,20 +123,20 @@ struct Restoring<'a> {
     tree: &'a Tree,
     sources: &'a BTreeMap<Inode, Source>,
     times: BTreeMap<Inode, Timespec>,
-    /// The names that were right, each with its real mode.
+    /// The real paths that already match the tree, each with its real mode.
     kept: BTreeMap<OsString, u32>,
-    /// A name of each file that is there.
+    /// One real path of each file that exists, for creating hard links.
     named: BTreeMap<Inode, PathBuf>,
     hollow: Vec<Inode>,
 }
 
 impl Restoring<'_> {
-    /// Removes the names that the tree does not have in this folder; without one, all.
+    /// Removes the names that the tree does not have in this folder. If `folder` is `None`, it removes all.
     fn prune(&mut self, folder: Option<Inode>, real: &Path) -> io::Result<()> {
         for entry in fs::read_dir(real)?.collect::<io::Result<Vec<_>>>()? {
             let (path, found) = (entry.path(), entry.metadata()?);
             let file = number(&found);
-            self.times.extend(file.map(|file| (file, changed(&found))));
+            self.times.extend(file.map(|file| (file, modified(&found))));
             let wanted = folder.and_then(|folder| self.tree.named(folder, entry.file_name().as_bytes()));
             let kept = file.filter(|file| wanted == Some((*file, found.mode() & S_IFMT)));
             let mode = found.mode() | if found.is_dir() { 0o700 } else { 0o600 };
@@ -157,9 +158,9 @@ impl Restoring<'_> {
         Ok(())
     }
 
-    fn folder(&mut self, folder: Inode, to: &Path) -> io::Result<()> {
-        for (name, inode, node) in self.tree.inside(folder) {
-            let (path, kind) = (to.join(OsStr::from_bytes(&names::bytes(name))), node.mode & S_IFMT);
+    fn restore_folder(&mut self, folder: Inode, to: &Path) -> io::Result<()> {
+        for (name, inode, node) in self.tree.children(folder) {
+            let (path, kind) = (to.join(OsStr::from_bytes(&names::unescape(name))), node.mode & S_IFMT);
             let kept = self.kept.get(path.as_os_str()).copied();
             let is_written = kind == S_IFREG && !self.sources.contains_key(&inode);
             match (kept, self.named.get(&inode).filter(|_| kind != S_IFDIR)) {
@@ -173,10 +174,10 @@ impl Restoring<'_> {
                     fs::hard_link(first, path)?;
                     continue;
                 }
-                (None, None) => self.make(&path, inode, node)?,
+                (None, None) => self.create(&path, inode, node)?,
             }
             if kind == S_IFDIR {
-                self.folder(inode, &path)?;
+                self.restore_folder(inode, &path)?;
             }
             if kind != S_IFLNK && (kept != Some(node.mode) || node.mode & 0o6_000 != 0) {
                 fs::set_permissions(&path, fs::Permissions::from_mode(node.mode & 0o7777))?;
@@ -186,7 +187,7 @@ impl Restoring<'_> {
         Ok(())
     }
 
-    fn make(&mut self, path: &Path, inode: Inode, node: &Node) -> io::Result<()> {
+    fn create(&mut self, path: &Path, inode: Inode, node: &Node) -> io::Result<()> {
         match (FileType::from_raw_mode(node.mode), self.sources.get(&inode)) {
             (FileType::Directory, _) => fs::create_dir(path)?,
             (FileType::Symlink, _) => symlink(OsStr::from_bytes(node.content.view()), path)?,

@@ -1,5 +1,5 @@
-//! A disk as a preparation has left it: a folder with its files, and beside that one with a list of entries for each folder.
-//! What is still pending is only named there, since the preparation is repeated when an original changes.
+//! Saves and loads a disk as a preparation has left it: a folder with its files, and a second folder with a list of entries
+//! for each directory. Pending files are only listed, not copied, since the preparation is repeated when an original changes.
 
 use std::{
     fs::{self, File},
@@ -19,13 +19,13 @@ use super::{
     view::MEMORY,
 };
 
-/// The list whose only entry is the root. The others have numbers.
+/// The name of the list whose only entry is the root. The other lists have numbers as names.
 const TOP: &str = "top";
 
 impl Disk {
     /// Writes the disk to a new folder of the real machine, and its lists to one beside that.
     pub(crate) fn save(&self, to: &Path) -> io::Result<()> {
-        let lists = beside(to);
+        let lists = lists_folder(to);
         fs::create_dir_all(&lists)?;
         let files = Path::new("..").join(to.file_name().unwrap_or_default());
         let root = self.save_entry(Path::new("/"), &lists, &files)?;
@@ -34,13 +34,13 @@ impl Disk {
 
     /// Fills an empty disk with what [`save`](Self::save) has written.
     pub(crate) fn load(&mut self, saved: &Path) -> io::Result<()> {
-        self.saved = Entry::read(&beside(saved).join(TOP))?.pop();
+        self.saved = Entry::read(&lists_folder(saved).join(TOP))?.pop();
         self.saved.clone().map_or(Ok(()), |root| self.put_entry(Path::new("/"), root))
     }
 
     /// Copies a folder in the root of the saved disk once more, to another path.
     pub(super) fn load_again(&mut self, name: &str, path: &Path) -> io::Result<()> {
-        let all = self.saved.as_ref().map(Entry::inside).transpose()?.unwrap_or_default();
+        let all = self.saved.as_ref().map(Entry::children).transpose()?.unwrap_or_default();
         let folder = all.into_iter().find(|entry| entry.name == Path::new(name) && entry.is_folder());
         folder.map_or(Ok(()), |folder| self.put_entry(path, folder))
     }
@@ -72,7 +72,7 @@ impl Disk {
         entry.real.starts_with(&self.root)
     }
 
-    /// `files` is where the files go, seen from `lists`: the result will be moved.
+    /// Saves an entry and all below it. `files` is the folder for the files, relative to `lists`, since the result will be moved.
     fn save_entry(&self, path: &Path, lists: &Path, files: &Path) -> io::Result<Option<Entry>> {
         let Some(mut entry) = self.entry(path)? else { return Ok(None) };
         if !self.holds(&entry) {
@@ -100,8 +100,8 @@ impl Disk {
     }
 }
 
-/// No name of a machine has a space.
-fn beside(saved: &Path) -> PathBuf {
+/// Returns the folder of the lists. Its name cannot collide with that of a machine, since those have no spaces.
+fn lists_folder(saved: &Path) -> PathBuf {
     let mut path = saved.as_os_str().to_owned();
     path.push(" lists");
     path.into()

@@ -1,4 +1,4 @@
-//! Puts on a disk what a host begins with, and makes its [`View`].
+//! Puts a host's initial files and mounts on a disk, and builds its [`View`].
 
 use std::{
     fs, io,
@@ -26,16 +26,16 @@ use crate::{
 
 const TMP: &str = "/tmp";
 
-/// So much of an image is cheap to copy into a volume for each run. Each name counts as a page.
+/// Up to this size, a folder of an image is cheap to copy into a volume for each run. Each name counts as a page.
 const SMALL_BYTES: u64 = 1 << 20;
 
-/// The work for one host.
+/// Sets up the disk for one host.
 pub(crate) struct Setup<'a> {
     disk: &'a mut Disk,
     host: &'a HostSpec,
-    /// All hosts of its machine, with itself.
+    /// All hosts of its machine, including itself.
     neighbours: Vec<&'a HostSpec>,
-    /// The disk has its files as a preparation has left them.
+    /// Whether the disk already has the host's files, as a preparation has left them.
     is_saved: bool,
     view: View,
 }
@@ -46,62 +46,62 @@ impl<'a> Setup<'a> {
         Self { disk, host, neighbours, is_saved, view: View { image: host.root.clone(), ..View::default() } }
     }
 
-    /// Unless `may_have_own_tmp`, the installed programs of a machine share that folder, too.
+    /// Does the set-up. Unless `may_have_own_tmp`, the installed programs of a machine share `/tmp` too.
     pub(crate) fn finish(mut self, may_have_own_tmp: bool) -> io::Result<View> {
         if let Some(long) = self.host.directory.as_ref().filter(|it| it.as_os_str().len() >= DIRECTORY_BYTES_MAX) {
-            self.give(long, |_| Err(io::Error::other("the path is too long for a working directory")))?;
+            self.step(long, |_| Err(io::Error::other("the path is too long for a working directory")))?;
         }
         match &self.host.root {
-            Some(image) => self.container(image)?,
-            None => self.installed(may_have_own_tmp && self.host.has_own_tmp)?,
+            Some(image) => self.set_up_container(image)?,
+            None => self.set_up_installed(may_have_own_tmp && self.host.has_own_tmp)?,
         }
         self.disk.check().map(|()| self.view)
     }
 
-    fn container(&mut self, image: &Root) -> io::Result<()> {
+    fn set_up_container(&mut self, image: &Root) -> io::Result<()> {
         let (host, root) = (self.host, self.own_folder("root"));
         self.is_saved = self.disk.metadata(&root).is_some();
         if !self.is_saved {
-            self.give(&image.folder, |it| {
+            self.step(&image.folder, |it| {
                 it.disk.make_owned(&root, image.owner_and_time(&image.folder.metadata()?)?, &[])
             })?;
         }
         let is_read_only = host.mounts.iter().any(|it| it.source == MountSource::Image && it.is_read_only);
         self.view.mounts.push(layer(Path::new("/"), root, is_read_only));
         if !self.is_saved {
-            self.give(Path::new("/etc"), Self::put_files_of_engine)?;
+            self.step(Path::new("/etc"), Self::put_engine_files)?;
         }
         self.mount_all()?;
         for path in container::FILES.into_iter().chain([IN_MEMORY]) {
-            self.give(path.as_ref(), |it| {
+            self.step(path.as_ref(), |it| {
                 let target = it.view.resolve(it.disk, path.as_ref())?;
                 let is_mounted = it.view.mounts.iter().any(|mount| mount.target == target);
                 if is_mounted { Ok(()) } else { it.mount_memory(target, path == IN_MEMORY, false) }
             })?;
         }
         if let Some(directory) = &host.directory {
-            self.give(directory, |it| {
+            self.step(directory, |it| {
                 let directory = it.view.resolve(it.disk, directory)?;
                 it.view.directory = Some(directory.clone());
-                it.view.provide(it.disk, &directory, true)
+                it.view.ensure(it.disk, &directory, true)
             })?;
         }
         if self.is_saved {
             return Ok(());
         }
-        self.give(&image.folder, |it| it.view.put_pipes(it.disk, image, &host.mounts))?;
+        self.step(&image.folder, |it| it.view.put_pipes(it.disk, image, &host.mounts))?;
         for (path, source) in &host.copies {
-            self.give(source, |it| it.new_name(path).and_then(|path| it.copy_bind(source, &path)))?;
+            self.step(source, |it| it.new_name(path).and_then(|path| it.copy_bind(source, &path)))?;
         }
         for (path, text) in &host.files {
-            self.give(path, |it| it.new_name(path).and_then(|path| it.put_text(&path, text)))?;
+            self.step(path, |it| it.new_name(path).and_then(|path| it.put_text(&path, text)))?;
         }
         Ok(())
     }
 
-    /// Makes what a container has whatever its image is.
-    fn put_files_of_engine(&mut self) -> io::Result<()> {
-        ["/dev", "/proc", "/sys"].iter().try_for_each(|folder| self.view.provide(self.disk, folder.as_ref(), true))?;
+    /// Creates the files that a container engine provides, whatever the image is.
+    fn put_engine_files(&mut self) -> io::Result<()> {
+        ["/dev", "/proc", "/sys"].iter().try_for_each(|folder| self.view.ensure(self.disk, folder.as_ref(), true))?;
         let link = Owner::of(0, S_IFLNK | 0o777);
         for (path, owner, text) in [("/.dockerenv", FILE, ""), ("/etc/mtab", link, "/proc/mounts")] {
             let path = self.new_name(path.as_ref())?;
@@ -110,19 +110,19 @@ impl<'a> Setup<'a> {
         Ok(())
     }
 
-    fn installed(&mut self, has_own_tmp: bool) -> io::Result<()> {
+    fn set_up_installed(&mut self, has_own_tmp: bool) -> io::Result<()> {
         let host = self.host;
         if has_own_tmp {
             let own = self.own_folder("tmp");
-            self.disk.make(&own, S_IFDIR | 0o1_777, &[])?;
+            self.disk.create(&own, S_IFDIR | 0o1_777, &[])?;
             if self.is_saved {
-                // Steps of preparation have one `/tmp`, since plans of any age begin with what they leave.
+                // Preparation steps share one `/tmp`, since plans of any age begin with what they leave. So it is copied here.
                 self.disk.load_again("tmp", &own)?;
             }
             self.view.add(self.disk, layer(TMP.as_ref(), own, false))?;
         }
         self.mount_all()?;
-        // What else it mounts stays where the other installed programs of the machine find it.
+        // Its other mounts stay where the other installed programs of the machine find them.
         let folders = host.volumes.iter().chain(host.links.iter().map(|(_, target)| target));
         // So does the folder of a project that happens to lie below `/tmp`.
         let is_project =
@@ -132,7 +132,7 @@ impl<'a> Setup<'a> {
             host.copies.iter().map(|it| (&it.0, it.1.is_dir())).chain(host.files.iter().map(|it| (&it.0, false)));
         let links = host.links.iter().map(|(path, _)| (path, false));
         for (path, is_folder) in folders.map(|path| (path, true)).chain(files).chain(links) {
-            self.give(path, |it| {
+            self.step(path, |it| {
                 let path = it.view.resolve_folder(it.disk, path)?;
                 if it.view.on_disk(&path) == path {
                     return Ok(());
@@ -146,53 +146,54 @@ impl<'a> Setup<'a> {
 
     fn put_installed_files(&mut self) -> io::Result<()> {
         let (host, is_saved) = (self.host, self.is_saved);
-        // Instances that share their files begin with the same. A saved disk lacks only those in memory.
+        // Only the first of the instances that share their files puts them there. A saved disk lacks only those in memory.
         let is_first =
             self.neighbours.iter().find(|it| it.service == host.service).is_some_and(|it| it.name == host.name);
-        let is_due = |path: &Path| is_first && (!is_saved || path.starts_with(IN_MEMORY));
+        let is_needed = |path: &Path| is_first && (!is_saved || path.starts_with(IN_MEMORY));
+        // `whole` follows all links in a path. `named` does not follow a link in its last component.
         let whole = |it: &mut Self, path: &Path| it.view.resolve(it.disk, path);
         let named = |it: &mut Self, path: &Path| it.view.resolve_folder(it.disk, path);
-        for folder in host.volumes.iter().filter(|folder| is_due(folder)) {
-            self.give(folder, |it| whole(it, folder).and_then(|path| it.disk.put_volume(&path)))?;
+        for folder in host.volumes.iter().filter(|folder| is_needed(folder)) {
+            self.step(folder, |it| whole(it, folder).and_then(|path| it.disk.put_volume(&path)))?;
         }
         if let Some(directory) = &host.directory {
             self.view.directory = Some(directory.clone());
-            self.give(directory, |it| {
+            self.step(directory, |it| {
                 whole(it, directory).and_then(|path| it.disk.put_folder(&it.view.on_disk(&path)))
             })?;
         }
-        for (path, source) in host.copies.iter().filter(|(path, _)| is_due(path)) {
+        for (path, source) in host.copies.iter().filter(|(path, _)| is_needed(path)) {
             let resolve = if source.is_dir() { whole } else { named };
-            self.give(source, |it| {
+            self.step(source, |it| {
                 resolve(it, path).and_then(|path| it.disk.copy(source, &path, Origin::Real(host.uncopied.clone())))
             })?;
         }
-        for (path, target) in host.links.iter().filter(|(path, _)| is_due(path)) {
-            self.give(path, |it| match whole(it, path)? {
+        for (path, target) in host.links.iter().filter(|(path, _)| is_needed(path)) {
+            self.step(path, |it| match whole(it, path)? {
                 same if same == whole(it, target)? => Ok(()),
                 path => it.disk.put_link(&path, target),
             })?;
         }
-        for (path, content) in host.files.iter().filter(|(path, _)| is_due(path)) {
-            self.give(path, |it| named(it, path).and_then(|path| it.disk.put(&path, content)))?;
+        for (path, content) in host.files.iter().filter(|(path, _)| is_needed(path)) {
+            self.step(path, |it| named(it, path).and_then(|path| it.disk.put(&path, content)))?;
         }
         Ok(())
     }
 
-    /// Mounts the outer ones first.
+    /// Mounts all of the host's mounts, the outer ones first.
     fn mount_all(&mut self) -> io::Result<()> {
         let mut all: Vec<_> = self.host.mounts.iter().collect();
         all.sort_by_cached_key(|mount| self.view.resolve(self.disk, &mount.target).ok());
-        all.into_iter().try_for_each(|mount| self.give(&mount.target, |it| it.mount(mount)))
+        all.into_iter().try_for_each(|mount| self.step(&mount.target, |it| it.mount(mount)))
     }
 
     fn mount(&mut self, spec: &MountSpec) -> io::Result<()> {
         let target = self.view.resolve(self.disk, &spec.target)?;
-        let place = self.host.mounts.iter().take_while(|other| *other != spec).count();
+        let index = self.host.mounts.iter().take_while(|other| *other != spec).count();
         let source = match &spec.source {
             MountSource::Image => return Ok(()),
             MountSource::Memory => return self.mount_memory(target, true, spec.is_read_only),
-            MountSource::Anonymous | MountSource::Text(_) => self.own_folder(&place.to_string()),
+            MountSource::Anonymous | MountSource::Text(_) => self.own_folder(&index.to_string()),
             MountSource::Volume(name) => below(&Path::new(MOUNTED).join("volumes"), name),
             MountSource::Installed(path) => View::default().resolve(self.disk, path)?,
             MountSource::Bind(real) => self.bind(spec, real)?,
@@ -202,7 +203,7 @@ impl<'a> Setup<'a> {
         match &spec.source {
             MountSource::Bind(_) => {}
             MountSource::Text(text) => self.put_text(&source, text.as_bytes())?,
-            _ => options.shows_lower = self.volume(spec, &target, &source)?,
+            _ => options.shows_lower = self.put_volume(spec, &target, &source)?,
         }
         let found = self.disk.metadata(&source).filter(|found| !found.is_symlink());
         let is_folder =
@@ -217,8 +218,8 @@ impl<'a> Setup<'a> {
         self.view.add(self.disk, Mount { target, source, options, is_folder })
     }
 
-    /// Makes a volume. Returns whether the image is to show through it: that saves a large copy if nobody else mounts it.
-    fn volume(&mut self, spec: &MountSpec, target: &Path, source: &Path) -> io::Result<bool> {
+    /// Creates a volume. Returns whether the image is to show through it, which saves a large copy if nobody else mounts it.
+    fn put_volume(&mut self, spec: &MountSpec, target: &Path, source: &Path) -> io::Result<bool> {
         let is_installed = matches!(spec.source, MountSource::Installed(_));
         match self.disk.metadata(source) {
             Some(found) if !found.is_dir() => return Ok(false),
@@ -244,7 +245,7 @@ impl<'a> Setup<'a> {
         Ok(!is_copied)
     }
 
-    /// Returns where the disk has its copy of a bind. That is inside the copy of the outermost bind that shares with it.
+    /// Returns where the disk has its copy of a bind mount: inside the copy of the outermost bind that shares files with it.
     fn bind(&mut self, spec: &MountSpec, real: &Path) -> io::Result<PathBuf> {
         let is_written = self.all_mounts().any(|other| other.shares_with(spec));
         let around = self.all_mounts().enumerate().filter_map(|(n, other)| match &other.source {
@@ -274,10 +275,10 @@ impl<'a> Setup<'a> {
         self.disk.make_owned(path, (Owner::of(ANYBODY, mode_of_text(text)), PUT_AT), text)
     }
 
-    /// Returns where the disk is to have a new file of the container, and makes the folders above that.
+    /// Returns the path on the disk for a new file of the container, and creates the folders above it.
     fn new_name(&mut self, path: &Path) -> io::Result<PathBuf> {
         let name = self.view.resolve_folder(self.disk, path)?;
-        name.parent().map_or(Ok(()), |folder| self.view.provide(self.disk, folder, true))?;
+        name.parent().map_or(Ok(()), |folder| self.view.ensure(self.disk, folder, true))?;
         Ok(self.view.on_disk(&name))
     }
 
@@ -289,15 +290,15 @@ impl<'a> Setup<'a> {
         self.neighbours.iter().flat_map(|host| &host.mounts)
     }
 
-    /// Does something, and names the path and the host in its error.
-    fn give(&mut self, path: &Path, work: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+    /// Runs `work`, and adds the path and the host to its error.
+    fn step(&mut self, path: &Path, work: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
         work(self).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot give {} to {}: {error}", path.display(), self.host.name))
         })
     }
 }
 
-/// Returns the mount of a folder through which the lower files show.
+/// Returns the mount of a folder through which the lower files, of the image or the real machine, are visible.
 fn layer(target: &Path, source: PathBuf, is_read_only: bool) -> Mount {
     let mut options = Options::default();
     (options.shows_lower, options.is_read_only) = (true, is_read_only);
@@ -305,15 +306,15 @@ fn layer(target: &Path, source: PathBuf, is_read_only: bool) -> Mount {
 }
 
 fn is_small(folder: &Path) -> io::Result<bool> {
-    let (mut left, mut bytes) = (vec![folder.to_owned()], 0);
-    while let Some(folder) = left.pop() {
+    let (mut pending, mut bytes) = (vec![folder.to_owned()], 0);
+    while let Some(folder) = pending.pop() {
         for entry in fs::read_dir(folder)? {
             let (found, path) = entry.and_then(|entry| Ok((entry.metadata()?, entry.path())))?;
             bytes += 4_096 + if found.is_file() { found.len() } else { 0 };
             if bytes > SMALL_BYTES {
                 return Ok(false);
             }
-            left.extend(found.is_dir().then_some(path));
+            pending.extend(found.is_dir().then_some(path));
         }
     }
     Ok(true)

@@ -1,4 +1,4 @@
-//! Files that end in many zeros, as those do that a database has reserved. The zeros are neither copied nor written.
+//! Handles files that end in many zeros, such as those that a database has preallocated. The zeros are not copied or written.
 
 use std::{
     fs::{File, Metadata},
@@ -9,25 +9,25 @@ use std::{
 
 const PAGE: usize = 4_096;
 
-/// So much of a file is read at once.
+/// This much of a file is read at once.
 const PIECE: usize = 32 * PAGE;
 
 static ZEROS: [u8; PAGE] = [0; PAGE];
 
-/// Without the pages at the end that have only zeros.
+/// Returns the bytes without the trailing pages that hold only zeros.
 fn filled(bytes: &[u8]) -> &[u8] {
     let pages = bytes.chunks(PAGE).rposition(|page| *page != ZEROS[..page.len()]).map_or(0, |last| last + 1);
     &bytes[..bytes.len().min(pages * PAGE)]
 }
 
-/// Makes a real file.
+/// Creates a real file with these bytes.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let (mut file, filled) = (File::create(path)?, filled(bytes));
     file.write_all(filled)?;
     if filled.len() < bytes.len() { file.set_len(bytes.len() as u64) } else { Ok(()) }
 }
 
-/// Copies a real file into one that is empty or has only holes. Returns the status of the original.
+/// Copies a real file into one that is empty or has only holes. Returns the metadata of the original.
 pub(super) fn copy(original: &Path, to: &File) -> io::Result<Metadata> {
     let from = File::open(original)?;
     let found = from.metadata()?;
@@ -38,7 +38,7 @@ pub(super) fn copy(original: &Path, to: &File) -> io::Result<Metadata> {
         let piece = &mut buffer[..PIECE.min(size - at)];
         from.read_exact_at(piece, at as u64)?;
         if let bytes @ [_, ..] = filled(piece) {
-            // Programs can find a hole before data, at a place that depends on the real file system.
+            // Zeros before data are written out. Programs could detect a hole, whose position depends on the real file system.
             (written..at).step_by(PAGE).try_for_each(|page| to.write_all_at(&ZEROS, page as u64))?;
             to.write_all_at(bytes, at as u64)?;
             written = at + bytes.len();
@@ -63,7 +63,7 @@ pub(super) fn repair(file: &File, bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// A copy of a file's bytes.
+/// A copy of a file's bytes, stored without its trailing zeros.
 pub(super) struct SparseCopy {
     filled: Vec<u8>,
     pub(super) size: usize,
@@ -74,7 +74,7 @@ impl SparseCopy {
         Self { filled: filled(bytes).to_vec(), size: bytes.len() }
     }
 
-    /// How many of the bytes that both have differ.
+    /// Counts the differing bytes within the length that both have.
     pub(super) fn differing(&self, other: &[u8]) -> usize {
         let other = &other[..other.len().min(self.size)];
         let beyond = filled(other.get(self.filled.len()..).unwrap_or_default());

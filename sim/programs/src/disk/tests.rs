@@ -39,7 +39,7 @@ fn supervised(supervise: fn(UnixStream)) -> Option<String> {
         server => server.expect("this program can be started again"),
     };
     let mut text = String::new();
-    server.begin().expect("it waits for runs").read_to_string(&mut text).expect("it writes text");
+    server.begin_run().expect("it waits for runs").read_to_string(&mut text).expect("it writes text");
     Some(text)
 }
 
@@ -112,7 +112,7 @@ impl Machine {
                     }
                 }
             }
-            self.disk.borrow_mut().tidy(self.now_ns).expect("the journal can be read");
+            self.disk.borrow_mut().maintain(self.now_ns).expect("the journal can be read");
         }
         for (process, _) in processes.into_iter().flatten() {
             process.kill();

@@ -1,4 +1,4 @@
-//! What is on a machine's disk, as its journal tells it, and what a power cut leaves of that.
+//! The model of a machine's disk, built from its journal. It knows what is synced, and computes what a power cut leaves.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use dacapo_preload::{
 
 use super::{ext4, names, view::MEMORY};
 
-/// What the system writes down as one, of a file that is mapped.
+/// The unit in which the system writes back a mapped file.
 const PAGE: usize = 4_096;
 
-/// The top of the tree.
+/// The inode of the root folder.
 pub(crate) const ROOT: Inode = Inode(1);
 
 /// The folder whose content is in memory only.
@@ -25,19 +25,19 @@ pub(crate) const IN_MEMORY: &str = "/dev/shm";
 pub(crate) struct Node {
     /// Type and permissions.
     pub(crate) mode: u32,
-    /// Its bytes; where it leads, if it is a link.
+    /// Its bytes, or its target if it is a link.
     pub(crate) content: Content,
-    /// It has had a name. Without one it will not get another, unlike a file that was made without.
+    /// Whether it has ever had a name. If so, it is forgotten once it has none. A file created without a name may still get one.
     was_named: bool,
-    /// The last name that it got.
+    /// The key of the last name that it got.
     name: String,
-    /// Syncs that are under way, by their numbers.
+    /// The syncs in flight, by their numbers.
     syncs: BTreeMap<u64, Syncing>,
     /// The position in the journal of ext4 after the file last got a name or permissions.
     changed_at: usize,
 }
 
-/// What a sync makes durable: that which was done before it began.
+/// What a sync makes durable: everything that was done before it began.
 #[derive(Debug, Clone, Copy)]
 struct Syncing {
     operations: usize,
@@ -45,24 +45,24 @@ struct Syncing {
     commits: usize,
 }
 
-/// See the module.
+/// The files and names of a disk, with what of them is durable.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    /// A name begins with the number of its folder.
+    /// All names. Each is a key `FOLDER/NAME`, which begins with the inode number of its folder.
     names: Directory,
-    /// The changes of `names`, as ext4 keeps them. Only a cut decides which of the two counts.
+    /// The changes of `names`, as ext4 journals them. Only a cut decides which of the two models counts.
     pub(super) ext4: ext4::Journal,
     nodes: BTreeMap<Inode, Node>,
     cuts: u64,
-    /// Each sector of a torn write is old or new. Otherwise it may be noise.
+    /// Whether each sector of a torn write is old or new. Otherwise it may be noise.
     pub(super) has_whole_sectors: bool,
-    /// Names survive a cut as on ext4. Otherwise each change in a folder that was not synced may be lost.
+    /// Whether names survive a cut as on ext4. Otherwise each change in a folder that was not synced may be lost.
     pub(super) has_ordered_names: bool,
-    /// A cut draws by [`Namesakes`]. Otherwise it draws by the numbers of files, which count the folders above the project.
+    /// Whether a cut draws by [`Namesakes`]. Otherwise it draws by inode numbers, which depend on the folders above the project.
     pub(super) draws_by_names: bool,
 }
 
-/// Tells files apart by the last part of their paths, and those that share it by their order.
+/// Identifies files by the last part of their paths, and those with the same last part by their order.
 #[derive(Default)]
 struct Namesakes(BTreeMap<u64, u64>);
 
@@ -76,7 +76,7 @@ impl Namesakes {
 }
 
 impl Tree {
-    /// Something was done.
+    /// Applies one record of the journal.
     pub(crate) fn apply(&mut self, record: &Record, bytes: &[u8], seed: u64) {
         let file = Inode(record.file);
         match What::of(record.what) {
@@ -102,7 +102,7 @@ impl Tree {
             }
             Some(What::Sync) => {
                 let node = self.node(file);
-                // A sync without a beginning is not the program's: it fills a link, or the copy of a real file.
+                // A sync without a `SyncBegins` is not the program's: it fills a link, or the copy of a real file.
                 let begun = node.syncs.remove(&record.at).unwrap_or(Syncing { operations: usize::MAX, commits: 0 });
                 node.content.sync_until(begun.operations);
                 self.ext4.commit_until(begun.commits);
@@ -114,24 +114,24 @@ impl Tree {
                 node.syncs.remove(&record.at);
                 node.content.sync_failed(reached);
             }
-            Some(What::Name) => self.name(record, &names::text(bytes)),
+            Some(What::Name) => self.apply_name(record, &names::escape(bytes)),
             None => debug_assert!(false, "a journal of this build: {record:?}"),
         }
     }
 
-    /// A folder has had this name from the beginning.
+    /// Adds a name to a folder as if it had always been there, and so is durable.
     pub(super) fn put(&mut self, folder: Inode, name: &[u8], file: Inode, mode: u32) {
-        self.name_in(&Record { mode, ..Record::of(What::Name, file.0, DURABLE) }, folder, &names::text(name));
+        self.name_in(&Record { mode, ..Record::of(What::Name, file.0, DURABLE) }, folder, &names::escape(name));
     }
 
-    /// A file that has not changed yet has had these bytes from the beginning.
-    pub(super) fn begins_with(&mut self, file: Inode, bytes: Vec<u8>) {
+    /// Sets the initial, durable bytes of a file that has not changed yet.
+    pub(super) fn set_initial(&mut self, file: Inode, bytes: Vec<u8>) {
         self.node(file).content = Content::durable(bytes);
     }
 
     /// Returns the file that has a name in a folder, and its type.
     pub(super) fn named(&self, folder: Inode, name: &[u8]) -> Option<(Inode, u32)> {
-        let file = self.names.find(&key(folder, &names::text(name)))?;
+        let file = self.names.find(&key(folder, &names::escape(name)))?;
         Some((file, self.nodes.get(&file)?.mode & S_IFMT))
     }
 
@@ -140,8 +140,8 @@ impl Tree {
         self.nodes.contains_key(&file)
     }
 
-    /// A file is seen to hold these bytes: each page that differs was written through memory. That never changes a size.
-    pub(super) fn holds(&mut self, file: Inode, bytes: &[u8]) {
+    /// Takes the bytes that a mapped file really holds: each differing page was written through memory. The size never changes.
+    pub(super) fn observe_bytes(&mut self, file: Inode, bytes: &[u8]) {
         let Some(Node { content, .. }) = self.nodes.get_mut(&file) else { return };
         let bytes = &bytes[..bytes.len().min(content.size())];
         for (at, page) in (0..).step_by(PAGE).zip(bytes.chunks(PAGE)) {
@@ -151,7 +151,7 @@ impl Tree {
         }
     }
 
-    /// The system writes down all that it has.
+    /// Makes everything durable, as the system's write-back does.
     pub(crate) fn write_back(&mut self) {
         self.nodes.values_mut().for_each(|node| node.content.sync());
         self.names.sync();
@@ -159,7 +159,7 @@ impl Tree {
         self.forget_nameless();
     }
 
-    /// The power goes: what was not synced is kept, lost or torn, and what was in memory is gone. Returns the closest
+    /// Cuts the power: what was not synced is kept, lost or torn, and what was in memory is gone. Returns the closest state
     /// that ext4 could have left.
     pub(super) fn cut(&mut self, cut: Cut, seed: u64) -> ext4::RecoveredState {
         self.cuts += 1;
@@ -177,7 +177,7 @@ impl Tree {
             }
         }
         for folder in [IN_MEMORY, MEMORY].map(|path| self.find(path)).into_iter().flatten() {
-            self.empty(folder);
+            self.clear_folder(folder);
         }
         self.names.sync();
         // Nothing is open any more.
@@ -213,16 +213,16 @@ impl Tree {
         recovered
     }
 
-    /// What is in a folder, in order.
-    pub(crate) fn inside(&self, folder: Inode) -> impl Iterator<Item = (&str, Inode, &Node)> {
+    /// Returns the entries of a folder, sorted by name.
+    pub(crate) fn children(&self, folder: Inode) -> impl Iterator<Item = (&str, Inode, &Node)> {
         self.names.names_after(key(folder, "")).map(|(name, inode)| (name, inode, &self.nodes[&inode]))
     }
 
-    fn empty(&mut self, folder: Inode) {
-        let inside: Vec<_> = self.inside(folder).map(|(name, inode, _)| (key(folder, name), inode)).collect();
+    fn clear_folder(&mut self, folder: Inode) {
+        let inside: Vec<_> = self.children(folder).map(|(name, inode, _)| (key(folder, name), inode)).collect();
         for (name, inode) in inside {
             self.names.delete(&name);
-            self.empty(inode);
+            self.clear_folder(inode);
         }
     }
 
@@ -234,7 +234,7 @@ impl Tree {
         file == ROOT || self.nodes.get(&file).is_some_and(|node| node.mode & S_IFMT == S_IFDIR)
     }
 
-    fn name(&mut self, record: &Record, path: &str) {
+    fn apply_name(&mut self, record: &Record, path: &str) {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
         let Some(folder) = self.find(folder) else {
             debug_assert!(false, "the folder of {path} was made before");
@@ -265,7 +265,7 @@ impl Tree {
         }
     }
 
-    /// A name is about to change.
+    /// Records in the journal of ext4 that a name is about to change.
     fn update_ext4(&mut self, record: &Record, name: &str) {
         if record.at & DURABLE != 0 {
             if self.ext4.is_pending(name) {
@@ -275,8 +275,8 @@ impl Tree {
         }
         let (before, after) = (self.names.find(name), (record.file != 0).then_some(Inode(record.file)));
         let flushes = after.filter(|_| record.at & REPLACES != 0).map(|file| self.node(file).content.operations());
-        let is_together = record.at & TOGETHER != 0;
-        self.ext4.add(ext4::Change { name: name.to_owned(), before, after, is_together, flushes });
+        let joins_previous = record.at & TOGETHER != 0;
+        self.ext4.add(ext4::Change { name: name.to_owned(), before, after, joins_previous, flushes });
         for file in before.into_iter().chain(after) {
             self.node(file).changed_at = self.ext4.position();
         }
@@ -286,8 +286,8 @@ impl Tree {
         find(&self.names, path)
     }
 
-    /// POSIX promises nothing about the folders that a synced file is in. But no file system that services run on loses
-    /// them, and hardly a program syncs what is above the folder that it has made.
+    /// Syncs the names of the folders above a synced file. POSIX does not promise that. But no file system that services run on
+    /// loses them, and hardly any program syncs the parents of a folder that it has created.
     fn sync_folders_above(&mut self, file: Inode) {
         if !self.names.is_changed() {
             return;
@@ -308,7 +308,7 @@ impl Tree {
     }
 }
 
-/// The file at an absolute path.
+/// Returns the inode at an absolute path.
 pub(super) fn find(names: &Directory, path: &str) -> Option<Inode> {
     path.split('/').filter(|name| !name.is_empty()).try_fold(ROOT, |folder, name| names.find(&key(folder, name)))
 }
@@ -362,7 +362,7 @@ mod tests {
             tree.apply(&Record::of(What::Write, file, 0), b"written", 1);
         }
         tree.cut(Cut::default(), 1);
-        let left = tree.inside(tree.find(&project).unwrap());
+        let left = tree.children(tree.find(&project).unwrap());
         left.map(|(name, _, node)| (name.to_owned(), node.content.view().to_vec())).collect()
     }
 

@@ -1,7 +1,7 @@
 //! What one host sees of its machine's disk: its mount table, over its image or over the real machine's files.
 //!
-//! Installed programs have the disk's root as theirs. All that is mounted lies below `/sys` there, where no program sees
-//! files of the disk.
+//! For installed programs, the disk's root is their root. The sources of all mounts are stored below `/sys` on the disk, where
+//! no program sees files of the disk.
 
 use std::{
     fs::{self, Metadata},
@@ -22,13 +22,13 @@ use dacapo_preload::{
 use super::{Disk, owners::Owner};
 use crate::root::{Root, below, follow_links};
 
-/// The folder of the disk that has all that is mounted.
+/// The folder of the disk that holds the sources of all mounts.
 pub(super) const MOUNTED: &str = "/sys";
 
-/// Each tmpfs of each life lies in here.
+/// The folder of the disk that holds each tmpfs of each incarnation.
 pub(super) const MEMORY: &str = "/sys/memory";
 
-/// The time of what is put on a container's disk: the beginning of 2025.
+/// The modification time of what is put on a container's disk: the beginning of 2025.
 pub(super) const PUT_AT: i64 = 1_735_689_600;
 
 pub(super) const FOLDER: Owner = Owner::of(0, S_IFDIR | 0o755);
@@ -36,7 +36,7 @@ pub(super) const FILE: Owner = Owner::of(0, S_IFREG | 0o644);
 
 #[derive(Debug, Clone)]
 pub(super) struct Mount {
-    /// Neither path has links.
+    /// The path as the host sees it. `source` is the path on the disk. Neither contains symbolic links.
     pub(super) target: PathBuf,
     pub(super) source: PathBuf,
     pub(super) options: Options,
@@ -47,14 +47,14 @@ pub(super) struct Mount {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct View {
     pub(super) image: Option<Root>,
-    /// A later one covers the earlier ones.
+    /// A later mount hides the earlier ones.
     pub(super) mounts: Vec<Mount>,
     /// Its working directory, which may be in a tmpfs.
     pub(super) directory: Option<PathBuf>,
 }
 
 impl View {
-    /// Tells a new life of it.
+    /// Passes this view to a new incarnation of the host.
     pub(crate) fn apply_to(&self, life: &Life) {
         if let Some(Root { folder, index }) = &self.image {
             life.set_image(folder.as_os_str().as_bytes(), index.as_os_str().as_bytes());
@@ -64,33 +64,33 @@ impl View {
         }
     }
 
-    /// Gives a life that begins an empty tmpfs for each that it mounts. Those get new names, since the disk's tree may not
-    /// have heard the last of the old ones.
+    /// Gives a starting incarnation an empty tmpfs for each that it mounts. These get new names, since the disk's tree may not
+    /// have applied all operations on the old ones yet.
     pub(crate) fn renew_memory(&mut self, disk: &mut Disk, incarnation: u64) -> io::Result<()> {
         for mut mount in std::mem::take(&mut self.mounts) {
             if mount.options.is_in_memory {
                 let old = below(&disk.root, &mount.source);
-                // A power cut has removed it already.
+                // This fails if a power cut has removed it already.
                 let _ = if mount.is_folder { fs::remove_dir_all(old) } else { fs::remove_file(old) };
                 mount.source.set_extension(incarnation.to_string());
                 let owner = if mount.is_folder { Owner::of(0, S_IFDIR | 0o1_777) } else { FILE };
                 disk.make_owned(&mount.source, (owner, PUT_AT), &[])?;
             }
             if self.is_in_memory(&mount.target) {
-                self.provide(disk, &mount.target, mount.is_folder)?;
+                self.ensure(disk, &mount.target, mount.is_folder)?;
             }
             self.mounts.push(mount);
         }
         let directory = self.directory.as_ref().filter(|directory| self.is_in_memory(directory));
-        directory.map_or(Ok(()), |directory| self.provide(disk, directory, true))
+        directory.map_or(Ok(()), |directory| self.ensure(disk, directory, true))
     }
 
-    /// Returns the path by which the host knows one of the disk, if it has mounted that.
+    /// Returns the path by which the host knows a path of the disk, if it has mounted that.
     pub(crate) fn name_of(&self, path: &Path) -> Option<PathBuf> {
         self.mounts.iter().find_map(|mount| Some(below(&mount.target, path.strip_prefix(&mount.source).ok()?)))
     }
 
-    /// Adds a mount, and makes its mount point.
+    /// Adds a mount, and creates its mount point.
     pub(super) fn add(&mut self, disk: &mut Disk, mount: Mount) -> io::Result<()> {
         if self.mounts.len() == MOUNTS_MAX {
             return Err(io::Error::other(format!(
@@ -100,13 +100,13 @@ impl View {
         if [&mount.target, &mount.source].iter().any(|path| path.as_os_str().len() > PATH_BYTES_MAX) {
             return Err(io::Error::other(format!("the path has more than {PATH_BYTES_MAX} bytes; use a shorter one")));
         }
-        self.provide(disk, &mount.target, mount.is_folder)?;
+        self.ensure(disk, &mount.target, mount.is_folder)?;
         self.mounts.push(mount);
         Ok(())
     }
 
-    /// Makes sure that the disk has a folder or a file for a path without links, and the folders above it.
-    pub(super) fn provide(&self, disk: &mut Disk, name: &Path, is_folder: bool) -> io::Result<()> {
+    /// Ensures that the disk has a folder or a file at a path without links, and the folders above it.
+    pub(super) fn ensure(&self, disk: &mut Disk, name: &Path, is_folder: bool) -> io::Result<()> {
         let path = self.on_disk(name);
         let (own, lower) = (disk.metadata(&path), self.in_image(name));
         if own.as_ref().or(lower.as_ref()).is_some_and(|found| !found.is_symlink() && found.is_dir() != is_folder) {
@@ -119,7 +119,7 @@ impl View {
         if own.is_some_and(|found| !found.is_symlink()) {
             return Ok(());
         }
-        name.parent().map_or(Ok(()), |folder| self.provide(disk, folder, true))?;
+        name.parent().map_or(Ok(()), |folder| self.ensure(disk, folder, true))?;
         let stated = match self.image.as_ref().zip(lower.filter(Metadata::is_dir)) {
             Some((image, lower)) => image.owner_and_time(&lower)?,
             None => (if is_folder { FOLDER } else { FILE }, PUT_AT),
@@ -142,7 +142,7 @@ impl View {
         follow_links(path, link).ok_or_else(|| io::Error::other("its links lead in a circle; use another path"))
     }
 
-    /// Follows the links in a path, but a link at its end stays.
+    /// Follows the links in a path, except for a link in its last component.
     pub(super) fn resolve_folder(&self, disk: &mut Disk, path: &Path) -> io::Result<PathBuf> {
         match path.parent().zip(path.file_name()) {
             Some((folder, name)) => Ok(self.resolve(disk, folder)?.join(name)),
@@ -150,6 +150,7 @@ impl View {
         }
     }
 
+    /// Translates a path as the host sees it into a path on the disk.
     pub(super) fn on_disk(&self, name: &Path) -> PathBuf {
         self.at(name).map_or_else(|| name.to_owned(), |(mount, rest)| below(&mount.source, rest))
     }
@@ -164,6 +165,7 @@ impl View {
         self.at(name).is_some_and(|(mount, _)| mount.options.is_in_memory)
     }
 
+    /// Returns the mount that covers a path, and the rest of the path below its target.
     fn at<'a>(&self, name: &'a Path) -> Option<(&Mount, &'a Path)> {
         self.mounts.iter().rev().find_map(|mount| Some((mount, name.strip_prefix(&mount.target).ok()?)))
     }

@@ -1,8 +1,8 @@
 //! Prepares each database alone, so that a change of another service does not repeat its first start.
 //!
-//! The preparation of the whole system then starts it from that disk, and keeps only the files that it opens. A database is not
-//! prepared alone if it shares its machine, has steps, or was given `first_start: once`, since it may not bear a further start.
-//! The result is not used if the database has called another host, has ended, or did not get ready.
+//! The preparation of the whole system then starts the database from that disk, and keeps only the files that it opens.
+//! A database is not prepared alone if it shares its machine, has steps, or has `first_start: once` (it may not tolerate another
+//! start). The result is not used if the database called another host, exited, or did not become ready.
 
 use std::io;
 
@@ -18,11 +18,12 @@ use crate::{
     system::{CodeSpec, HostSpec, Stage, SystemSpec},
 };
 
-/// With the seed of its next start, a database would draw the same ids twice.
+/// A separate seed. With the seed of its next start, a database would generate the same ids twice.
 const SEED: u64 = u64::from_be_bytes(*b"database");
 
 impl<S: Scenario> Engine<S> {
-    /// Notes in the system from which results its databases begin, and returns those. `plan` is that of the preparation.
+    /// Prepares the databases, records in `system` the disk that each starts from, and returns those disks.
+    /// `plan` is the preparation's plan.
     pub(super) fn prepare_databases(
         &self,
         system: &mut SystemSpec,
@@ -33,7 +34,7 @@ impl<S: Scenario> Engine<S> {
             if !may_start_alone(&system.hosts[n], &system.hosts) {
                 continue;
             }
-            let alone = with_only(n, system);
+            let alone = system_with_only(n, system);
             let result = PreparedDisks::of(&alone.hosts, self.variant(&plan), |to| self.run_steps(&alone, &plan, to))?;
             let disk = prepared::disk_in(&result.folder, &system.hosts[n].machine);
             if disk.exists() {
@@ -48,12 +49,12 @@ impl<S: Scenario> Engine<S> {
 fn may_start_alone(host: &HostSpec, all: &[HostSpec]) -> bool {
     let start = &host.first_start;
     let is_database = start.is_prepared && start.must_succeed;
-    let is_apart = host.instances == 1 && all.iter().filter(|other| other.machine == host.machine).count() == 1;
-    is_database && is_apart && !start.is_demanded && host.steps.is_empty() && prepared_hosts(all).len() > 1
+    let has_own_machine = host.instances == 1 && all.iter().filter(|other| other.machine == host.machine).count() == 1;
+    is_database && has_own_machine && !start.is_demanded && host.steps.is_empty() && prepared_hosts(all).len() > 1
 }
 
-/// The system in which all other hosts have only their names and addresses.
-fn with_only(database: usize, system: &SystemSpec) -> SystemSpec {
+/// Returns a copy of the system in which all hosts but `database` have only their names and addresses.
+fn system_with_only(database: usize, system: &SystemSpec) -> SystemSpec {
     let mut alone = system.clone();
     for (n, HostSpec { program, .. }) in alone.hosts.iter_mut().enumerate() {
         if n == database {

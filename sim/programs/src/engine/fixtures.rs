@@ -1,4 +1,4 @@
-//! Completes the readings of a run with the [fixtures](crate::tables::fixtures), which are read once for all runs.
+//! Completes the table readings of a run with the [fixtures](crate::tables::fixtures), which are read once for all runs.
 
 use std::{
     collections::BTreeMap,
@@ -16,11 +16,11 @@ use crate::{
     tables::fixtures::{FixtureQuery, Fixtures},
 };
 
-/// When more rows are remembered, all are forgotten.
-const KEPT_ROWS_MAX: usize = 200_000;
+/// The cache is cleared when it holds more rows than this.
+const CACHED_ROWS_MAX: usize = 200_000;
 
-/// By their preparation, and by what was asked for.
-pub(super) type KeptFixtures = Mutex<BTreeMap<(Variant, FixtureQuery), Fixtures>>;
+/// The fixtures that have been read, by preparation and query.
+pub(super) type FixtureCache = Mutex<BTreeMap<(Variant, FixtureQuery), Fixtures>>;
 
 impl<S: Scenario> Engine<S> {
     pub(super) fn finish_readings(&self, plan: &ParsedPlan, run: &mut Run) {
@@ -30,21 +30,21 @@ impl<S: Scenario> Engine<S> {
     }
 
     fn fixtures(&self, plan: &ParsedPlan, query: &FixtureQuery) -> Fixtures {
-        let mut kept = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.values().flatten().map(|dump| dump.row_count()).sum::<usize>() > KEPT_ROWS_MAX {
-            kept.clear();
+        let mut cache = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
+        if cache.values().flatten().map(|dump| dump.row_count()).sum::<usize>() > CACHED_ROWS_MAX {
+            cache.clear();
         }
         let read = || {
-            let faultless = self.request(plan.clone().without_faults(), &RunOptions::default());
+            let faultless = self.build_request(plan.clone().without_faults(), &RunOptions::default());
             self.read_fixtures(faultless, query).map_err(|why| format!("when it starts alone, {why}"))
         };
-        kept.entry((self.variant(plan), query.clone())).or_insert_with(read).clone()
+        cache.entry((self.variant(plan), query.clone())).or_insert_with(read).clone()
     }
 
-    /// Reads them from the disks with which a run without faults begins.
+    /// Reads the fixtures from the disks that a run without faults begins with.
     pub(super) fn read_fixtures(&self, faultless: RunRequest, query: &FixtureQuery) -> Fixtures {
         let request = RunRequest { task: Task::ReadFixtures(query.clone()), attendance: None, ..faultless };
         let mut run = self.run_unjudged(&request, None).map_err(|it| it.to_string())?;
-        run.fixtures.take().map(Arc::new).ok_or_else(|| run.why_it_ended())
+        run.fixtures.take().map(Arc::new).ok_or_else(|| run.end_reason())
     }
 }

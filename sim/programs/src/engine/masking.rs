@@ -1,6 +1,6 @@
-//! Masks the secrets of a run's programs in its records: those that they are given, and the tokens in their calls to providers.
+//! Masks secrets in the records of a run: those given to the programs, and the tokens in their calls to providers.
 //!
-//! That happens after the run, so properties and the fingerprint see what the programs have really printed.
+//! Masking happens after the run, so properties and the fingerprint see what the programs really printed.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -15,28 +15,28 @@ use crate::{
     system::HostSpec,
 };
 
-/// Where the `secrets` of a compose file are mounted by default. A larger file there is no password or key.
-const SECRETS: &str = "/run/secrets";
+/// Where the `secrets` of a compose file are mounted by default. A file over `FILE_BYTES_MAX` is not a password or key.
+const SECRETS_DIR: &str = "/run/secrets";
 const FILE_BYTES_MAX: u64 = 16 << 10;
 
 /// The secrets in the variables, commands and secret files of these hosts, and in the plan.
 pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String> {
-    let (mut all, mut names) = (PlanSecrets::of(plan).values, BTreeSet::new());
+    let (mut candidates, mut names) = (PlanSecrets::of(plan).values, BTreeSet::new());
     for host in hosts {
         names.insert(host.service.as_str());
         for (name, value) in &host.variables {
             let found = secrets::of_variable(name, value);
             names.extend(found.is_empty().then_some(value.as_str()));
-            all.extend(found);
+            candidates.extend(found);
         }
-        all.extend(secrets::of_flags(&host.code.to_string()).into_iter().filter(|it| is_distinctive(it)));
-        for content in secret_files(host) {
-            all.extend(content.lines().flat_map(|line| secrets::of_variable("secret", line.trim())));
+        candidates.extend(secrets::of_flags(&host.code.to_string()).into_iter().filter(|it| is_distinctive(it)));
+        for content in read_secret_files(host) {
+            candidates.extend(content.lines().flat_map(|line| secrets::of_variable("secret", line.trim())));
         }
     }
     // A password that is also the name of a user or a service would hide that name, and so give itself away.
-    all.retain(|secret| is_distinctive(secret) || !(names.contains(secret.as_str()) || is_secret(secret)));
-    all
+    candidates.retain(|secret| is_distinctive(secret) || !(names.contains(secret.as_str()) || is_secret(secret)));
+    candidates
 }
 
 pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &ParsedPlan) {
@@ -71,6 +71,7 @@ pub(crate) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
     }
 }
 
+/// Returns the tokens in the URL paths of requests to hosts that have a public name.
 fn path_tokens(records: &[Record], hosts: &[HostSpec]) -> BTreeSet<String> {
     let mut tokens = BTreeSet::new();
     for record in records {
@@ -83,19 +84,19 @@ fn path_tokens(records: &[Record], hosts: &[HostSpec]) -> BTreeSet<String> {
     tokens
 }
 
-fn secret_files(host: &HostSpec) -> Vec<String> {
+fn read_secret_files(host: &HostSpec) -> Vec<String> {
     let read = |file: &Path| {
         let is_small = fs::metadata(file).is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX);
         is_small.then(|| fs::read_to_string(file).ok()).flatten()
     };
     let mut contents = Vec::new();
-    for (_, bytes) in host.files.iter().filter(|(path, _)| path.starts_with(SECRETS)) {
+    for (_, bytes) in host.files.iter().filter(|(path, _)| path.starts_with(SECRETS_DIR)) {
         contents.push(String::from_utf8_lossy(bytes).into_owned());
     }
-    for (_, source) in host.copies.iter().filter(|(path, _)| path.starts_with(SECRETS)) {
+    for (_, source) in host.copies.iter().filter(|(path, _)| path.starts_with(SECRETS_DIR)) {
         contents.extend(read(source));
     }
-    for mount in host.mounts.iter().filter(|mount| mount.target.starts_with(SECRETS)) {
+    for mount in host.mounts.iter().filter(|mount| mount.target.starts_with(SECRETS_DIR)) {
         match &mount.source {
             MountSource::Text(text) => contents.push(text.clone()),
             MountSource::Bind(source) => contents.extend(read(source)),

@@ -1,4 +1,4 @@
-//! The steps from a plan to its outcome, in their order: the request, the run, what its ending violates, and the outcome.
+//! Turns a plan into its outcome: builds the request, runs it, derives violations from how the run ended, and reports them.
 
 use dacapo_core::{Limits, Timestamp};
 use dacapo_harness::{
@@ -24,20 +24,20 @@ use crate::{
 };
 
 impl<S: Scenario> Engine<S> {
-    /// Checks a plan, and prepares its system.
+    /// Checks a plan, prepares its system, and returns the request for its run.
     pub(crate) fn admit(&self, plan: &ParsedPlan, options: &RunOptions, audit: Audit) -> Result<RunRequest, PlanError> {
         plan.check(&self.scenario)?;
-        self.check_updates(plan)?;
+        self.check_rolling_updates(plan)?;
         self.prepare(plan)?;
         if let Some(bug) = plan.bug.filter(|_| !self.scenario.has_programs_on_bus()) {
             return Err(PlanError::Malformed(format!("{bug} is a bug of the bus, and there is none; add --with-bus")));
         }
-        Ok(RunRequest { audit, attendance: hold::of_plan(), ..self.request(plan.clone(), options) })
+        Ok(RunRequest { audit, attendance: hold::for_plan(), ..self.build_request(plan.clone(), options) })
     }
 
-    /// Makes a run whose records the scenario's properties see. The recorder still takes more.
+    /// Performs a run, and feeds its records to the scenario's properties. The returned recorder is still open.
     pub(crate) fn run(&self, request: &RunRequest, options: &RunOptions, calls: &mut Calls) -> (Run, Recorder) {
-        let judge = self.judge(&request.plan);
+        let judge = self.build_judge(&request.plan);
         let mut recorder = Recorder::new(judge, options.keep, options.until, options.tamper.clone())
             .tapped_by(options.tap.clone())
             .judging_declarations(&self.scenario, &request.plan);
@@ -46,13 +46,13 @@ impl<S: Scenario> Engine<S> {
         }
         let mut folds = Folds::default();
         let receivers = Receivers { recorder: &mut recorder, calls, folds: Some(&mut folds), listener: None };
-        match self.carry_out(request, receivers) {
+        match self.execute(request, receivers) {
             Ok(run) => (Run { folds, ..run }, recorder),
             Err(error) => (Run { folds, ending: Some(Ending::Broken(error.to_string())), ..Run::default() }, recorder),
         }
     }
 
-    fn judge(&self, plan: &ParsedPlan) -> Judge {
+    fn build_judge(&self, plan: &ParsedPlan) -> Judge {
         if !self.scenario.has_programs_on_bus() {
             return Judge::without_bus(self.scenario.properties());
         }
@@ -63,7 +63,7 @@ impl<S: Scenario> Engine<S> {
         policy::judging_keys(judge.judging_pauses(plan.pauses_service()), plan.details())
     }
 
-    fn check_updates(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
+    fn check_rolling_updates(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
         for fault in &plan.faults {
             let Harm::RollingUpdate { hosts, .. } = &fault.what else { continue };
             if let Some(host) = self.system.hosts.iter().find(|it| hosts.contains(&it.name) && it.former.is_none()) {
@@ -78,7 +78,7 @@ impl<S: Scenario> Engine<S> {
         Ok(())
     }
 
-    /// Excuses a violation that may be the simulator's doing, and masks secrets.
+    /// Builds the outcome. A violation that the simulator may have caused becomes `BEYOND_LIMITS`, and secrets are masked.
     pub(crate) fn outcome(&self, plan: &ParsedPlan, run: &Run, mut carried: Carried, options: &RunOptions) -> Outcome {
         let recorded = &mut carried.recorded;
         if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)
@@ -92,8 +92,8 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Run {
-    /// Closes the recorder, with what the ending violates.
-    pub(crate) fn end(&mut self, request: &RunRequest, mut recorder: Recorder) -> Result<Carried, PlanError> {
+    /// Closes the recorder, after recording any violation that follows from how the run ended.
+    pub(crate) fn finish(&mut self, request: &RunRequest, mut recorder: Recorder) -> Result<Carried, PlanError> {
         let (mut panicked, mut stuck) = (false, false);
         let violation =
             |(property, sentence), step, message| Violation { property, sentence, step, message, steps: Vec::new() };
@@ -105,12 +105,12 @@ impl Run {
                 panicked = true;
                 recorder.accuse(phases::panicked(step, format!("{node}: {how}")));
             }
-            Some(Ending::Exited(Exit { host, code, said, .. })) => {
-                let said = if said.is_empty() { String::new() } else { format!(": {said}") };
+            Some(Ending::Exited(Exit { host, code, said: output, .. })) => {
+                let output = if output.is_empty() { String::new() } else { format!(": {output}") };
                 recorder.accuse(violation(
                     KEEPS_RUNNING,
                     step,
-                    format!("{host} ended by itself with code {code}{said}"),
+                    format!("{host} ended by itself with code {code}{output}"),
                 ));
             }
             Some(Ending::Asserted(how)) => recorder.accuse(violation(KEEPS_RUNNING, step, how.clone())),
@@ -126,7 +126,7 @@ impl Run {
             Some(Ending::Stuck(locks)) => {
                 recorder.finish();
                 stuck = true;
-                recorder.accuse(violation(EVERYTHING_ENDS, 0, self.stuck(request, locks)));
+                recorder.accuse(violation(EVERYTHING_ENDS, 0, self.describe_stuck(request, locks)));
             }
             Some(Ending::Unusable(why) | Ending::TestFailed(why)) => match self.refusals.excuse(why) {
                 Some(excuse) => recorder.accuse(phases::beyond_limits(step, excuse)),
@@ -140,11 +140,11 @@ impl Run {
             }
         }
         let mut recorded = recorder.into_parts();
-        // A checker lacks its last read because the client is stuck, and that is what to tell.
+        // If a checker lacks its last read because the client is stuck, report the stuck client instead.
         if let (Some(Ending::Stuck(locks)), Some(undecided)) = (&self.ending, recorded.violation.as_deref_mut())
             && undecided.property == phases::BEYOND_LIMITS
         {
-            *undecided = violation(EVERYTHING_ENDS, 0, self.stuck(request, locks));
+            *undecided = violation(EVERYTHING_ENDS, 0, self.describe_stuck(request, locks));
         }
         recorded.judged.extend(std::mem::take(&mut self.assertions).into_judged().chain(self.folds.judged()));
         if self.read_models > 0 {

@@ -1,4 +1,5 @@
-//! Has the preparation run before the first run that needs it.
+//! Runs the preparation before the first run that needs it. The *preparation* runs the first starts and setup steps of
+//! programs once. Runs then begin from the resulting disks.
 
 use std::{io, path::Path, sync::PoisonError};
 
@@ -13,44 +14,44 @@ use crate::{
     system::SystemSpec,
 };
 
-/// The seed of every preparation. A run with the same would draw the same random numbers, such as ids, once more.
+/// The seed of every preparation. A run with this seed would draw the same random numbers, such as ids, again.
 const PREPARATION_SEED: u64 = u64::from_be_bytes(*b"prepared");
 
-/// What runs begin from.
-pub(super) struct Basis {
-    /// It says which first starts are prepared.
+/// The system and the prepared disks that runs begin from.
+pub(super) struct PreparedBase {
+    /// Its hosts say which first starts are prepared.
     pub(super) system: SystemSpec,
     pub(super) prepared: Option<PreparedDisks>,
 }
 
 impl<S: Scenario> Engine<S> {
-    /// Has the steps of preparation run, unless that was done.
+    /// Runs the preparation for this plan, unless it has already run.
     pub(super) fn prepare(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
         if prepared_hosts(&self.system.hosts).is_empty() {
             return Ok(());
         }
         let variant = self.variant(plan);
-        let make = || {
-            let plan = ParsedPlan::new(plan_of(variant));
-            let basis = self.basis_of(self.system.clone(), &plan)?;
-            if plan.behaviour().single_start { self.started_once(basis, &plan) } else { Ok(basis) }
+        let build = || {
+            let plan = ParsedPlan::new(preparation_plan(variant));
+            let base = self.prepare_system(self.system.clone(), &plan)?;
+            if plan.behaviour().single_start { self.ensure_one_start(base, &plan) } else { Ok(base) }
         };
-        let mut all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
-        let made = all.entry(variant).or_insert_with(|| make().map_err(|error| error.to_string()));
-        made.as_ref().map(drop).map_err(|why| PlanError::Malformed(why.clone()))
+        let mut cache = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = cache.entry(variant).or_insert_with(|| build().map_err(|error| error.to_string()));
+        result.as_ref().map(drop).map_err(|why| PlanError::Malformed(why.clone()))
     }
 
-    /// The system and the preparation for the request of a run.
-    pub(super) fn beginning(&self, plan: &ParsedPlan) -> (SystemSpec, Preparation) {
-        let all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(Ok(Basis { system, prepared })) = all.get(&self.variant(plan)) else {
+    /// Returns the system and the preparation to put into the request of a run.
+    pub(super) fn starting_state(&self, plan: &ParsedPlan) -> (SystemSpec, Preparation) {
+        let cache = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(Ok(PreparedBase { system, prepared })) = cache.get(&self.variant(plan)) else {
             return (self.system.clone(), Preparation::None);
         };
         (system.clone(), prepared.as_ref().map_or(Preparation::None, |it| Preparation::Made(it.folder.clone())))
     }
 
-    /// Before plans were portable, installed programs were prepared as for the oldest, unless `driver_opts` changed their disks.
-    /// Images came with revision 1.
+    /// Returns the plan's settings that affect the preparation. A plan that is not portable uses revision 0 for installed programs,
+    /// unless `driver_opts` change their disks. Images need at least revision 1.
     pub(super) fn variant(&self, plan: &ParsedPlan) -> Variant {
         let (details, has_images) = (plan.details(), self.system.hosts.iter().any(|host| host.root.is_some()));
         let has_drivers = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
@@ -58,18 +59,18 @@ impl<S: Scenario> Engine<S> {
         Variant { date_us: details.date_us, revision: if follows_plan { details.revision.max(1) } else { 0 } }
     }
 
-    /// Prepares a system, or finds its result in the cache. `plan` is that of the preparation.
-    pub(super) fn basis_of(&self, system: SystemSpec, plan: &ParsedPlan) -> io::Result<Basis> {
+    /// Prepares a system, or finds the result in the cache. `plan` is the preparation's plan.
+    pub(super) fn prepare_system(&self, system: SystemSpec, plan: &ParsedPlan) -> io::Result<PreparedBase> {
         if prepared_hosts(&system.hosts).is_empty() {
-            return Ok(Basis { system, prepared: None });
+            return Ok(PreparedBase { system, prepared: None });
         }
         let mut staged = system.clone();
         let databases =
             if plan.behaviour().single_start { self.prepare_databases(&mut staged, plan)? } else { Vec::new() };
         let mut prepared =
             PreparedDisks::of(&staged.hosts, self.variant(plan), |result| self.run_steps(&staged, plan, result))?;
-        prepared.rests_on = databases;
-        Ok(Basis { system, prepared: Some(prepared) })
+        prepared.bases = databases;
+        Ok(PreparedBase { system, prepared: Some(prepared) })
     }
 
     pub(super) fn run_steps(&self, system: &SystemSpec, plan: &ParsedPlan, result: &Path) -> io::Result<()> {
@@ -87,7 +88,7 @@ impl<S: Scenario> Engine<S> {
 }
 
 /// The plan under which a preparation runs.
-fn plan_of(variant: Variant) -> Plan {
+fn preparation_plan(variant: Variant) -> Plan {
     let (scenario, profile, mask, operations, faults, bug) = Default::default();
     let (version, seed, settings) = (plan::VERSION, PREPARATION_SEED, Settings::plain());
     let mut plan = Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug };

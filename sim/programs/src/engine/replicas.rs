@@ -1,6 +1,6 @@
-//! Runs with one instance of a service more than its system has, or with only the first.
+//! Changes a system for a run in which a service has a second instance, or only its first.
 //!
-//! They begin from the preparation of the usual system, so each of its hosts keeps its place.
+//! Such runs begin from the preparation of the unchanged system, so every host keeps its index.
 
 use dacapo_core::ServiceName;
 use dacapo_harness::cast;
@@ -8,7 +8,7 @@ use dacapo_harness::cast;
 use crate::system::{FirstStart, Presence, Restart, SystemSpec};
 
 impl SystemSpec {
-    /// With a count of 1 the service has one instance, and with any other at least two.
+    /// Gives the service one instance if `count` is 1, and otherwise at least two.
     pub(super) fn set_replicas(&mut self, service: &ServiceName, count: u32) {
         if count == 1 { self.keep_one_replica(service) } else { self.add_replica(service) }
     }
@@ -35,7 +35,7 @@ impl SystemSpec {
         self.hosts.push(second);
     }
 
-    /// Only the first instance of a service starts, and has its names.
+    /// Lets only the first instance of a service start, and removes the service's names and ports from the others.
     fn keep_one_replica(&mut self, service: &ServiceName) {
         for host in self.hosts.iter_mut().filter(|host| host.service == *service).skip(1) {
             let program = &mut host.program;

@@ -1,8 +1,8 @@
-//! Makes sure that runs see services which have started once.
+//! Makes sure that services look, in each run, as if they had started only once.
 //!
-//! A prepared service starts a second time in each run. That saves much time, and is right if the second start changes no data.
-//! So it is tried once for each preparation. A service whose second start has an effect is *postponed*: it has its first start in
-//! each run, as have those that depend on it or call it. The others, such as its database, are prepared again without it.
+//! A prepared service starts a second time in each run. That saves much time, and is correct if the second start changes no data.
+//! So each preparation tries a second start once. If it has an effect, the service is *postponed*: its first start happens in each
+//! run, as does that of the services that depend on it or call it. The rest, such as its database, are prepared again without it.
 //!
 //! `first_start: once` is obeyed. If the preparation needs a service, or fails without it, it stays prepared, with a warning.
 
@@ -16,7 +16,7 @@ use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Engine, preparing::Basis};
+use super::{Engine, preparing::PreparedBase};
 use crate::{
     prepared::{PreparedDisks, announce_once},
     run_request::{Preparation, RunRequest, SecondStart, Task},
@@ -25,57 +25,59 @@ use crate::{
     tables::has_time_of_day,
 };
 
-/// The file in the result of a preparation that keeps its [`Verdict`].
-const VERDICT: &str = "second-start.json";
+/// The file, in the folder of a preparation, that caches its [`Verdict`].
+const VERDICT_FILE: &str = "second-start.json";
 
-/// With the seed of the first start, a second one would draw the same ids.
+/// A separate seed. With the seed of the first start, the second would generate the same ids.
 const SEED: u64 = u64::from_be_bytes(*b"repeated");
 
-/// What a second start has shown. The fields are those of [`SecondStart`], with the rows judged.
+/// What a second start has shown: a [`SecondStart`] whose table readings have been turned into effects.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Verdict {
+    /// What the second start of a host changes, by host index.
     effects: BTreeMap<usize, String>,
+    /// Pairs of host indices: caller and callee.
     calls: BTreeSet<[usize; 2]>,
 }
 
 impl<S: Scenario> Engine<S> {
-    /// Postpones services until no second start has an effect. `plan` is that of the preparation.
-    pub(super) fn started_once(&self, mut basis: Basis, plan: &ParsedPlan) -> io::Result<Basis> {
-        while let Some(prepared) = basis.prepared.as_ref().filter(|_| basis.system.hosts.iter().any(is_by_default)) {
-            let verdict = self.verdict(&basis.system, prepared, plan)?;
-            let Some(system) = verdict.postponing(&basis.system) else {
-                verdict.announce(&basis.system.hosts, &basis.system.hosts);
+    /// Postpones services until no second start has an effect. `plan` is the preparation's plan.
+    pub(super) fn ensure_one_start(&self, mut base: PreparedBase, plan: &ParsedPlan) -> io::Result<PreparedBase> {
+        while let Some(prepared) = base.prepared.as_ref().filter(|_| base.system.hosts.iter().any(is_auto_prepared)) {
+            let verdict = self.verdict(&base.system, prepared, plan)?;
+            let Some(system) = verdict.postpone_hosts(&base.system) else {
+                verdict.announce(&base.system.hosts, &base.system.hosts);
                 break;
             };
-            let Ok(next) = self.basis_of(system, plan) else {
-                verdict.announce(&basis.system.hosts, &basis.system.hosts);
+            let Ok(next) = self.prepare_system(system, plan) else {
+                verdict.announce(&base.system.hosts, &base.system.hosts);
                 break;
             };
-            verdict.announce(&basis.system.hosts, &next.system.hosts);
-            basis = next;
+            verdict.announce(&base.system.hosts, &next.system.hosts);
+            base = next;
         }
-        Ok(basis)
+        Ok(base)
     }
 
     fn verdict(&self, system: &SystemSpec, prepared: &PreparedDisks, plan: &ParsedPlan) -> io::Result<Verdict> {
-        let file = prepared.folder.join(VERDICT);
-        if let Ok(kept) = serde_json::from_slice(&fs::read(&file).unwrap_or_default()) {
-            return Ok(kept);
+        let file = prepared.folder.join(VERDICT_FILE);
+        if let Ok(cached) = serde_json::from_slice(&fs::read(&file).unwrap_or_default()) {
+            return Ok(cached);
         }
         let (plan, preparation) =
             (ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) }), Preparation::Made(prepared.folder.clone()));
-        let verdict = self.start_again(&RunRequest::plain(plan, system.clone(), preparation, Task::StartAgain))?;
-        // Whoever does not find the file whole comes to the same verdict again.
+        let verdict = self.try_second_start(&RunRequest::plain(plan, system.clone(), preparation, Task::StartAgain))?;
+        // If the write fails or is incomplete, the next reader computes the same verdict again.
         let _ = fs::write(file, serde_json::to_vec(&verdict)?);
         Ok(verdict)
     }
 
-    fn start_again(&self, request: &RunRequest) -> io::Result<Verdict> {
+    fn try_second_start(&self, request: &RunRequest) -> io::Result<Verdict> {
         let failed = |why: String| io::Error::other(format!("the second start in the preparation failed: {why}"));
         let run = self.run_unjudged(request, None);
         let run = run.map_err(|error| failed(error.to_string()))?;
         let Some(SecondStart { mut effects, calls, readings }) = run.second_start else {
-            return Err(failed(run.why_it_ended()));
+            return Err(failed(run.end_reason()));
         };
         for (writers, mut raw) in readings {
             raw.dumps.retain(|dump| !dump.is_untouched());
@@ -89,16 +91,16 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Verdict {
-    /// The system in which all are postponed that have to be and can be; none if that is nobody.
-    fn postponing(&self, system: &SystemSpec) -> Option<SystemSpec> {
+    /// Returns the system with every host postponed that has an effect and can be postponed, or `None` if there is no such host.
+    fn postpone_hosts(&self, system: &SystemSpec) -> Option<SystemSpec> {
         let hosts = &system.hosts;
-        // All programs before one with steps run during those.
+        // The programs that come before a host with steps must be running during those steps.
         let last_with_steps = hosts.iter().rposition(|host| !host.steps.is_empty()).unwrap_or_default();
         let mut postponed = BTreeSet::new();
-        for &n in self.effects.keys().filter(|n| is_by_default(&hosts[**n])) {
+        for &n in self.effects.keys().filter(|n| is_auto_prepared(&hosts[**n])) {
             let group = self.with_dependents(n, hosts);
             let is_needed = |n: usize| n < last_with_steps && hosts[n].service != hosts[last_with_steps].service;
-            if group.iter().all(|n| is_by_default(&hosts[*n]) && !is_needed(*n)) {
+            if group.iter().all(|n| is_auto_prepared(&hosts[*n]) && !is_needed(*n)) {
                 postponed.extend(group);
             }
         }
@@ -109,24 +111,24 @@ impl Verdict {
         (!postponed.is_empty()).then_some(system)
     }
 
-    /// A host, and all prepared ones that cannot start without it.
+    /// Returns the host `first` and all prepared hosts that cannot start without it.
     fn with_dependents(&self, first: usize, hosts: &[HostSpec]) -> BTreeSet<usize> {
-        let (mut group, mut waiting) = (BTreeSet::from([first]), vec![first]);
-        while let Some(needed) = waiting.pop() {
+        let (mut group, mut pending) = (BTreeSet::from([first]), vec![first]);
+        while let Some(needed) = pending.pop() {
             let service = &hosts[needed].service;
             for (n, host) in hosts.iter().enumerate().filter(|(_, host)| host.first_start.is_prepared) {
                 let depends = host.needs.iter().any(|(other, _)| other == service) || self.calls.contains(&[n, needed]);
                 if (depends || host.service == *service) && group.insert(n) {
-                    waiting.push(n);
+                    pending.push(n);
                 }
             }
         }
         group
     }
 
-    /// Tells the user what became of the services.
+    /// Prints, for each service whose second start has an effect, whether it was postponed.
     fn announce(&self, before: &[HostSpec], after: &[HostSpec]) {
-        for (&n, effect) in self.effects.iter().filter(|(n, _)| is_by_default(&before[**n])) {
+        for (&n, effect) in self.effects.iter().filter(|(n, _)| is_auto_prepared(&before[**n])) {
             let service = &before[n].service;
             announce_once(&if after[n].first_start.is_prepared {
                 format!(
@@ -143,19 +145,19 @@ impl Verdict {
     }
 }
 
-/// Whether a host is prepared although nobody has asked for that.
-fn is_by_default(host: &HostSpec) -> bool {
+/// Whether a host is prepared although the user has not asked for it.
+fn is_auto_prepared(host: &HostSpec) -> bool {
     host.first_start.is_prepared && !host.first_start.is_demanded
 }
 
-/// A start may note its time in a row that is there.
+/// Whether a table has changed in more than timestamps. A start may harmlessly write its time into an existing row.
 fn differs_beyond_times(table: &Table) -> bool {
-    let timeless = |row: &Vec<Value>| {
+    let without_times = |row: &Vec<Value>| {
         let cells = row.iter().zip(&table.columns).filter(|(_, column)| column.role != Role::Time);
         cells.map(|(value, _)| value.to_string()).filter(|text| !has_time_of_day(text)).collect::<Vec<_>>()
     };
     let [added, removed] = [&table.added, &table.removed].map(|rows| {
-        let mut rows: Vec<_> = rows.iter().map(timeless).collect();
+        let mut rows: Vec<_> = rows.iter().map(without_times).collect();
         rows.sort();
         rows
     });

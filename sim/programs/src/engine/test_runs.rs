@@ -1,4 +1,4 @@
-//! Runs that record a test or play a script, and the evidence that they leave.
+//! Performs runs that record a test or play a script, and collects their evidence.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::{
 };
 
 impl<S: Scenario> Engine<S> {
-    /// Runs a test on a further host. Returns how the test has failed, if it has.
+    /// Runs a test on an additional host. Returns the test's failure message, if it failed.
     pub(crate) fn record(&self, plan: ParsedPlan, test: HostSpec, to: Listener<'_>) -> Result<Option<String>, String> {
         let mut request = RunRequest { captures: true, ..self.request_for(plan, Task::Record)? };
         request.system.hosts.push(test);
@@ -29,36 +29,36 @@ impl<S: Scenario> Engine<S> {
 
     fn request_for(&self, plan: ParsedPlan, task: Task) -> Result<RunRequest, String> {
         self.prepare(&plan).map_err(|error| error.to_string())?;
-        Ok(RunRequest { task, ..self.request(plan, &RunOptions::default()) })
+        Ok(RunRequest { task, ..self.build_request(plan, &RunOptions::default()) })
     }
 
-    /// The error says how the run has ended before its test or script.
+    /// Performs a run. If it ends before its test or script has finished, the error gives the reason.
     fn run_to_end(&self, request: &RunRequest, listener: Option<Listener<'_>>) -> Result<Run, String> {
         let run = self.run_unjudged(request, listener).map_err(|error| error.to_string())?;
-        let why = match run.ending {
+        let reason = match run.ending {
             Some(Ending::Done | Ending::TestFailed(_)) | None => return Ok(run),
             Some(Ending::Panicked(host, how)) => format!("{host}: {how}"),
             Some(Ending::Exited(Exit { host, code, said, .. })) => format!("{host} ended with code {code}: {said}"),
             Some(
-                Ending::Stuck(why)
-                | Ending::Asserted(why)
-                | Ending::DoesNotRestart(why)
-                | Ending::StaleReadModel(why)
-                | Ending::ParkedByUpdate(why)
-                | Ending::FormerRouteFails(why)
-                | Ending::EmittedLate(why)
-                | Ending::CallsForEver(why)
-                | Ending::Unusable(why)
-                | Ending::BeyondLimits(why)
-                | Ending::Broken(why),
-            ) => why,
+                Ending::Stuck(reason)
+                | Ending::Asserted(reason)
+                | Ending::DoesNotRestart(reason)
+                | Ending::StaleReadModel(reason)
+                | Ending::ParkedByUpdate(reason)
+                | Ending::FormerRouteFails(reason)
+                | Ending::EmittedLate(reason)
+                | Ending::CallsForEver(reason)
+                | Ending::Unusable(reason)
+                | Ending::BeyondLimits(reason)
+                | Ending::Broken(reason),
+            ) => reason,
         };
-        Err(run.refusals.excuse(&why).unwrap_or(why))
+        Err(run.refusals.excuse(&reason).unwrap_or(reason))
     }
 }
 
 impl ScriptRun {
-    pub(super) fn take(
+    pub(super) fn add_report(
         &mut self,
         ProbeReport { waited, accesses, frames, moments, calls, hit, encounter, gaps }: ProbeReport,
     ) {
@@ -69,8 +69,8 @@ impl ScriptRun {
         self.waited = waited;
     }
 
-    /// Takes the record that gets this step and time, and masks the secrets in it.
-    pub(super) fn see(&mut self, Moment { step, at }: Moment, what: &mut What, secrets: &BTreeSet<String>) {
+    /// Notes the record `what`, which has this step and time, and masks the secrets in it.
+    pub(super) fn observe(&mut self, Moment { step, at }: Moment, what: &mut What, secrets: &BTreeSet<String>) {
         match what {
             What::Said { text }
             | What::Message { text, .. }
@@ -86,6 +86,6 @@ impl ScriptRun {
             What::FaultBegun { .. } => self.fault_step = Some(step),
             _ => {}
         }
-        self.exceptions.see(at.0, what);
+        self.exceptions.feed(at.0, what);
     }
 }

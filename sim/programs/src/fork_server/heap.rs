@@ -1,18 +1,18 @@
-//! The heap with which a function of the test begins.
+//! Gives a function of the test, which runs as a simulated program, a heap with reproducible addresses.
 //!
-//! Its process is a fork of the supervisor, whose heap depends on the real machine: on paths, on process ids, on the folders of
-//! other runs. Threads get blocks of that heap when they free one, and when they outnumber glibc's arenas.
+//! Its process is a fork of the supervisor, whose heap depends on the real machine: on paths, process ids and the folders of
+//! other runs. Threads would get blocks of that heap when they free one, or when they outnumber glibc's arenas.
 
-/// Has all later allocations come from new memory at a fixed address. The caller has one thread, and must free no earlier block.
+/// Makes all later allocations come from new memory at a fixed address. The caller must have one thread, and free no older block.
 #[cfg(target_env = "gnu")]
 pub(crate) fn begin_anew() {
     /// The new memory begins at a multiple of this.
     const BOUNDARY: usize = 64 << 20;
-    /// The inherited heap is smaller. A `malloc` that is not glibc's has its blocks further away.
+    /// The inherited heap is smaller than this. A `malloc` that is not glibc's returns blocks that are further away.
     const INHERITED_MAX: usize = 64 << 30;
     /// The default of both thresholds. Unless they are set, glibc raises them when a large block is freed.
     const THRESHOLD: libc::c_int = 128 << 10;
-    // Each small size has a cache of its own. The large ones only make it quicker.
+    // Allocations of these sizes use up the inherited heap. Each small size has its own cache; the large ones only save time.
     let sizes = [64 << 10, 8 << 10].into_iter().chain((0..64).rev().map(|class| 24 + 16 * class));
     // SAFETY: all calls take numbers, and no block is used. The break only grows, which glibc allows others to do.
     unsafe {

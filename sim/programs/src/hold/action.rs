@@ -1,4 +1,4 @@
-//! What a person can say: where to hold, and what to do there.
+//! Parses the user's commands: where to hold a run, and what to do there.
 
 use std::path::PathBuf;
 
@@ -30,7 +30,7 @@ impl Action {
             ("copy", [host, folder]) => Self::Copy(host.clone(), folder.into()),
             ("gdb", [host, arguments @ ..]) => Self::Gdb(host.clone(), arguments.to_vec()),
             ("continue" | "c", []) => Self::Continue(None),
-            ("continue" | "c", [when]) => Self::Continue(Some(target(when)?)),
+            ("continue" | "c", [when]) => Self::Continue(Some(parse_target(when)?)),
             ("help" | "?", _) => Self::Help,
             ("quit" | "q" | "exit", []) => Self::Quit,
             _ => return Err(format!("`{}` cannot be done at a hold; these can:\n{HELP}", words.join(" "))),
@@ -38,7 +38,7 @@ impl Action {
     }
 }
 
-pub(super) fn target(text: &str) -> Result<Target, String> {
+pub(super) fn parse_target(text: &str) -> Result<Target, String> {
     let time = || duration::parse(text).map(|time| Target::Time(time.as_micros() as u64));
     let target = text.parse().ok().map(Target::Step).or_else(time);
     target.ok_or_else(|| format!("cannot hold at `{text}`; name a time such as 2.5s, or a step such as 120"))

@@ -1,4 +1,4 @@
-//! Starts gdb on a process of a run that holds. `gdb_script.py` gives it the program's symbols and threads.
+//! Starts gdb on a process of a paused run. `gdb_script.py` gives gdb the program's symbols and threads.
 
 use std::{
     io::{self, Read as _},
@@ -10,10 +10,10 @@ use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::terminal::TerminalLoan;
 
-/// A gdb that has the terminal.
+/// A running gdb, which owns the terminal.
 pub(super) struct Gdb {
     child: Child,
-    /// It has let its process continue, so the run has to go on.
+    /// Whether gdb has resumed its process, so that the run has to continue.
     pub(super) has_resumed: bool,
     _terminal: TerminalLoan,
 }
@@ -33,7 +33,7 @@ impl Gdb {
         Ok(Self { child, has_resumed: resumed.read_exact(&mut [0]).is_ok(), _terminal: terminal })
     }
 
-    /// Returns its exit code.
+    /// Waits for gdb to exit, and returns its exit code.
     pub(super) fn wait(mut self) -> u8 {
         self.child.wait().ok().and_then(|status| status.code()).map_or(1, |code| code as u8)
     }

@@ -1,10 +1,10 @@
-//! A run that a person steps into. This is the side of the command or the test; `supervisor/hold.rs` is the other.
+//! Lets a user pause a run (a *hold*) and look inside. This is the command's or test's side; `supervisor/hold.rs` is the other.
 //!
 //! | module | content |
 //! |---|---|
-//! | `action`, `console` | what can be done at a hold; the prompt |
-//! | `terminal`, `gdb` | who has the terminal; the debugger |
-//! | `wire` | orders and replies |
+//! | `action`, `console` | the commands available at a hold; the prompt |
+//! | `terminal`, `gdb` | who owns the terminal; the debugger |
+//! | `wire` | the messages to and from the supervisor |
 
 mod action;
 mod console;
@@ -38,74 +38,74 @@ use dacapo_properties::Scenario;
 use self::{action::Action, console::Console, gdb::Gdb};
 use crate::attendance::{Attendance, Stop, Target};
 
-/// The word for holding at the violation.
+/// The value of `hold` that asks to hold at the violation.
 const VIOLATION: &str = "violation";
 
 thread_local! {
-    /// Set while an [`Attended`] runs a plan on this thread. `RunOptions` is released, and cannot carry it to the engine.
+    /// Set while an [`Attended`] runs a plan on this thread. `RunOptions` is a published type, and cannot carry this to the engine.
     static CURRENT: RefCell<Option<(Attendance, Arc<Mutex<Console>>)>> = const { RefCell::new(None) };
 }
 
-/// How the run of the plan itself is attended.
-pub(crate) fn of_plan() -> Option<Attendance> {
+/// Returns the interactive settings for the run of the plan itself.
+pub(crate) fn for_plan() -> Option<Attendance> {
     CURRENT.with_borrow(|current| current.as_ref().map(|(attendance, _)| attendance.clone()))
 }
 
-/// How a run is attended that the engine makes for comparison. It never holds, and passes breakpoints.
-pub(crate) fn of_comparison() -> Option<Attendance> {
-    of_plan().map(|attendance| Attendance { hold: None, typed: Some(Vec::new()), ..attendance })
+/// Returns the interactive settings for a run that the engine makes for comparison. It never holds, and skips breakpoints.
+pub(crate) fn for_comparison() -> Option<Attendance> {
+    for_plan().map(|attendance| Attendance { hold: None, typed: Some(Vec::new()), ..attendance })
 }
 
-/// Lets the person answer a supervisor that waits. It is an error if they leave the run.
-pub(crate) fn answer(stop: Stop, socket: &UnixStream) -> io::Result<()> {
+/// Lets the user respond to a supervisor that has stopped. Returns an error if the user quits the run.
+pub(crate) fn handle_stop(stop: Stop, socket: &UnixStream) -> io::Result<()> {
     let (_, console) = CURRENT.with_borrow(Clone::clone).ok_or_else(|| io::Error::other("nobody attends this run"))?;
-    console.lock().unwrap_or_else(PoisonError::into_inner).answer(stop, socket)
+    console.lock().unwrap_or_else(PoisonError::into_inner).handle_stop(stop, socket)
 }
 
-/// The runner of a test that repeats one seed and is told to hold.
+/// Wraps the runner of a test that repeats one seed, if `DACAPO_HOLD` asks for a hold.
 pub(crate) fn of_test(runner: &dyn Runner) -> Result<Option<Box<dyn Runner + '_>>, SetupError> {
     const NAME: &str = "DACAPO_HOLD";
-    let given = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let wrong = |reason| SetupError::Environment { name: NAME, reason };
-    match (given("DACAPO_SEED"), given(NAME)) {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let error = |reason| SetupError::Environment { name: NAME, reason };
+    match (variable("DACAPO_SEED"), variable(NAME)) {
         (_, None) => Ok(None),
-        (None, Some(_)) => Err(wrong("only one run can hold; name it with DACAPO_SEED".to_owned())),
-        (Some(_), hold) => Ok(Some(Box::new(Attended::new(runner, hold.as_deref(), &[]).map_err(wrong)?))),
+        (None, Some(_)) => Err(error("only one run can hold; name it with DACAPO_SEED".to_owned())),
+        (Some(_), hold) => Ok(Some(Box::new(Attended::new(runner, hold.as_deref(), &[]).map_err(error)?))),
     }
 }
 
-/// A runner whose first run holds where it is told to, and gives the terminal to Python's `breakpoint()`. Its later runs
+/// A runner whose first run holds at a given point, and gives the terminal to Python's `breakpoint()`. Its later runs
 /// repeat what was typed into pdb.
 #[doc(hidden)]
 pub struct Attended<'a> {
     runner: &'a dyn Runner,
-    is_on: bool,
+    is_enabled: bool,
     holds_at_violation: bool,
     has_begun: AtomicBool,
     console: Arc<Mutex<Console>>,
 }
 
 impl<'a> Attended<'a> {
-    /// `hold` is a time, a step or `violation`. The words of `action` are done there; without any, the person is asked.
-    /// With neither a hold nor a terminal, it changes nothing.
+    /// `hold` is a time, a step or `violation`. `action` is the command to run there; if it is empty, the user is prompted.
+    /// With neither a hold nor a terminal, the runner behaves like the one that it wraps.
     pub fn new(runner: &'a dyn Runner, hold: Option<&str>, action: &[String]) -> Result<Self, String> {
-        let awaited = hold.filter(|hold| *hold != VIOLATION).map(action::target).transpose()?;
+        let awaited = hold.filter(|hold| *hold != VIOLATION).map(action::parse_target).transpose()?;
         let action = (!action.is_empty()).then(|| Action::parse(action)).transpose()?;
         Ok(Self {
             runner,
-            is_on: hold.is_some() || io::stdin().is_terminal(),
+            is_enabled: hold.is_some() || io::stdin().is_terminal(),
             holds_at_violation: hold == Some(VIOLATION),
             has_begun: AtomicBool::new(false),
             console: Arc::new(Mutex::new(Console { action, awaited, ..Console::default() })),
         })
     }
 
-    /// The exit code of the last action, if the person has left the run before its end.
+    /// The exit code of the last action, if the user quit the run before its end.
     pub fn left(&self) -> Option<u8> {
-        self.console().left
+        self.console().quit_code
     }
 
-    /// Whether the person is in the run or has been, and so may have changed it.
+    /// Whether the user is in the run or has been, and so may have changed it.
     pub fn was_entered(&self) -> bool {
         !self.console.try_lock().is_ok_and(|console| !console.has_held && console.typed.is_empty())
     }
@@ -114,7 +114,7 @@ impl<'a> Attended<'a> {
         self.console.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn with<T>(&self, hold: Option<Target>, typed: Option<Vec<String>>, run: impl FnOnce() -> T) -> T {
+    fn with_attendance<T>(&self, hold: Option<Target>, typed: Option<Vec<String>>, run: impl FnOnce() -> T) -> T {
         let attendance = Attendance { console: std::process::id(), hold, typed };
         CURRENT.set(Some((attendance, Arc::clone(&self.console))));
         let result = run();
@@ -123,25 +123,25 @@ impl<'a> Attended<'a> {
     }
 
     fn attend(&self, plan: &Plan, run: impl FnOnce() -> Result<Outcome, PlanError>) -> Result<Outcome, PlanError> {
-        if !self.is_on {
+        if !self.is_enabled {
             return run();
         }
         if self.has_begun.swap(true, SeqCst) {
             let typed = self.console().typed.clone();
-            return self.with(None, Some(typed), run);
+            return self.with_attendance(None, Some(typed), run);
         }
         if self.holds_at_violation {
             let options = RunOptions { keep: Keep::All, ..RunOptions::default() };
-            let outcome = self.with(None, Some(Vec::new()), || self.runner.run(plan, &options));
+            let outcome = self.with_attendance(None, Some(Vec::new()), || self.runner.run(plan, &options));
             // Programs that cannot start are held at their first crash, or when the run gives up.
             let unusable = Target::Violation { step: u64::MAX, at_us: 0 };
-            self.console().awaited = Some(outcome.as_ref().map_or(unusable, violation_in));
+            self.console().awaited = Some(outcome.as_ref().map_or(unusable, violation_target));
         }
         let hold = self.console().awaited;
-        let outcome = self.with(hold, None, run);
+        let outcome = self.with_attendance(hold, None, run);
         let mut console = self.console();
         console.gdb.take().map(Gdb::wait);
-        if console.left.is_some() {
+        if console.quit_code.is_some() {
             return Err(PlanError::Malformed("the run was left before its end, and has no verdict".to_owned()));
         }
         let outcome = outcome?;
@@ -151,16 +151,16 @@ impl<'a> Attended<'a> {
             if !console.has_held {
                 return Err(PlanError::Malformed(format!("{early}; name an earlier moment, or `{VIOLATION}`")));
             }
-            terminal::say(early);
+            terminal::show(early);
         }
         Ok(outcome)
     }
 }
 
-/// Where the supervisor is when what a run violates can be seen. Only a whole run tells that: it runs ahead of its judges.
-fn violation_in(outcome: &Outcome) -> Target {
+/// Returns where to hold so that the violation is visible. That takes a complete run: the supervisor runs ahead of the judges.
+fn violation_target(outcome: &Outcome) -> Target {
     let Some(violation) = outcome.violation.as_deref() else {
-        terminal::say("the run violates nothing, so it holds at its end");
+        terminal::show("the run violates nothing, so it holds at its end");
         return Target::End;
     };
     let record = |step: u64| outcome.records.iter().find(|record| record.step == step);

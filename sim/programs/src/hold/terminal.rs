@@ -1,4 +1,4 @@
-//! The real terminal of the console, and lending it to a command or a debugger.
+//! Reads from and writes to the console's real terminal, and lends it to a command or a debugger.
 
 use std::{
     fmt::Display,
@@ -10,13 +10,13 @@ use std::{
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Writes to the standard error, also in a test that captures its output. The standard output is left to commands.
-pub(super) fn say(text: impl Display) {
+pub(super) fn show(text: impl Display) {
     // A closed stderr is no reason to stop.
     let _ = writeln!(io::stderr(), "{text}");
 }
 
-/// Returns the next line of input. It reads no further, since the rest may be for a command.
-pub(super) fn ask(prompt: &str) -> Option<String> {
+/// Prompts for a line of input. It reads nothing beyond the line, since the rest may be meant for a command.
+pub(super) fn prompt(prompt: &str) -> Option<String> {
     let _ = write!(io::stderr(), "{prompt}");
     let (mut line, mut byte) = (Vec::new(), [0]);
     while byte != *b"\n" && rustix::io::retry_on_intr(|| rustix::io::read(io::stdin(), &mut byte)) == Ok(1) {
@@ -24,17 +24,17 @@ pub(super) fn ask(prompt: &str) -> Option<String> {
     }
     let text = String::from_utf8_lossy(&line).trim_end().to_owned();
     if line.is_empty() || !io::IsTerminal::is_terminal(&io::stdin()) {
-        say(&text);
+        show(&text);
     }
     (!line.is_empty()).then_some(text)
 }
 
-/// Whether Ctrl-C was pressed at a [`TerminalLoan`] terminal since this was last asked.
+/// Whether Ctrl-C was pressed during a [`TerminalLoan`] since the last call.
 pub(super) fn take_interrupt() -> bool {
     IS_INTERRUPTED.swap(false, SeqCst)
 }
 
-/// While it exists, Ctrl-C does not end this process. Ctrl-Z is off, since the borrower would go on reading.
+/// Lends the terminal to another process. Meanwhile Ctrl-C does not end this one. Ctrl-Z is off: the borrower would keep reading.
 pub(super) struct TerminalLoan {
     action: libc::sigaction,
     settings: Option<libc::termios>,

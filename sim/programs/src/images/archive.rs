@@ -1,4 +1,4 @@
-//! The images in what `docker save` writes, or in an OCI layout. Each can be a folder, or a tar file that may be compressed.
+//! Reads images from the output of `docker save`, or from an OCI layout. Either can be a folder or a tar file, even compressed.
 
 use std::{
     cell::Cell,
@@ -18,21 +18,21 @@ use super::{
     store::{Scratch, Store},
     streams::{Compression, HEADER_BYTES_MAX, TeeReader, decompressed, spend},
 };
-use crate::root::normal;
+use crate::root::normalise;
 
 pub(super) const DOCKER_INDEX: &str = "manifest.json";
 const OCI_INDEX: &str = "index.json";
 
-/// Registries take no larger manifests.
+/// Registries accept no larger manifests.
 const JSON_BYTES_MAX: u64 = 4 << 20;
 
-/// These bound memory, and end indexes that name themselves.
+/// These limits bound memory, and stop the reading of an index that refers to itself.
 const MANIFESTS_MAX: usize = 1_000;
 const MEMBERS_MAX: usize = 100_000;
 const NAME_BYTES_MAX: usize = 1_000;
 
-/// Where layouts keep the name of an image.
-const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
+/// The annotations in which layouts store the name of an image.
+const NAME_KEYS: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
 
 /// An image in an archive.
 #[derive(Clone)]
@@ -81,9 +81,9 @@ impl Descriptor {
 
 pub(super) struct Archive {
     path: PathBuf,
-    /// The offset and the length of each file; none in a folder.
+    /// The offset and length of each file in the tar file. `None` if the archive is a folder.
     members: Option<BTreeMap<PathBuf, (u64, u64)>>,
-    /// Holds the file, if that is temporary.
+    /// Keeps the file at `path` from being deleted, if it is temporary.
     _scratch: Option<Scratch>,
 }
 
@@ -95,26 +95,26 @@ pub(super) fn is_layout(folder: &Path) -> bool {
 /// Lists the images in an archive, which may lie in `scratch`.
 pub(super) fn read(path: &Path, mut scratch: Option<Scratch>, store: &Store) -> io::Result<Vec<ArchiveImage>> {
     let mut path = path.canonicalize()?;
-    if path.is_file() && Compression::of(&mut BufReader::new(File::open(&path)?))? != Compression::None {
-        let mut plain = decompressed(File::open(&path)?)?.take(Limits::USUAL.bytes + 1);
+    if path.is_file() && Compression::detect(&mut BufReader::new(File::open(&path)?))? != Compression::None {
+        let mut plain = decompressed(File::open(&path)?)?.take(Limits::DEFAULT.bytes + 1);
         path = scratch.insert(store.scratch()?).folder.join("plain.tar");
-        Limits::USUAL.check_bytes(io::copy(&mut plain, &mut File::create(&path)?)?)?;
+        Limits::DEFAULT.check_bytes(io::copy(&mut plain, &mut File::create(&path)?)?)?;
     }
     let members = path.is_file().then(|| members(&path)).transpose()?;
     let archive = Rc::new(Archive { path, members, _scratch: scratch });
     let entries: Vec<ManifestEntry> = match [DOCKER_INDEX, OCI_INDEX].map(|index| archive.open(index.as_ref()).is_ok())
     {
         [true, _] => archive.json(DOCKER_INDEX.as_ref())?,
-        [_, true] => archive.of_layout()?,
+        [_, true] => archive.oci_entries()?,
         _ => return Err(io::Error::other(format!("it has neither {DOCKER_INDEX} nor {OCI_INDEX}"))),
     };
     check_count(entries.len())?;
-    let packed = |manifest_entry: ManifestEntry| {
+    let to_image = |manifest_entry: ManifestEntry| {
         let config = Config::read(archive.bytes(&manifest_entry.config)?)
             .map_err(|error| malformed(&manifest_entry.config, &error))?;
         Ok(ArchiveImage { config, archive: Rc::clone(&archive), manifest_entry })
     };
-    entries.into_iter().map(packed).collect()
+    entries.into_iter().map(to_image).collect()
 }
 
 impl Archive {
@@ -134,7 +134,7 @@ impl Archive {
         Ok(file.take(length))
     }
 
-    /// Reads a small file. One that is named by a digest has to fit that.
+    /// Reads a small file. If the file is named after a digest, its content must match that digest.
     fn bytes(&self, name: &Path) -> io::Result<Vec<u8>> {
         let (mut file, mut bytes) = (self.open(name)?, Vec::new());
         if file.limit() > JSON_BYTES_MAX {
@@ -152,16 +152,16 @@ impl Archive {
         json::read(&self.bytes(name)?).map_err(|error| malformed(name, &error))
     }
 
-    fn of_layout(&self) -> io::Result<Vec<ManifestEntry>> {
-        let (mut open, mut found, mut count) = (vec![(PathBuf::from(OCI_INDEX), None)], Vec::new(), 0);
-        while let Some((path, name)) = open.pop() {
+    fn oci_entries(&self) -> io::Result<Vec<ManifestEntry>> {
+        let (mut pending, mut found, mut count) = (vec![(PathBuf::from(OCI_INDEX), None)], Vec::new(), 0);
+        while let Some((path, name)) = pending.pop() {
             let manifest: Manifest = self.json(&path)?;
             count += manifest.manifests.len();
             check_count(count)?;
             // A layout often has the files of one platform only.
             for inner in manifest.manifests.iter().filter(|inner| self.open(&inner.path()).is_ok()) {
-                let own = || NAMES.iter().find_map(|key| inner.annotations.get(*key).cloned());
-                open.push((inner.path(), name.clone().or_else(own)));
+                let own = || NAME_KEYS.iter().find_map(|key| inner.annotations.get(*key).cloned());
+                pending.push((inner.path(), name.clone().or_else(own)));
             }
             // Signatures and other artifacts have manifests, too.
             if let Some(config) = manifest.config.filter(|config| config.media_type.contains(".image.")) {
@@ -185,12 +185,13 @@ fn check_count(manifests: usize) -> io::Result<()> {
     }
 }
 
+/// Returns the offset and length of each file in a tar file.
 fn members(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
     let left = Cell::new(HEADER_BYTES_MAX);
     let mut tar = tar::Archive::new(TeeReader(File::open(path)?, |read: &[u8]| spend(&left, read)));
     let (mut files, mut links) = (BTreeMap::new(), Vec::new());
     for (n, entry) in tar.entries_with_seek()?.enumerate() {
-        // The crate's message quotes the bytes that it has met.
+        // The `tar` crate's own message would quote raw bytes of the file.
         let entry = entry.map_err(|_| io::Error::other("it is no tar file, or a damaged one"))?;
         left.set(HEADER_BYTES_MAX);
         if n >= MEMBERS_MAX
@@ -207,12 +208,12 @@ fn members(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
         }
     }
     for (target, name) in links {
-        files.extend(files.get(&target).map(|place| (name, *place)));
+        files.extend(files.get(&target).map(|range| (name, *range)));
     }
     Ok(files)
 }
 
-/// A relative path without `.` and `..`. Nothing is above the top.
+/// Returns a relative path without `.` and `..`. A `..` cannot lead above the root.
 pub(super) fn plain(path: &Path) -> PathBuf {
-    normal(&Path::new("/").join(path)).iter().skip(1).collect()
+    normalise(&Path::new("/").join(path)).iter().skip(1).collect()
 }

@@ -1,5 +1,5 @@
-//! The cache of podman and buildah does not see what has changed behind `RUN --mount=type=bind`. So they build a copy of the
-//! Dockerfile in which an `ARG` before each such step has the digest of what it binds.
+//! The build cache of podman and buildah misses changes in files that `RUN --mount=type=bind` mounts. So those tools are given a
+//! copy of the Dockerfile in which an `ARG` before each such step holds the digest of the mounted files.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use std::{
 
 use dacapo_core::digest::digest_of;
 
-/// A Dockerfile, and its binds in their order.
+/// The text of a Dockerfile, and its bind mounts in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Binds {
     pub(crate) text: String,
@@ -21,13 +21,13 @@ pub(crate) struct Binds {
 pub(crate) struct Bind {
     /// Where its instruction begins in the text.
     pub(crate) offset: usize,
-    /// Its path in the context. None if it is of an image or a stage; that step is always built.
+    /// Its path in the build context. `None` if it mounts an image or a stage; such a step is always rebuilt.
     pub(crate) source: Option<PathBuf>,
 }
 
 impl Binds {
-    /// The Dockerfile to build instead; none if nothing is bound.
-    pub(super) fn marked(&self, context: &Path) -> Option<String> {
+    /// Returns the Dockerfile to build instead, or `None` if there are no bind mounts.
+    pub(super) fn with_digests(&self, context: &Path) -> Option<String> {
         let mut text = self.text.clone();
         for (nth, Bind { offset, source }) in self.all.iter().enumerate().rev() {
             let digest = match source {
@@ -40,7 +40,7 @@ impl Binds {
     }
 }
 
-/// Goes by sizes and times, since a whole context may be bound. What campaigns write does not count.
+/// Hashes only sizes and change times, since a whole context may be mounted. `.dacapo`, where campaigns write, is ignored.
 fn digest_of_tree(path: &Path) -> u64 {
     let Ok(status) = path.symlink_metadata() else { return 0 };
     if !status.is_dir() {
@@ -62,7 +62,7 @@ mod tests {
         fs::create_dir(context.join("src")).unwrap();
         let bind = |offset, source: &str| Bind { offset, source: Some(source.into()) };
         let binds = Binds { text: "RUN a\nRUN b\n".to_owned(), all: vec![bind(0, "lock"), bind(6, "src")] };
-        let lines = || binds.marked(context.path()).unwrap().lines().map(str::to_owned).collect::<Vec<_>>();
+        let lines = || binds.with_digests(context.path()).unwrap().lines().map(str::to_owned).collect::<Vec<_>>();
         let before = lines();
         fs::write(context.join("src/.dacapo"), "").unwrap();
         assert_eq!(lines(), before);

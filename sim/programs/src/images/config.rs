@@ -1,4 +1,4 @@
-//! The configuration of an image: its platform, its layers, and what it says of its containers.
+//! The configuration file of an image: its platform, its layers, and the settings for its containers.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use dacapo_harness::plan::ImagePin;
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 use sha2::{Digest as _, Sha256};
 
-/// The part of the file that decides a run. Tools rewrite the rest, such as history and dates.
+/// The part of the file that affects a run. Tools rewrite the rest, such as history and dates.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Config {
     #[serde(default, deserialize_with = "or_default")]
@@ -23,13 +23,13 @@ pub(super) struct Config {
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Layers {
-    /// The digest of each, uncompressed.
+    /// The digest of each uncompressed layer.
     #[serde(default, deserialize_with = "or_default")]
     pub(super) diff_ids: Vec<String>,
 }
 
-/// What the instructions of a Dockerfile have set. Saved plans hold a digest of this as JSON, so its form is fixed.
-/// What version 0.2 did not read is in that text only if the image states it.
+/// The settings from a Dockerfile's instructions. Saved plans hold a digest of this as JSON, so that form must not change.
+/// Fields that version 0.2 did not read are serialised only if the image sets them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Settings {
@@ -47,7 +47,7 @@ pub(crate) struct Settings {
     pub(crate) stop_signal: String,
     #[serde(deserialize_with = "or_default")]
     pub(crate) healthcheck: HealthCheck,
-    /// What runs a health check that is a script.
+    /// The shell that runs a health check given as a script.
     #[serde(deserialize_with = "words", skip_serializing_if = "Vec::is_empty")]
     pub(crate) shell: Vec<String>,
     #[serde(deserialize_with = "keys")]
@@ -56,7 +56,7 @@ pub(crate) struct Settings {
     pub(crate) exposed_ports: Vec<String>,
 }
 
-/// Its times are in nanoseconds.
+/// The `HEALTHCHECK` of an image. Its times are in nanoseconds.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct HealthCheck {
     #[serde(default, rename = "Test", deserialize_with = "or_default")]
@@ -78,12 +78,12 @@ impl Config {
         super::json::read(&text).map(|config| Self { text, ..config })
     }
 
-    /// Returns the reading of its file that has this pin. The plans of version 0.2 pin what that has read: no keys in another
-    /// case, no shell, and no times of the health check.
+    /// Returns the interpretation of this file that matches `pin`, if any. Plans of version 0.2 pin only what that version read:
+    /// no keys in another letter case, no shell, and no times of the health check.
     pub(super) fn as_pinned(&self, pin: &ImagePin) -> Option<Self> {
         let exact = serde_json::from_slice(&self.text).map(|exact| Self { text: self.text.clone(), ..exact });
-        let former = exact.map(Self::without_shell_and_times);
-        [self.clone()].into_iter().chain(former).find(|config| pin.difference(&config.pin("")).is_none())
+        let legacy = exact.map(Self::without_shell_and_times);
+        [self.clone()].into_iter().chain(legacy).find(|config| pin.difference(&config.pin("")).is_none())
     }
 
     fn without_shell_and_times(mut self) -> Self {
@@ -100,7 +100,7 @@ impl Config {
         pin
     }
 
-    /// As in Docker, a part that is left out is that of this machine.
+    /// Returns `os/architecture`. As in Docker, a missing part defaults to that of this machine.
     pub(super) fn platform(&self) -> String {
         let (os, architecture) = own_platform().split_once('/').unwrap_or_default();
         let os = if self.os.is_empty() { os } else { &self.os };
@@ -117,18 +117,18 @@ pub(super) fn digest(bytes: &[u8]) -> String {
     format!("sha256:{:x}", Sha256::digest(bytes))
 }
 
-/// A tool may write a zero or leave it out.
+/// Whether a number is unset. A tool may write a zero for that, or omit the field.
 #[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
 fn is_unstated(number: &Option<i64>) -> bool {
     number.is_none_or(|number| number <= 0)
 }
 
-/// Go writes `null` for what is empty.
+/// Deserialises `null` as the default value. Go writes `null` for empty values.
 pub(super) fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
-/// Docker takes a text for a list of one.
+/// Deserialises a list of words. Like Docker, it accepts a single string as a list of one.
 fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     match serde_json::Value::deserialize(from)? {
         serde_json::Value::String(word) => Ok(vec![word]),

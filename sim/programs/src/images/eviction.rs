@@ -1,9 +1,9 @@
-//! What leaves the cache of images.
+//! Evicts entries from the cache of images, by these rules:
 //!
 //! * An image that is in use stays as it is, and a layer stays while an image has it.
-//! * Of the images of one name, only the one that was used last keeps its root. So an earlier build costs only its own layers.
-//! * Beyond the bound, the images that were used longest ago are removed. A layer counts once.
-//! * What killed processes have left is removed.
+//! * Of the images with one name, only the most recently used keeps its root folder. So an earlier build costs only its own layers.
+//! * Beyond the size limit, the least recently used images are removed. A shared layer counts once.
+//! * The leftovers of killed processes are removed.
 
 use std::{
     collections::BTreeSet,
@@ -19,34 +19,34 @@ use super::{
 use crate::cache;
 
 impl Store {
-    /// Applies the rules, unless another process is looking for an image or adding one. That one will apply them.
+    /// Applies the rules, unless another process is looking up or adding an image. That process will apply them.
     pub(super) fn trim(&self) {
-        let Ok(whole) = File::open(&self.folder) else { return };
-        if whole.try_lock().is_err() {
+        let Ok(lock) = File::open(&self.folder) else { return };
+        if lock.try_lock().is_err() {
             return;
         }
         let (layers, entries): (Vec<_>, Vec<_>) =
-            cache::folders(&self.folder).into_iter().partition(|it| cache::is_named(it, LAYER));
+            cache::folders(&self.folder).into_iter().partition(|it| cache::has_prefix(it, LAYER));
         let (mut total, mut names, mut needed) = (0, BTreeSet::new(), BTreeSet::new());
         for entry in entries {
             if fs::read(entry.join(NAME)).is_ok_and(|name| !names.insert(name)) {
-                // What is left is tried again later.
+                // After a failure, a later call tries again.
                 let _ = remove_root_unless_used(&entry);
             }
-            let is_leftover = cache::is_named(&entry, "old") || cache::is_named(&entry, "new");
+            let is_leftover = cache::has_prefix(&entry, "old") || cache::has_prefix(&entry, "new");
             let Some(own) = size_of_entry(&entry).filter(|_| !is_leftover) else {
                 cache::remove_unless_used(&self.folder, &entry);
                 continue;
             };
-            let mut further = self.layers_of_entry(&entry);
-            further.retain(|layer| !needed.contains(layer));
-            let size = own + further.iter().filter_map(|layer| size_of_entry(layer)).sum::<u64>();
+            let mut new_layers = self.layers_of_entry(&entry);
+            new_layers.retain(|layer| !needed.contains(layer));
+            let size = own + new_layers.iter().filter_map(|layer| size_of_entry(layer)).sum::<u64>();
             total += size;
             if total > self.bytes_max {
                 cache::remove_unless_used(&self.folder, &entry);
             }
             if entry.exists() {
-                needed.extend(further);
+                needed.extend(new_layers);
             } else {
                 announce(&format!(
                     "removed an image of {} MB from the cache ({BOUND_VARIABLE})",
@@ -59,9 +59,9 @@ impl Store {
         }
     }
 
-    /// An entry of version 0.2 has none.
+    /// Returns the layer folders of a cache entry. An entry written by version 0.2 has none.
     fn layers_of_entry(&self, entry: &Path) -> Vec<PathBuf> {
-        let config = config_in(entry).filter(|_| cache::is_named(entry, IMAGE));
+        let config = config_in(entry).filter(|_| cache::has_prefix(entry, IMAGE));
         config.map(|config| self.layers(&config)).unwrap_or_default()
     }
 }
@@ -75,7 +75,7 @@ fn remove_root_unless_used(entry: &Path) -> io::Result<()> {
     if !root.folder.exists() || folder.try_lock().is_err() {
         return Ok(());
     }
-    let used = folder.metadata()?.modified()?;
+    let last_used = folder.metadata()?.modified()?;
     for file in [entry.join(COMPLETE), root.index].iter().filter(|file| file.exists()) {
         fs::remove_file(file)?;
     }
@@ -83,5 +83,5 @@ fn remove_root_unless_used(entry: &Path) -> io::Result<()> {
     folder.sync_all()?;
     fs::remove_dir_all(root.folder)?;
     fs::write(entry.join(SIZE), "0")?;
-    folder.set_modified(used)
+    folder.set_modified(last_used)
 }

@@ -1,4 +1,4 @@
-//! Writes images into a folder, in the form of `docker save`. Layers are compressed, and those that images share are there once.
+//! Writes images into a folder, in the format of `docker save`. Layers are compressed, and shared layers are written once.
 
 use std::{
     fs::{self, File},
@@ -16,7 +16,7 @@ use super::{
 
 /// Replaces the folder. The images get no tags, so that loading them changes no name on another machine.
 pub(super) fn write(images: &[ArchiveImage], folder: &Path) -> io::Result<()> {
-    // The images may come from the former folder.
+    // The images may be read from the folder that is being replaced.
     let unfinished = folder.with_extension("unfinished");
     let _ = fs::remove_dir_all(&unfinished);
     fs::create_dir_all(&unfinished)?;
@@ -36,7 +36,7 @@ fn add(image: &ArchiveImage, folder: &Path) -> io::Result<ManifestEntry> {
     let layers: Vec<PathBuf> = image.config.rootfs.diff_ids.iter().map(|id| file(id, ".layer")).collect();
     for (from, to) in image.manifest_entry.layers.iter().zip(&layers).filter(|(_, to)| !folder.join(to).exists()) {
         let (mut from, mut to) = (BufReader::new(image.archive.open(from)?), File::create(folder.join(to))?);
-        if Compression::of(&mut from)? == Compression::None {
+        if Compression::detect(&mut from)? == Compression::None {
             let mut to = GzEncoder::new(to, flate2::Compression::fast());
             io::copy(&mut from, &mut to)?;
             to.finish()?;

@@ -1,4 +1,4 @@
-//! Reads JSON as Go does, and so Docker: the key of a field may be written in any case.
+//! Reads JSON as Go, and therefore Docker, does: field names are case-insensitive.
 
 use serde::{
     Deserializer,

@@ -1,6 +1,6 @@
-//! One layer, unpacked: a list of its members, and a folder that has the content of each file under its place in that list.
+//! Unpacks one layer into a list of its members, and a folder with each file's content, named by its index in that list.
 //!
-//! No name of a member reaches the kernel here.
+//! The paths of members are never passed to the kernel here.
 
 use std::{
     cell::Cell,
@@ -21,12 +21,12 @@ use super::{
 };
 use crate::root::Attributes;
 
-const MEMBERS: &str = "members.json";
+const MEMBERS_FILE: &str = "members.json";
 
-/// What a member takes on a disk besides its content, roughly.
+/// Roughly the disk space that a member takes besides its content.
 const MEMBER_BYTES: u64 = 2_048;
 
-/// Go needs no zeros after the last file of a layer. So many complete its block and end the archive.
+/// Go accepts a layer without zeros after its last file. This many are appended, to complete the block and end the archive.
 const PADDING_BYTES: u64 = 1_024;
 
 pub(super) struct Layer {
@@ -37,10 +37,10 @@ pub(super) struct Layer {
 /// An entry of a layer's tar file. It may be a whiteout.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Member {
-    /// From the root, without `.` and `..`.
+    /// The path from the root, without `.` and `..`.
     pub(super) path: OsString,
     pub(super) kind: MemberKind,
-    /// What a link leads to.
+    /// The target, if the member is a link.
     pub(super) target: OsString,
     pub(super) attributes: Attributes,
     /// The size of a sparse file includes its holes.
@@ -58,7 +58,7 @@ pub(super) enum MemberKind {
 }
 
 impl Layer {
-    /// Fills an empty folder from a stream, which has this digest when it is decompressed.
+    /// Unpacks a stream into an empty folder, and checks that its decompressed content has this digest.
     pub(super) fn unpack(stream: &mut dyn Read, digest: &str, folder: &Path, budget: &mut Budget) -> io::Result<Self> {
         let (number, limits) = (budget.take_layer()?, budget.limits);
         let (mut hash, header_left, length) = (Sha256::new(), Cell::new(HEADER_BYTES_MAX), Cell::new(0));
@@ -86,33 +86,33 @@ impl Layer {
         if format!("sha256:{:x}", hash.finalize()) != digest {
             return Err(io::Error::other(format!("its layer {number} does not fit its digest")));
         }
-        fs::write(folder.join(MEMBERS), serde_json::to_vec(&layer.members)?)?;
+        fs::write(folder.join(MEMBERS_FILE), serde_json::to_vec(&layer.members)?)?;
         Ok(layer)
     }
 
     /// Reads what [`unpack`](Self::unpack) has left in a folder.
     pub(super) fn open(folder: &Path, budget: &mut Budget) -> io::Result<Self> {
-        let members: Vec<Member> = serde_json::from_slice(&fs::read(folder.join(MEMBERS))?)?;
+        let members: Vec<Member> = serde_json::from_slice(&fs::read(folder.join(MEMBERS_FILE))?)?;
         budget.take_layer()?;
-        members.iter().try_for_each(|member| member.take_from(budget))?;
+        members.iter().try_for_each(|member| member.charge_to(budget))?;
         Ok(Self { folder: folder.to_owned(), members })
     }
 
-    /// Returns the real file of the member at this place.
-    pub(super) fn content(&self, place: usize) -> PathBuf {
-        self.folder.join(place.to_string())
+    /// Returns the path of the file that holds the content of the member with this index.
+    pub(super) fn content_path(&self, index: usize) -> PathBuf {
+        self.folder.join(index.to_string())
     }
 
-    /// The room that it takes.
+    /// Returns the disk space that the layer takes.
     pub(super) fn bytes(&self) -> u64 {
         self.members.iter().map(|member| member.bytes + MEMBER_BYTES).sum()
     }
 
     fn add(&mut self, entry: &mut Entry<'_, impl Read>, budget: &mut Budget) -> io::Result<()> {
-        let member = Member::of(entry)?;
-        member.take_from(budget)?;
+        let member = Member::from_entry(entry)?;
+        member.charge_to(budget)?;
         if member.kind == MemberKind::File {
-            let file = File::create_new(self.content(self.members.len()))?;
+            let file = File::create_new(self.content_path(self.members.len()))?;
             let mut file = BufWriter::with_capacity(BUFFER_BYTES.min(member.bytes as usize), file);
             io::copy(entry, &mut file)?;
             file.flush()?;
@@ -123,7 +123,7 @@ impl Layer {
 }
 
 impl Member {
-    fn of(entry: &Entry<'_, impl Read>) -> io::Result<Self> {
+    fn from_entry(entry: &Entry<'_, impl Read>) -> io::Result<Self> {
         let header = entry.header();
         let kind = match header.entry_type() {
             EntryType::Directory => MemberKind::Folder,
@@ -146,7 +146,7 @@ impl Member {
         Ok(Self { path: plain(&entry.path()?).into(), kind, target, attributes, bytes: entry.size() })
     }
 
-    fn take_from(&self, budget: &mut Budget) -> io::Result<()> {
+    fn charge_to(&self, budget: &mut Budget) -> io::Result<()> {
         budget.take_entry(self.path.as_ref(), self.target.as_ref())?;
         budget.take_bytes(self.bytes)
     }

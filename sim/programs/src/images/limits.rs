@@ -1,8 +1,8 @@
-//! The most that all layers of an image may have together. A small archive can otherwise fill a disk, or the memory.
+//! Limits on all layers of an image together. Without them, a small archive could fill the disk or the memory.
 
 use std::{io, path::Path};
 
-/// Linux takes paths of this length.
+/// The longest path that Linux accepts.
 const PATH_BYTES_MAX: usize = 4_096;
 
 #[derive(Debug, Clone, Copy)]
@@ -14,10 +14,10 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) const USUAL: Self = Self { bytes: 16 << 30, entries: 2_000_000, name_bytes: 256 << 20, layers: 500 };
+    pub(super) const DEFAULT: Self = Self { bytes: 16 << 30, entries: 2_000_000, name_bytes: 256 << 20, layers: 500 };
 
     pub(super) fn check_bytes(&self, bytes: u64) -> io::Result<()> {
-        if bytes > self.bytes { Err(beyond(self.bytes >> 30, "GiB")) } else { Ok(()) }
+        if bytes > self.bytes { Err(limit_error(self.bytes >> 30, "GiB")) } else { Ok(()) }
     }
 }
 
@@ -32,11 +32,11 @@ impl Budget {
         Self { limits, used: Limits { bytes: 0, entries: 0, name_bytes: 0, layers: 0 } }
     }
 
-    /// Returns the number of the layer, from 1.
+    /// Counts a layer, and returns its number, starting from 1.
     pub(super) fn take_layer(&mut self) -> io::Result<usize> {
         self.used.layers += 1;
         if self.used.layers > self.limits.layers {
-            return Err(beyond(self.limits.layers as u64, "layers"));
+            return Err(limit_error(self.limits.layers as u64, "layers"));
         }
         Ok(self.used.layers)
     }
@@ -49,20 +49,20 @@ impl Budget {
     pub(super) fn take_entry(&mut self, path: &Path, target: &Path) -> io::Result<()> {
         let (path, target) = (path.as_os_str().len(), target.as_os_str().len());
         if path.max(target) > PATH_BYTES_MAX {
-            return Err(beyond(PATH_BYTES_MAX as u64, "bytes in a path"));
+            return Err(limit_error(PATH_BYTES_MAX as u64, "bytes in a path"));
         }
         self.used.entries += 1;
         self.used.name_bytes += path + target;
         if self.used.entries > self.limits.entries {
-            return Err(beyond(self.limits.entries, "entries"));
+            return Err(limit_error(self.limits.entries, "entries"));
         }
         if self.used.name_bytes > self.limits.name_bytes {
-            return Err(beyond(self.limits.name_bytes as u64 >> 20, "MiB of names"));
+            return Err(limit_error(self.limits.name_bytes as u64 >> 20, "MiB of names"));
         }
         Ok(())
     }
 }
 
-fn beyond(limit: u64, unit: &str) -> io::Error {
+fn limit_error(limit: u64, unit: &str) -> io::Error {
     io::Error::new(io::ErrorKind::FileTooLarge, format!("it has more than {limit} {unit}"))
 }

@@ -7,8 +7,8 @@
 //! | `archive`, `export` | read and write archives |
 //! | `name`, `config`, `json` | names; settings, and the digests that pin an image |
 //! | `layer`, `streams`, `limits` | unpack one layer |
-//! | `tree` | layers as one folder |
-//! | `store`, `eviction` | the cache, and what leaves it |
+//! | `tree` | merges layers into one folder |
+//! | `store`, `eviction` | the cache, and what is evicted from it |
 //! | `users` | an image's users and groups |
 
 mod archive;
@@ -40,12 +40,12 @@ use dacapo_harness::plan::ImagePin;
 
 pub(crate) use self::{
     config::Settings,
-    sources::{ImageSpec, Lack, Places, Pull, ResolvedImage, Sources},
+    sources::{ImageSpec, Lack, Locations, Pull, ResolvedImage, Sources},
     store::key,
 };
 use crate::{program::Program, root::Root};
 
-/// The folder beside a plan in which its images travel.
+/// The folder, next to a plan, that holds the images exported with it.
 #[doc(hidden)]
 pub const CARRIED_IMAGES: &str = "how-to-repeat.images";
 
@@ -55,10 +55,10 @@ pub(crate) struct Image {
     pub(crate) pin: ImagePin,
     pub(crate) settings: Settings,
     pub(crate) root: Root,
-    _held: File,
+    _lock: File,
 }
 
-/// The images of those programs that have one.
+/// Returns the pinned image of each program that has one, by the program's name.
 pub(crate) fn pins(programs: &[Program]) -> BTreeMap<String, ImagePin> {
     programs.iter().filter_map(|it| Some((it.written_name().to_owned(), it.spec.image.as_ref()?.pin.clone()))).collect()
 }
@@ -70,7 +70,7 @@ pub fn container_tool() -> Result<&'static str, String> {
     tool::Tool::find(chosen.as_deref(), &path.unwrap_or_default()).map(|tool| tool.name())
 }
 
-/// Says what takes time. A test does not capture it, so nobody waits in silence.
+/// Prints a line about slow work. It bypasses a test's output capture, so that the user sees why they wait.
 pub(crate) fn announce(line: &str) {
     let _ = writeln!(io::stderr(), "{}", readable(line));
 }

@@ -21,15 +21,15 @@ use super::{
     tool::{Build, Tool},
 };
 
-/// The archives in a folder end with one of these.
+/// The file extensions of the archives in a folder.
 const ENDINGS: [&str; 4] = [".tar", ".tar.gz", ".tgz", ".tar.zst"];
 
 /// Where images are looked for.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Places {
+pub(crate) struct Locations {
     /// Archives, layouts, and folders of those.
     pub(crate) archives: Vec<PathBuf>,
-    /// The tool that the user has chosen, and the `PATH` in which tools are.
+    /// The container tool that the user has chosen, and the `PATH` in which to search for tools.
     pub(crate) tool: Option<String>,
     pub(crate) path: String,
 }
@@ -47,7 +47,7 @@ pub(crate) struct ImageSpec {
 pub(crate) enum Pull {
     Never,
     IfMissing,
-    /// It is also pulled if the last pull is at least so long ago.
+    /// The image is also pulled if its last pull was at least this long ago.
     After(Duration),
 }
 
@@ -56,42 +56,42 @@ pub(crate) struct ResolvedImage {
     pub(crate) image: Arc<Image>,
     /// Such as `from podman`.
     pub(crate) origin: String,
-    /// Why a pull that was due has failed. The image is then the one that the tool had before.
+    /// Why a required pull failed. The image is then the one that the tool already had.
     pub(crate) failed_pull: Option<String>,
 }
 
-/// Why there is no image.
+/// Why an image is not available.
 #[derive(Debug)]
 pub(crate) enum Lack {
-    /// Nothing has it.
+    /// No cache, archive or container tool has it.
     Missing(String),
     /// It cannot be built or used.
     Broken(String),
 }
 
-/// The places, each of which is opened when it is first needed.
+/// The sources of images. Each is opened when it is first needed.
 pub(crate) struct Sources {
-    places: Places,
+    locations: Locations,
     store: Store,
-    /// Each with the archive that has it.
-    packed: OnceCell<Result<Vec<(PathBuf, ArchiveImage)>, String>>,
+    /// The images in all archives, each with the path of its archive.
+    archived: OnceCell<Result<Vec<(PathBuf, ArchiveImage)>, String>>,
     tool: OnceCell<Result<Tool, String>>,
-    /// What was built, each with its id.
+    /// The builds that have been done, each with the id of its image.
     built: RefCell<Vec<(Build, String)>>,
 }
 
 impl Sources {
-    pub(crate) fn new(places: Places) -> io::Result<Self> {
+    pub(crate) fn new(locations: Locations) -> io::Result<Self> {
         Ok(Self {
-            places,
-            store: Store::of_user()?,
-            packed: OnceCell::new(),
+            locations,
+            store: Store::open()?,
+            archived: OnceCell::new(),
             tool: OnceCell::new(),
             built: RefCell::default(),
         })
     }
 
-    /// The image that has this name now, or that is built now.
+    /// Returns the image that currently has this name, or builds it.
     pub(crate) fn current(&self, spec: &ImageSpec) -> Result<ResolvedImage, Lack> {
         let name = &spec.name;
         if !name::is_valid(name) {
@@ -114,23 +114,23 @@ impl Sources {
         let id = &references[0];
         let mut image = match self.store.with_id(id, name) {
             Some(image) => image,
-            None => self.unpack(&self.saved(tool, id, name)?, name, Some(id))?,
+            None => self.unpack(&self.read_from_tool(tool, id, name)?, name, Some(id))?,
         };
         image.pin.references = references;
         let how = if spec.build.is_some() { "built by" } else { "from" };
         Ok(ResolvedImage { image: image.into(), origin: format!("{how} {}", tool.name()), failed_pull })
     }
 
-    /// The image with this content, whatever it is called now.
+    /// Returns the image with the pinned content, whatever its current name.
     pub(crate) fn pinned(&self, pin: &ImagePin) -> Result<ResolvedImage, Lack> {
         check_platform(&pin.name, &pin.platform)?;
         let mut image =
-            self.store.get(pin).map_or_else(|| self.unpack(&self.with_content(pin)?, &pin.name, None), Ok)?;
+            self.store.get(pin).map_or_else(|| self.unpack(&self.find_pinned(pin)?, &pin.name, None), Ok)?;
         image.pin.clone_from(pin);
         Ok(ResolvedImage { image: image.into(), origin: "as the plan pins it".to_owned(), failed_pull: None })
     }
 
-    /// Writes these images into a folder. The cache has no tar files, so they come from where they came before.
+    /// Writes these images into a folder. The cache keeps no tar files, so they are read again from their original sources.
     pub(crate) fn export<'a>(&self, pins: impl Iterator<Item = &'a ImagePin>, folder: &Path) -> io::Result<()> {
         let mut pins: Vec<_> = pins.collect();
         pins.sort_by_key(|pin| store::key(pin));
@@ -138,19 +138,19 @@ impl Sources {
         let packed = |pin: &ImagePin| {
             let failed =
                 |(Lack::Missing(why) | Lack::Broken(why))| format!("cannot get the image {} again: {why}", pin.name);
-            self.with_content(pin).map_err(failed).map_err(io::Error::other)
+            self.find_pinned(pin).map_err(failed).map_err(io::Error::other)
         };
         export::write(&pins.into_iter().map(packed).collect::<io::Result<Vec<_>>>()?, folder)
     }
 
-    /// Brings the cache within its bound. The images that were found, and are still held, stay.
+    /// Shrinks the cache to its size limit. Images that are still in use stay.
     pub(crate) fn trim(&self) {
         self.store.trim();
     }
 
-    /// What the archives have, by name.
+    /// Returns the names of the images in the archives.
     pub(crate) fn names(&self) -> Vec<String> {
-        self.packed()
+        self.archived()
             .into_iter()
             .flatten()
             .flat_map(|(_, it)| &it.manifest_entry.repo_tags)
@@ -166,7 +166,7 @@ impl Sources {
         for base in &build.bases {
             let id = self.build(tool, &base.build, &base.name)?;
             if !base.is_context {
-                // Compose does so too. Not every builder can be told in another way what a name means.
+                // Compose tags it too. Not every builder has another way to learn which image a name means.
                 tool.tag(&id, &base.name).map_err(Lack::Broken)?;
             }
         }
@@ -177,21 +177,21 @@ impl Sources {
         Ok(id)
     }
 
-    /// Asks the tool for an image, and has it pulled if that is due.
+    /// Asks the tool for an image, after pulling it if the `pull` policy requires that.
     fn fetch(&self, tool: &Tool, name: &str, pull: Pull) -> Result<ToolImage, Lack> {
-        let (mut references, mut failed_pull, whole) = (tool.references(name), None, name::whole(name));
-        let is_due = match pull {
+        let (mut references, mut failed_pull, full) = (tool.references(name), None, name::qualified(name));
+        let must_pull = match pull {
             Pull::Never => false,
-            Pull::After(period) if references.is_some() && !name::is_of_content(name) => {
-                self.store.since_pull(&whole).is_none_or(|age| age >= period)
+            Pull::After(period) if references.is_some() && !name::is_immutable(name) => {
+                self.store.since_pull(&full).is_none_or(|age| age >= period)
             }
             Pull::IfMissing | Pull::After(_) => references.is_none(),
         };
-        if is_due {
+        if must_pull {
             failed_pull = tool.pull(name).err();
             if failed_pull.is_none() {
-                self.store.note_pull(&whole);
-                references = tool.references(&whole);
+                self.store.record_pull(&full);
+                references = tool.references(&full);
             }
         }
         match references {
@@ -200,9 +200,9 @@ impl Sources {
         }
     }
 
-    /// The image of this name with its archive. Archives that are unchanged are not opened, since they may be compressed.
+    /// Returns the image with this name, and its archive. Unchanged archives are not opened again, since they may be compressed.
     fn unpacked_from_archives(&self, name: &str) -> Result<Option<(PathBuf, Image)>, Lack> {
-        let paths: Vec<PathBuf> = self.places.archives.iter().flat_map(|path| archives_at(path)).collect();
+        let paths: Vec<PathBuf> = self.locations.archives.iter().flat_map(|path| archives_at(path)).collect();
         let stamps: Option<Vec<u64>> = paths.iter().map(|path| stamp_of_file(path)).collect();
         let id = |path: &Path| Some(format!("{:016x}", digest_of(0, &(stamps.as_ref()?, path, name))));
         for path in paths {
@@ -210,51 +210,52 @@ impl Sources {
                 return Ok(Some((path, image)));
             }
         }
-        let Some((path, packed)) = self.in_archives(name)? else { return Ok(None) };
+        let Some((path, packed)) = self.find_by_name(name)? else { return Ok(None) };
         Ok(Some((path.clone(), self.unpack(packed, name, id(path).as_deref())?)))
     }
 
-    fn with_content(&self, pin: &ImagePin) -> Result<ArchiveImage, Lack> {
+    /// Finds the image with the pinned content in the archives, or gets it from the container tool.
+    fn find_pinned(&self, pin: &ImagePin) -> Result<ArchiveImage, Lack> {
         let difference = |packed: &ArchiveImage| pin.difference(&packed.config.pin("")).unwrap_or_default();
         let as_pinned =
             |packed: &ArchiveImage| Some(ArchiveImage { config: packed.config.as_pinned(pin)?, ..packed.clone() });
-        if let Some(packed) = self.packed()?.iter().find_map(|(_, packed)| as_pinned(packed)) {
+        if let Some(packed) = self.archived()?.iter().find_map(|(_, packed)| as_pinned(packed)) {
             return Ok(packed);
         }
-        let mut why = "no archive and no container tool has it".to_owned();
-        for reference in pin.references.iter().filter(|it| name::is_of_content(it)) {
+        let mut reason = "no archive and no container tool has it".to_owned();
+        for reference in pin.references.iter().filter(|it| name::is_immutable(it)) {
             let Ok(tool) = self.tool() else { break };
             let pull = if reference.contains('@') { Pull::IfMissing } else { Pull::Never };
             if let Ok(ToolImage { references, .. }) = self.fetch(tool, reference, pull) {
-                let packed = self.saved(tool, &references[0], &pin.name)?;
+                let packed = self.read_from_tool(tool, &references[0], &pin.name)?;
                 if let Some(packed) = as_pinned(&packed) {
                     return Ok(packed);
                 }
-                why = format!("the one that {} gives has {}", tool.name(), difference(&packed));
+                reason = format!("the one that {} gives has {}", tool.name(), difference(&packed));
             }
         }
-        if let Some((path, packed)) = self.in_archives(&pin.name)? {
-            why = format!("the one in {} has {}", path.display(), difference(packed));
+        if let Some((path, packed)) = self.find_by_name(&pin.name)? {
+            reason = format!("the one in {} has {}", path.display(), difference(packed));
         }
-        Err(Lack::Missing(why))
+        Err(Lack::Missing(reason))
     }
 
-    fn in_archives(&self, wanted: &str) -> Result<Option<&(PathBuf, ArchiveImage)>, Lack> {
+    fn find_by_name(&self, wanted: &str) -> Result<Option<&(PathBuf, ArchiveImage)>, Lack> {
         let has_name = |(path, packed): &&(PathBuf, ArchiveImage)| {
-            // A layout often has only tags, and an archive may have no names at all. Its own name is then that of its images.
+            // A layout often has only tags, and an archive may have no names at all. The file's name then names its images.
             let file = path.file_name().unwrap_or_default().to_string_lossy();
             let own = ENDINGS.iter().find_map(|ending| file.strip_suffix(ending)).unwrap_or(&file);
             let tags = &packed.manifest_entry.repo_tags;
             tags.iter().any(|it| name::is_same(it, wanted) || name::is_same(&format!("{own}:{it}"), wanted))
                 || tags.is_empty() && name::is_same(own, wanted)
         };
-        Ok(self.packed()?.iter().filter(has_name).min_by_key(|(_, it)| it.config.platform() != own_platform()))
+        Ok(self.archived()?.iter().filter(has_name).min_by_key(|(_, it)| it.config.platform() != own_platform()))
     }
 
-    fn packed(&self) -> Result<&[(PathBuf, ArchiveImage)], Lack> {
+    fn archived(&self) -> Result<&[(PathBuf, ArchiveImage)], Lack> {
         let read = || {
             let mut all = Vec::new();
-            for path in self.places.archives.iter().flat_map(|path| archives_at(path)) {
+            for path in self.locations.archives.iter().flat_map(|path| archives_at(path)) {
                 let images = archive::read(&path, None, &self.store).map_err(|error| {
                     let (path, error) = (path.display(), error.to_string());
                     format!(
@@ -266,15 +267,15 @@ impl Sources {
             }
             Ok(all)
         };
-        self.packed.get_or_init(read).as_deref().map_err(|why| Lack::Broken(why.clone()))
+        self.archived.get_or_init(read).as_deref().map_err(|why| Lack::Broken(why.clone()))
     }
 
     fn tool(&self) -> Result<&Tool, Lack> {
-        let found = self.tool.get_or_init(|| Tool::find(self.places.tool.as_deref(), &self.places.path));
+        let found = self.tool.get_or_init(|| Tool::find(self.locations.tool.as_deref(), &self.locations.path));
         found.as_ref().map_err(|why| Lack::Missing(why.clone()))
     }
 
-    fn saved(&self, tool: &Tool, id: &str, name: &str) -> Result<ArchiveImage, Lack> {
+    fn read_from_tool(&self, tool: &Tool, id: &str, name: &str) -> Result<ArchiveImage, Lack> {
         announce(&format!("reading {name} from {}", tool.name()));
         let scratch = self.store.scratch().map_err(|error| self.unusable(name, &error))?;
         let file = scratch.folder.join("saved.tar");
@@ -296,7 +297,7 @@ impl Sources {
             _ if error.raw_os_error().is_some() => {
                 format!("check or delete {}, or set XDG_CACHE_HOME to another directory", self.store.folder.display())
             }
-            // The store of containerd can have an image without the files that it came in.
+            // containerd's store can list an image whose original files it does not have.
             io::ErrorKind::NotFound => "remove it from the container tool, and pull or build it again".to_owned(),
             _ => "save or build it again".to_owned(),
         };
@@ -304,9 +305,9 @@ impl Sources {
     }
 }
 
-/// What a tool has of an image.
+/// What a container tool knows about an image.
 struct ToolImage {
-    /// Its id comes first.
+    /// The image's id, followed by its other references.
     references: Vec<String>,
     failed_pull: Option<String>,
 }
@@ -327,7 +328,7 @@ fn check_platform(name: &str, platform: &str) -> Result<(), Lack> {
     Err(Lack::Broken(readable(&why).to_string()))
 }
 
-/// The archive at a path, or those in its folder.
+/// Returns the archive at `path`, or the archives inside it if it is a folder of archives.
 fn archives_at(path: &Path) -> Vec<PathBuf> {
     let is_archive =
         |it: &PathBuf| archive::is_layout(it) || ENDINGS.iter().any(|ending| it.to_string_lossy().ends_with(ending));

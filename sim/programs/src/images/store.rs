@@ -1,10 +1,10 @@
-//! Unpacked images in the user's cache, by their content.
+//! Stores unpacked images in the user's cache, addressed by their content.
 //!
-//! A folder `layer-KEY` has one layer, for all images that have the same layers up to it. A folder `image-KEY` has the
-//! configuration of an image, and its root. A root that was removed is made again of the layers. The folders `KEY-N` of version 0.2
-//! have a root without layers, and serve only the plans that pin them.
+//! A folder `layer-KEY` holds one layer, shared by all images whose layers are identical up to that one. A folder `image-KEY` holds
+//! an image's configuration and root file system. A root that was removed is rebuilt from the layers. The folders `KEY-N` of version
+//! 0.2 hold a root without layers, and serve only the plans that pin them.
 //!
-//! Whoever looks for an image or adds one holds the whole cache, so that nothing is removed meanwhile.
+//! Looking up or adding an image locks the whole cache, so that nothing is removed meanwhile.
 
 use std::{
     fs::{self, File},
@@ -32,15 +32,15 @@ pub(super) const BOUND_VARIABLE: &str = "DACAPO_IMAGE_CACHE_MB";
 /// Room for the images of a few projects.
 const BOUND_MB: u64 = 10_000;
 
-/// The names of entries begin with these.
+/// The prefixes of the names of cache entries.
 pub(super) const IMAGE: &str = "image-";
 pub(super) const LAYER: &str = "layer-";
 
-/// The files of an entry, beside its root. The name is the one under which the image was used last.
+/// The files of an entry, besides its root. `NAME` holds the name under which the image was last used.
 const CONFIG: &str = "config.json";
 pub(super) const SIZE: &str = "bytes";
 pub(super) const NAME: &str = "name";
-/// It is there while the root has all its files.
+/// This file exists while the root has all its files.
 pub(super) const COMPLETE: &str = "complete";
 
 pub(super) struct Store {
@@ -48,10 +48,10 @@ pub(super) struct Store {
     pub(super) bytes_max: u64,
 }
 
-/// A folder in the cache that is removed with this value. What a killed process leaves is removed by a later one.
+/// A temporary folder in the cache, removed on drop. If the process is killed, a later one removes it.
 pub(super) struct Scratch {
     pub(super) folder: PathBuf,
-    _held: File,
+    _lock: File,
 }
 
 impl Drop for Scratch {
@@ -60,59 +60,59 @@ impl Drop for Scratch {
     }
 }
 
-/// One digest of all that identifies an image, in hexadecimal.
+/// Returns a hexadecimal digest of everything that identifies an image.
 pub(crate) fn key(pin: &ImagePin) -> String {
     short_digest(&format!("{} {} {}", pin.platform, pin.layers, pin.settings))
 }
 
 impl Store {
-    pub(super) fn of_user() -> io::Result<Self> {
+    pub(super) fn open() -> io::Result<Self> {
         let bound = std::env::var(BOUND_VARIABLE).map_or(Ok(BOUND_MB), |text| text.parse());
         let bound =
             bound.map_err(|_| io::Error::other(format!("{BOUND_VARIABLE} must be a number, such as {BOUND_MB}")))?;
         Ok(Self {
-            folder: cache::of_kind("images", "images")?.canonicalize()?,
+            folder: cache::directory("images", "images")?.canonicalize()?,
             bytes_max: bound.saturating_mul(1_000_000),
         })
     }
 
     pub(super) fn scratch(&self) -> io::Result<Scratch> {
-        // Until it is held, it looks like a leftover.
-        let _whole = cache::hold(&self.folder)?;
+        // Until the new folder is locked, it looks like a leftover.
+        let _cache_lock = cache::hold(&self.folder)?;
         let folder = cache::new_folder(&self.folder, "new")?;
-        Ok(Scratch { _held: cache::hold(&folder)?, folder })
+        Ok(Scratch { _lock: cache::hold(&folder)?, folder })
     }
 
     /// The image that a plan pins.
     pub(super) fn get(&self, pin: &ImagePin) -> Option<Image> {
         let config = config_in(&self.entry(pin)).and_then(|config| config.as_pinned(pin));
-        config.and_then(|config| self.image(&config, &pin.name, None).ok()).or_else(|| self.without_layers(pin))
+        config.and_then(|config| self.open_image(&config, &pin.name, None).ok()).or_else(|| self.legacy_image(pin))
     }
 
-    /// The image that was put under this id before.
+    /// Returns the image that `put` has stored under this id.
     pub(super) fn with_id(&self, id: &str, name: &str) -> Option<Image> {
-        let mut entries = cache::folders(&self.folder).into_iter().filter(|it| cache::is_named(it, IMAGE));
-        let config = entries.find_map(|entry| Config::read(fs::read(entry.join(mark(id))).ok()?).ok())?;
-        self.image(&config, name, None).ok()
+        let mut entries = cache::folders(&self.folder).into_iter().filter(|it| cache::has_prefix(it, IMAGE));
+        let config = entries.find_map(|entry| Config::read(fs::read(entry.join(id_file(id))).ok()?).ok())?;
+        self.open_image(&config, name, None).ok()
     }
 
     /// Unpacks the layers of an image that the cache lacks. With an id, the image is later found without its archive.
     pub(super) fn put(&self, packed: &ArchiveImage, name: &str, id: Option<&str>) -> io::Result<Image> {
-        let image = self.image(&packed.config, name, Some(packed))?;
+        let image = self.open_image(&packed.config, name, Some(packed))?;
         if let Some(id) = id {
-            fs::write(self.entry(&image.pin).join(mark(id)), &packed.config.text)?;
+            fs::write(self.entry(&image.pin).join(id_file(id)), &packed.config.text)?;
         }
         Ok(image)
     }
 
-    /// How long ago [`note_pull`](Self::note_pull) was called for a name.
+    /// Returns the time since the image with this name was last pulled.
     pub(super) fn since_pull(&self, name: &str) -> Option<Duration> {
-        self.mark_of_pull(name).metadata().ok()?.modified().ok()?.elapsed().ok()
+        self.pull_marker(name).metadata().ok()?.modified().ok()?.elapsed().ok()
     }
 
-    pub(super) fn note_pull(&self, name: &str) {
-        // Without the note it is only pulled too early.
-        let _ = fs::write(self.mark_of_pull(name), name);
+    pub(super) fn record_pull(&self, name: &str) {
+        // If the write fails, the image is only pulled again too early.
+        let _ = fs::write(self.pull_marker(name), name);
     }
 
     /// Returns the folders for the layers of an image, from the lowest.
@@ -129,18 +129,18 @@ impl Store {
         self.folder.join(format!("{IMAGE}{}", key(pin)))
     }
 
-    fn mark_of_pull(&self, name: &str) -> PathBuf {
+    fn pull_marker(&self, name: &str) -> PathBuf {
         self.folder.join(format!("pulled-{}", short_digest(name)))
     }
 
-    /// Holds an image, and makes its root if there is none.
-    fn image(&self, config: &Config, name: &str, packed: Option<&ArchiveImage>) -> io::Result<Image> {
+    /// Locks an image in the cache, and assembles its root if that is missing.
+    fn open_image(&self, config: &Config, name: &str, packed: Option<&ArchiveImage>) -> io::Result<Image> {
         let pin = config.pin(name);
-        let _whole = cache::hold(&self.folder)?;
-        let _turn = cache::take_turn(&self.folder, digest_of(0, &key(&pin)))?;
+        let _cache_lock = cache::hold(&self.folder)?;
+        let _turn = cache::lock_key(&self.folder, digest_of(0, &key(&pin)))?;
         let entry = self.entry(&pin);
         fs::create_dir_all(&entry)?;
-        let (held, root) = (cache::hold(&entry)?, root_in(&entry));
+        let (lock, root) = (cache::hold(&entry)?, root_in(&entry));
         if !(entry.join(COMPLETE).exists() && root.is_sealed())
             && let Err(error) = self.assemble(&entry, config, name, packed)
         {
@@ -149,17 +149,17 @@ impl Store {
         }
         update(&entry.join(CONFIG), &config.text)?;
         update(&entry.join(NAME), name.as_bytes())?;
-        Ok(Image { pin, settings: config.settings.clone(), root, _held: held })
+        Ok(Image { pin, settings: config.settings.clone(), root, _lock: lock })
     }
 
     fn assemble(&self, entry: &Path, config: &Config, name: &str, packed: Option<&ArchiveImage>) -> io::Result<()> {
         let (root, folders) = (root_in(entry), self.layers(config));
-        // A killed process may have left a part.
+        // A killed process may have left a partial root.
         let _ = fs::remove_file(entry.join(COMPLETE));
         let _ = fs::remove_dir_all(&root.folder);
         let missing: Vec<usize> = (0..folders.len()).filter(|n| !folders[*n].exists()).collect();
         let mut unpacker = packed.map(|packed| Unpacker::begin(packed, &missing, name)).transpose()?;
-        let (mut tree, mut budget, mut new) = (Tree::new(Limits::USUAL), Budget::new(Limits::USUAL), Vec::new());
+        let (mut tree, mut budget, mut new) = (Tree::new(Limits::DEFAULT), Budget::new(Limits::DEFAULT), Vec::new());
         for (n, folder) in folders.iter().enumerate() {
             let Some(unpacker) = unpacker.as_mut().filter(|_| missing.contains(&n)) else {
                 tree.add(&Layer::open(folder, &mut budget)?)?;
@@ -172,14 +172,14 @@ impl Store {
             new.push((scratch, folder));
         }
         fs::write(entry.join(SIZE), tree.write(&root)?.to_string())?;
-        // After a real power cut, a layer that has its name and a root that is complete must have their files.
+        // After a real power cut, a layer that has its final name and a root that is marked complete must have their files.
         #[cfg(target_os = "linux")]
         rustix::fs::syncfs(File::open(entry)?)?;
         for (mut scratch, folder) in new {
             match fs::rename(&scratch.folder, folder) {
-                // Another thread may take the former name.
+                // Dropping must not remove the temporary name, which another thread may reuse.
                 Ok(()) => scratch.folder.clear(),
-                // Another image has brought the same layer meanwhile.
+                // Another image has added the same layer meanwhile.
                 Err(_) if folder.exists() => {}
                 Err(error) => return Err(error),
             }
@@ -187,14 +187,14 @@ impl Store {
         fs::write(entry.join(COMPLETE), "")
     }
 
-    fn without_layers(&self, pin: &ImagePin) -> Option<Image> {
+    fn legacy_image(&self, pin: &ImagePin) -> Option<Image> {
         let open = |entry: &PathBuf| {
-            // The lock comes first: the folder may be removed until then.
-            let (held, root) = (cache::hold(entry).ok()?, root_in(entry));
+            // Lock first: until then, the folder may be removed.
+            let (lock, root) = (cache::hold(entry).ok()?, root_in(entry));
             let settings = config_in(entry)?.as_pinned(pin)?.settings;
-            root.is_sealed().then(|| Image { pin: pin.clone(), settings, root, _held: held })
+            root.is_sealed().then(|| Image { pin: pin.clone(), settings, root, _lock: lock })
         };
-        cache::folders(&self.folder).iter().filter(|it| cache::is_named(it, &key(pin))).find_map(open)
+        cache::folders(&self.folder).iter().filter(|it| cache::has_prefix(it, &key(pin))).find_map(open)
     }
 }
 
@@ -206,8 +206,8 @@ pub(super) fn config_in(entry: &Path) -> Option<Config> {
     Config::read(fs::read(entry.join(CONFIG)).ok()?).ok()
 }
 
-/// The file of an entry that has the configuration for an id. Images with one pin may differ in the rest of that.
-fn mark(id: &str) -> String {
+/// The name of the file that holds the configuration for an id. Images with one pin may differ in the unpinned parts of that.
+fn id_file(id: &str) -> String {
     format!("id-{}", id.trim_start_matches("sha256:"))
 }
 
@@ -215,7 +215,7 @@ fn short_digest(text: &str) -> String {
     digest(text.as_bytes())["sha256:".len()..][..32].to_owned()
 }
 
-/// Gives a file this content at once, since others may be reading it.
+/// Replaces a file's content atomically, since others may be reading it.
 fn update(file: &Path, content: &[u8]) -> io::Result<()> {
     if fs::read(file).is_ok_and(|old| old == content) {
         return Ok(());
@@ -225,7 +225,7 @@ fn update(file: &Path, content: &[u8]) -> io::Result<()> {
     fs::rename(new, file)
 }
 
-/// Unpacks some layers of an archive, and shows how far it is.
+/// Unpacks some layers of an archive, and shows the progress.
 struct Unpacker<'a> {
     packed: &'a ArchiveImage,
     total_bytes: u64,
@@ -252,12 +252,12 @@ impl<'a> Unpacker<'a> {
     }
 
     fn unpack(&mut self, n: usize, folder: &Path, budget: &mut Budget) -> io::Result<Layer> {
-        let (packed, is_watched) = (self.packed, io::stderr().is_terminal());
+        let (packed, is_terminal) = (self.packed, io::stderr().is_terminal());
         let show = |bytes: &[u8]| {
             let before = self.percent();
             self.read_bytes += bytes.len() as u64;
-            if is_watched && self.percent() > before {
-                // The next line covers it.
+            if is_terminal && self.percent() > before {
+                // The next line overwrites this one.
                 let _ = write!(io::stderr(), "{:>3} %\r", self.percent());
             }
             Ok(())

@@ -1,4 +1,4 @@
-//! Readers for archives that anybody may have made: they decompress, count, and keep memory bounded.
+//! Readers for untrusted archives: they decompress, count, and keep memory bounded.
 
 use std::{
     cell::Cell,
@@ -11,7 +11,7 @@ use ruzstd::decoding::{
     errors::{FrameDecoderError, ReadFrameHeaderError},
 };
 
-/// The headers of one entry of a tar file, with its long names, are read into memory.
+/// The limit for the headers of one tar entry, including its long names. They are read into memory.
 pub(super) const HEADER_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) const BUFFER_BYTES: usize = 128 << 10;
@@ -24,8 +24,8 @@ pub(super) enum Compression {
 }
 
 impl Compression {
-    /// Looks at the first bytes, since `docker save` names no media types.
-    pub(super) fn of(source: &mut impl BufRead) -> io::Result<Self> {
+    /// Detects the compression from the first bytes, since `docker save` gives no media types.
+    pub(super) fn detect(source: &mut impl BufRead) -> io::Result<Self> {
         Ok(match source.fill_buf()? {
             [0x1f, 0x8b, ..] => Self::Gzip,
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Self::Zstd,
@@ -39,14 +39,14 @@ impl Compression {
 
 pub(super) fn decompressed<'a>(source: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut source = BufReader::with_capacity(BUFFER_BYTES, source);
-    Ok(match Compression::of(&mut source)? {
+    Ok(match Compression::detect(&mut source)? {
         Compression::None => Box::new(source),
         Compression::Gzip => Box::new(MultiGzDecoder::new(source)),
         Compression::Zstd => Box::new(Frames { source, decoder: FrameDecoder::new() }),
     })
 }
 
-/// All frames of Zstandard in a stream. A chunked layer has one for each file, and some that are to be skipped.
+/// Reads all Zstandard frames of a stream. A chunked layer has one for each file, and some that must be skipped.
 struct Frames<R> {
     source: R,
     decoder: FrameDecoder,
@@ -75,7 +75,7 @@ impl<R: BufRead> Read for Frames<R> {
     }
 }
 
-/// Shows all that is read to a function, which may refuse it.
+/// Passes everything that is read to a function, which may return an error.
 pub(super) struct TeeReader<R, F>(pub(super) R, pub(super) F);
 
 impl<R: Read, F: FnMut(&[u8]) -> io::Result<()>> Read for TeeReader<R, F> {
@@ -91,7 +91,7 @@ impl<R: Seek, F> Seek for TeeReader<R, F> {
     }
 }
 
-/// Takes what was read from the bytes that are left for the headers of an entry.
+/// Subtracts the bytes read from those `left` for the headers of an entry. Fails if there are too few.
 pub(super) fn spend(left: &Cell<u64>, read: &[u8]) -> io::Result<()> {
     let rest = left.get().checked_sub(read.len() as u64);
     rest.map(|rest| left.set(rest)).ok_or_else(|| io::Error::other("an entry has more than 1 MiB of headers"))

@@ -151,7 +151,7 @@ fn a_later_layer_replaces_and_hides_only_what_earlier_ones_have() {
         "kept/=",
     ]);
     assert_eq!(
-        unpacked(&Scratch::new("images-layers"), &[lower, upper], Limits::USUAL).unwrap(),
+        unpacked(&Scratch::new("images-layers"), &[lower, upper], Limits::DEFAULT).unwrap(),
         ["a/sub/new=2", "file=2", "folder=2", "kept/x=1", "lib->/usr/lib", "twin=1", "usr/lib/c=2"]
     );
 }
@@ -174,7 +174,7 @@ fn no_name_link_or_whiteout_reaches_outside_the_folder() {
         (&["l->l", "l/x=x"], "the links above its /l/x form a circle"),
     ] {
         let layers: Vec<_> = entries.iter().map(|entry| layer(&[entry])).collect();
-        let found = unpacked(&scratch, &layers, Limits::USUAL).map_or_else(|it| it.to_string(), |it| it.join(" "));
+        let found = unpacked(&scratch, &layers, Limits::DEFAULT).map_or_else(|it| it.to_string(), |it| it.join(" "));
         assert_eq!((found.as_str(), listing(&scratch.join("out"))), (expected, vec!["own=mine".to_owned()]));
     }
     fs::create_dir_all(scratch.join("root")).unwrap();
@@ -185,7 +185,7 @@ fn no_name_link_or_whiteout_reaches_outside_the_folder() {
 
 #[test]
 fn an_image_beyond_a_limit_is_refused() {
-    let (scratch, usual, small) = (Scratch::new("images-limits"), Limits::USUAL, layer(&["a/b/c=1"]));
+    let (scratch, usual, small) = (Scratch::new("images-limits"), Limits::DEFAULT, layer(&["a/b/c=1"]));
     let named = |length| {
         let mut tar = Builder::new(Vec::new());
         let mut header = Header::new_gnu();
@@ -328,7 +328,7 @@ fn settings_and_layers_are_read_as_leniently_as_by_docker() {
     assert_eq!([settings.cmd, settings.healthcheck.test, settings.volumes], [["a"], ["NONE"], ["/Data"]]);
 
     let scratch = Scratch::new("images-padding");
-    let cut_at = |end: usize| unpacked(&scratch, &[layer(&["a=123"])[..end].to_vec()], Limits::USUAL);
+    let cut_at = |end: usize| unpacked(&scratch, &[layer(&["a=123"])[..end].to_vec()], Limits::DEFAULT);
     assert_eq!(cut_at(515).unwrap(), ["a=123"]);
     assert_eq!(cut_at(514).unwrap_err().to_string(), "its layer 1 ends inside a file");
 }
@@ -352,12 +352,13 @@ fn users_and_groups_are_those_of_the_image() {
 #[test]
 fn a_name_is_completed_as_compose_does_and_a_tag_is_no_content() {
     assert!(
-        name::is_same("redis", &name::whole("library/redis:latest")) && name::is_same("localhost/app:latest", "app")
+        name::is_same("redis", &name::qualified("library/redis:latest"))
+            && name::is_same("localhost/app:latest", "app")
     );
     assert!(!name::is_same("redis", "redis:7") && !name::is_same("redis", "host:5000/redis"));
     let id = digest(b"");
     assert_eq!(
-        [&id, &format!("a/b@{id}"), &format!("-o@{id}"), "redis:7"].map(name::is_of_content),
+        [&id, &format!("a/b@{id}"), &format!("-o@{id}"), "redis:7"].map(name::is_immutable),
         [true, true, false, false]
     );
 }

@@ -1,8 +1,8 @@
-//! The user's docker, podman or buildah. It pulls, builds and saves images, and never runs a service.
+//! Drives the user's docker, podman or buildah. The tool pulls, builds and saves images, but never runs a service.
 //!
-//! * A tool is known by what it says of itself, since podman is often installed as `docker`.
+//! * A tool is identified by its `version` output, since podman is often installed as `docker`.
 //! * The id of a build never comes from a tag that an earlier build may have left.
-//! * Docker gets no path in the cache, which its snap cannot open. It reads and writes through pipes.
+//! * Docker is never given a path in the cache, which its snap package cannot open. It reads and writes through pipes.
 
 use std::{
     collections::VecDeque,
@@ -18,26 +18,26 @@ use dacapo_core::{digest::digest_of, readable::readable};
 
 use super::{announce, binds::Binds, name};
 
-/// Names the one tool to use, or `none`.
+/// The environment variable that names the tool to use, or `none`.
 pub(crate) const VARIABLE: &str = "DACAPO_CONTAINER_TOOL";
 
 const COMMANDS: [&str; 4] = ["docker", "podman", "buildah", "podman-remote"];
 
-/// So many of its last lines are shown if a tool fails.
+/// If a tool fails, at most this many of its last lines are shown.
 const LINES_MAX: usize = 20;
 
-/// What a tool is told in order to build an image.
+/// The arguments for building an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Build {
     /// A folder, or the address of a repository.
     pub(crate) context: String,
-    /// The text of a Dockerfile that is no file.
+    /// The text of the Dockerfile, if it is given inline.
     pub(crate) inline: Option<String>,
-    /// Such as `--target=test`; all three tools take the same.
+    /// Such as `--target=test`. All three tools accept the same options.
     pub(crate) options: Vec<String>,
     /// The values of secrets, which may come from `.env`.
     pub(crate) variables: Vec<(String, String)>,
-    /// The images that it begins with are pulled, even if the tool has them.
+    /// Whether base images are pulled even if the tool has them.
     pub(crate) pulls: bool,
     pub(crate) binds: Binds,
     pub(crate) bases: Vec<Base>,
@@ -48,20 +48,20 @@ pub(crate) struct Build {
 pub(crate) struct Base {
     /// What the Dockerfile calls it.
     pub(crate) name: String,
-    /// That is a name of `additional_contexts`, and not of an image.
+    /// Whether `name` is a key of `additional_contexts`, and not the name of an image.
     pub(crate) is_context: bool,
     pub(crate) build: Build,
 }
 
 impl Build {
-    /// The name under which the tool keeps its latest result. It is none of the user's, nor of another checkout.
+    /// The tag under which the tool keeps this build's latest result. It differs from the user's tags and another checkout's.
     fn tag(&self) -> String {
         let own = digest_of(0, &(&self.context, &self.inline, &self.options));
         let whole = self.bases.iter().fold(own, |digest, base| digest_of(digest, &(&base.name, base.build.tag())));
         format!("localhost/dacapo-build:{whole:016x}")
     }
 
-    /// The list of ignored files that lies beside the Dockerfile and has its name, which a copy of that would lose.
+    /// Returns the ignore file that is named after the Dockerfile. A copy of the Dockerfile would not find it.
     fn own_ignore_file(&self) -> Option<PathBuf> {
         let named = self.options.iter().find_map(|option| option.strip_prefix("--file="));
         let dockerfile = Path::new(&self.context).join(named.unwrap_or("Dockerfile"));
@@ -78,8 +78,8 @@ enum Kind {
 }
 
 impl Kind {
-    /// Judges by what `version` has printed about the client. Docker's client may have podman as its server.
-    fn of(version: &str, file: &Path) -> Self {
+    /// Detects the tool from the client section of its `version` output. Docker's client may have podman as its server.
+    fn detect(version: &str, file: &Path) -> Self {
         let client = version.split("\nServer").next().unwrap_or_default().trim_start();
         if client.contains("Image Spec:") {
             Self::Buildah
@@ -91,7 +91,7 @@ impl Kind {
     }
 }
 
-/// What goes through the pipes of a command, besides its messages.
+/// What goes through a command's standard input or output, besides its messages.
 #[derive(Clone, Copy)]
 enum Redirect<'a> {
     Nothing,
@@ -106,9 +106,9 @@ pub(super) struct Tool {
 }
 
 impl Tool {
-    /// The first that is installed and works. The error says why there is none.
+    /// Returns the first tool that is installed and works. The error says why there is none.
     pub(super) fn find(chosen: Option<&str>, path: &str) -> Result<Self, String> {
-        let (commands, mut why) = match chosen {
+        let (commands, mut reason) = match chosen {
             None => (COMMANDS.to_vec(), "no docker, podman or buildah is in PATH".to_owned()),
             Some("none") => return Err(format!("{VARIABLE} is none")),
             Some(command) => (vec![command], format!("{VARIABLE} is {}, which is not in PATH", readable(command))),
@@ -117,12 +117,12 @@ impl Tool {
             let mut files = std::env::split_paths(path).map(|folder| folder.join(command));
             let Some(file) = files.find(|file| file.is_absolute() && file.is_file()) else { continue };
             // Docker's client fails at this if no engine runs.
-            match ask(&file, &["version"]) {
-                Ok(version) => return Ok(Self { kind: Kind::of(&version, &file), file }),
-                Err(said) => why = format!("{command} does not work ({said})"),
+            match query(&file, &["version"]) {
+                Ok(version) => return Ok(Self { kind: Kind::detect(&version, &file), file }),
+                Err(error) => reason = format!("{command} does not work ({error})"),
             }
         }
-        Err(why)
+        Err(reason)
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -133,16 +133,16 @@ impl Tool {
         }
     }
 
-    /// The id of an image that it has, and then the digests by which that can be pulled.
+    /// Returns the id of a local image, followed by the digests by which it can be pulled.
     pub(super) fn references(&self, image: &str) -> Option<Vec<String>> {
         let words = if self.kind == Kind::Buildah {
             ["inspect", "--type=image", "--format={{.FromImageID}}", image]
         } else {
             ["image", "inspect", "--format={{.Id}}{{range .RepoDigests}} {{.}}{{end}}", image]
         };
-        let said = ask(&self.file, &words).ok()?;
-        let is_useful = |it: &&str| name::is_of_content(it) && !it.starts_with("localhost/");
-        let references: Vec<_> = said.split_whitespace().filter(is_useful).map(str::to_owned).collect();
+        let output = query(&self.file, &words).ok()?;
+        let is_useful = |it: &&str| name::is_immutable(it) && !it.starts_with("localhost/");
+        let references: Vec<_> = output.split_whitespace().filter(is_useful).map(str::to_owned).collect();
         (!references.is_empty()).then_some(references)
     }
 
@@ -150,32 +150,32 @@ impl Tool {
         announce(&format!("pulling {image} with {}", self.name()));
         let mut command = self.command("pull");
         if self.kind == Kind::Buildah {
-            // By default it is content with the image that it has.
+            // By default, buildah does not pull an image that it already has.
             command.arg("--policy=always");
         }
-        command.arg(name::whole(image));
+        command.arg(name::qualified(image));
         self.run(command, Redirect::Nothing)
     }
 
     pub(super) fn tag(&self, id: &str, name: &str) -> Result<(), String> {
-        ask(&self.file, &["tag", id, name])
+        query(&self.file, &["tag", id, name])
             .map(drop)
-            .map_err(|said| format!("`{} tag` has failed: {said}", self.name()))
+            .map_err(|error| format!("`{} tag` has failed: {error}", self.name()))
     }
 
     /// Builds an image whose bases were built, and returns its id.
     pub(super) fn build(&self, build: &Build, scratch: &Path) -> Result<String, String> {
         let (mut needed, mut optional) = (build.options.clone(), Vec::new());
         for base in &build.bases {
-            // The name of an image also has a tag, but a campaign in another checkout may move that.
+            // An image's name is also set as a tag, but a campaign in another checkout may move that tag.
             let options = if base.is_context { &mut needed } else { &mut optional };
             options.push(format!("--build-context={}=docker-image://{}", base.name, base.build.tag()));
         }
         if self.kind == Kind::Docker {
-            // A builder in a container otherwise keeps its result to itself.
+            // Otherwise, a builder that runs in a container does not pass its result to the engine.
             optional.push("--load".to_owned());
         }
-        let marked = if self.kind == Kind::Docker { None } else { build.binds.marked(build.context.as_ref()) };
+        let marked = if self.kind == Kind::Docker { None } else { build.binds.with_digests(build.context.as_ref()) };
         if marked.is_some() {
             needed.retain(|option| !option.starts_with("--file="));
             optional.extend(build.own_ignore_file().map(|file| format!("--ignorefile={}", file.display())));
@@ -189,8 +189,8 @@ impl Tool {
             }
         };
         let id = match attempt(&[needed.as_slice(), &optional].concat()) {
-            // Docker without buildx refuses both, and needs neither.
-            Err(said) if optional.iter().any(|option| is_refused(option, &said)) => attempt(&needed),
+            // Docker without buildx rejects `--build-context` and `--load`, and needs neither.
+            Err(error) if optional.iter().any(|option| is_refused(option, &error)) => attempt(&needed),
             result => result,
         };
         id?.ok_or_else(|| format!("`{} build` has left no image; use a builder that can load its result", self.name()))
@@ -206,8 +206,8 @@ impl Tool {
         self.run(command, if self.kind == Kind::Docker { Redirect::Output(file) } else { Redirect::Nothing })
     }
 
-    /// With the store of containerd, `--iidfile` may hold an id that the engine does not know. So the result gets a further tag
-    /// that no other build has, for a moment.
+    /// With containerd's store, `--iidfile` may hold an id that the engine does not know. So the result briefly gets a second,
+    /// unique tag, by which its id is looked up.
     fn build_with_docker(&self, mut command: Command, build: &Build) -> Result<Option<String>, String> {
         let unique = format!("{}-{:016x}", build.tag(), RandomState::new().hash_one(std::process::id()));
         command.args(["--tag", &unique]).args(build.pulls.then_some("--pull"));
@@ -215,15 +215,15 @@ impl Tool {
         command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
         if !build.bases.is_empty() {
             // Only the engine's own builder sees the engine's images. It has the name of the context.
-            let context = ask(&self.file, &["context", "show"]).unwrap_or_else(|_| "default".to_owned());
+            let context = query(&self.file, &["context", "show"]).unwrap_or_else(|_| "default".to_owned());
             command.env("BUILDX_BUILDER", context.trim());
         }
         command.args(build.inline.as_ref().map(|_| "--file=-")).arg(&build.context);
         self.run(command, build.inline.as_deref().map_or(Redirect::Nothing, Redirect::Input))?;
         let id = self.references(&unique).and_then(|references| references.into_iter().next());
-        // If a build that ran at the same time has taken the other tag, the image would go with this one.
+        // If a concurrent build has taken the other tag, removing the unique one would delete the image.
         if self.references(&build.tag()).is_some_and(|latest| latest.first() == id.as_ref()) {
-            let _ = ask(&self.file, &["rmi", &unique]);
+            let _ = query(&self.file, &["rmi", &unique]);
         }
         Ok(id)
     }
@@ -247,7 +247,7 @@ impl Tool {
         self.run(command, Redirect::Nothing)?;
         let written = fs::read_to_string(id_file).unwrap_or_default();
         let id = written.trim().trim_start_matches("sha256:");
-        Ok(name::is_of_content(id).then(|| id.to_owned()))
+        Ok(name::is_immutable(id).then(|| id.to_owned()))
     }
 
     fn command(&self, verb: &str) -> Command {
@@ -256,7 +256,7 @@ impl Tool {
         command
     }
 
-    /// Runs what may take minutes. The error has its last lines.
+    /// Runs a command that may take minutes. The error includes its last lines of output.
     fn run(&self, command: Command, redirect: Redirect<'_>) -> Result<(), String> {
         let called = format!("`{} {}`", self.name(), command.get_args().next().unwrap_or_default().display());
         match run(command, redirect) {
@@ -267,14 +267,14 @@ impl Tool {
     }
 }
 
-/// Whether the tool says that it does not know this option. A step of the build would not begin a line with that.
-fn is_refused(option: &str, said: &str) -> bool {
+/// Whether the output says that the tool does not know this option. A build step would not print such a line.
+fn is_refused(option: &str, output: &str) -> bool {
     let refusal = format!("unknown flag: {}", option.split('=').next().unwrap_or(option));
-    said.lines().any(|line| line.trim_start_matches([' ', '|']).trim_start_matches("Error: ") == refusal)
+    output.lines().any(|line| line.trim_start_matches([' ', '|']).trim_start_matches("Error: ") == refusal)
 }
 
-/// What a tool prints, or the first line of its error.
-fn ask(file: &Path, words: &[&str]) -> Result<String, String> {
+/// Runs a quick command. Returns its output, or the first line of its error.
+fn query(file: &Path, words: &[&str]) -> Result<String, String> {
     let output = Command::new(file).args(words).stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
@@ -282,7 +282,7 @@ fn ask(file: &Path, words: &[&str]) -> Result<String, String> {
     Err(readable(String::from_utf8_lossy(&output.stderr).trim().lines().next().unwrap_or_default()).to_string())
 }
 
-/// Returns the last lines of a command if it has failed.
+/// Runs a command. If it fails, returns its last lines of output.
 fn run(mut command: Command, redirect: Redirect<'_>) -> io::Result<Option<String>> {
     let (messages, writer) = io::pipe()?;
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
@@ -291,26 +291,26 @@ fn run(mut command: Command, redirect: Redirect<'_>) -> io::Result<Option<String
         Redirect::Input(_) => command.stdin(Stdio::piped()).spawn()?,
         Redirect::Output(_) => command.stdout(Stdio::piped()).spawn()?,
     };
-    // It holds the writing end of the messages.
+    // The command holds the writing end of the pipe, which must close for the reader to finish.
     drop(command);
     thread::scope(|scope| {
         let lines = scope.spawn(|| last_lines(messages));
-        let mut kept = Ok(0);
+        let mut saved = Ok(0);
         if let (Redirect::Input(text), Some(mut input)) = (redirect, child.stdin.take()) {
-            // A tool that ends early says why.
+            // If the tool exits early, its own output gives the reason.
             let _ = input.write_all(text.as_bytes());
         }
         if let (Redirect::Output(path), Some(mut output)) = (redirect, child.stdout.take()) {
-            kept = File::create(path).and_then(|mut file| io::copy(&mut output, &mut file));
-            kept = kept.map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())));
+            saved = File::create(path).and_then(|mut file| io::copy(&mut output, &mut file));
+            saved = saved.map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())));
         }
         let status = child.wait()?;
-        kept?;
+        saved?;
         Ok(lines.join().ok().filter(|_| !status.success()))
     })
 }
 
-/// Each begins with a line break. A person at a terminal sees all lines meanwhile.
+/// Returns the last lines, each preceded by a line break. On a terminal, all lines are also printed as they arrive.
 fn last_lines(messages: impl Read) -> String {
     let mut last = VecDeque::new();
     for line in BufReader::new(messages).split(b'\n').map_while(Result::ok) {
@@ -336,7 +336,7 @@ mod tests {
             ("Version:         1.28.2\nImage Spec:      1.0.2\n", Kind::Buildah),
             ("Client:\n Version: 27.0.1\n\nServer: linux/amd64\n Podman Engine:\n", Kind::Docker),
         ] {
-            assert_eq!(Kind::of(version, "/usr/bin/docker".as_ref()), kind, "{version}");
+            assert_eq!(Kind::detect(version, "/usr/bin/docker".as_ref()), kind, "{version}");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Lays the layers of an image over each other in a table, and makes a folder of that. Its files are hard links into the layers.
+//! Merges the layers of an image in a table, and writes the result as a folder whose files are hard links into the layers.
 //!
 //! The kernel never follows a link of the image here. Paths are resolved in the table, so the parents of every real path are
-//! folders of ours, and names are only ever created anew. Owners and modes go to the index.
+//! folders that this module has created, and no name is ever overwritten. Owners and modes are stored in the index.
 
 use std::{
     collections::BTreeMap,
@@ -18,39 +18,39 @@ use super::{
 };
 use crate::root::{Attributes, Pipe, Root, follow_links};
 
-/// What a folder takes on a disk, and what any other name takes with its place in the index, roughly.
+/// Roughly the disk space of a folder, and of any other name together with its entry in the index.
 const FOLDER_BYTES: u64 = 4_096;
 const NAME_BYTES: u64 = 64;
 
-/// Those of a folder that no layer describes.
+/// The attributes of a folder that no layer describes.
 const IMPLIED: Attributes = Attributes { user: 0, group: 0, mode: 0o755, modified: 0 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
     Folder,
-    /// Its place among the members of all layers. That is the same in each image that begins with these layers.
+    /// The file's index among the members of all layers. It is the same in each image that begins with these layers.
     File(usize),
     Link(PathBuf),
     Pipe,
-    /// It is left out.
+    /// Devices are not written to the folder.
     Device,
 }
 
 struct Node {
     kind: Kind,
     attributes: Attributes,
-    /// The last layer that has it, or something in it.
+    /// The last layer that has this node, or something inside it.
     layer: usize,
 }
 
-/// An image, as far as its layers were added.
+/// The file tree of the layers that have been added so far.
 pub(super) struct Tree {
-    /// By their paths from the root, without links.
+    /// The nodes by their paths from the root, with links resolved.
     nodes: BTreeMap<PathBuf, Node>,
     /// The real file of each member so far.
     contents: Vec<PathBuf>,
     layer: usize,
-    /// Links and implied folders make more of a tree than its layers have.
+    /// The tree has its own budget, since links and implied folders can make it larger than its layers.
     budget: Budget,
 }
 
@@ -61,14 +61,14 @@ impl Tree {
 
     pub(super) fn add(&mut self, layer: &Layer) -> io::Result<()> {
         self.layer += 1;
-        for (place, member) in layer.members.iter().enumerate() {
+        for (index, member) in layer.members.iter().enumerate() {
             self.apply(member)?;
-            self.contents.push(layer.content(place));
+            self.contents.push(layer.content_path(index));
         }
         Ok(())
     }
 
-    /// Makes the folder of a root, and seals it. Returns the room that this takes beside the layers.
+    /// Writes the folder of a root, and seals it. Returns the disk space that it takes besides the layers.
     pub(super) fn write(&self, root: &Root) -> io::Result<u64> {
         fs::create_dir(&root.folder)?;
         let (mut shared, mut pipes, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
@@ -78,15 +78,15 @@ impl Tree {
             match &node.kind {
                 Kind::Folder => fs::create_dir(real)?,
                 Kind::Link(target) => symlink(target, real)?,
-                Kind::File(place) => {
-                    bytes += link_or_copy(&self.contents[*place], &real)?;
-                    shared.insert(inside, *place);
+                Kind::File(index) => {
+                    bytes += link_or_copy(&self.contents[*index], &real)?;
+                    shared.insert(inside, *index);
                 }
                 Kind::Pipe => pipes.push(Pipe { path: inside.into(), attributes: node.attributes }),
                 Kind::Device => {}
             }
         }
-        fs::write(root.list_of_pipes(), serde_json::to_vec(&pipes)?)?;
+        fs::write(root.pipes_file(), serde_json::to_vec(&pipes)?)?;
         root.seal(&shared, |inside| Some(self.nodes.get(&plain(inside)).map_or(IMPLIED, |node| node.attributes)))?;
         Ok(bytes)
     }
@@ -112,7 +112,7 @@ impl Tree {
         Ok(())
     }
 
-    /// A folder keeps what a folder at its path has. Anything else replaces all that is there.
+    /// Inserts a member. A folder keeps the content of an existing folder at its path. Anything else replaces what is there.
     fn put(&mut self, path: PathBuf, member: &Member) -> io::Result<()> {
         if member.kind != MemberKind::Folder {
             self.remove(&path, usize::MAX);
@@ -125,7 +125,7 @@ impl Tree {
             MemberKind::Pipe => Kind::Pipe,
             MemberKind::Device => Kind::Device,
             MemberKind::HardLink => {
-                let original = self.original(&plain(member.target.as_ref()))?;
+                let original = self.link_source(&plain(member.target.as_ref()))?;
                 attributes = original.attributes;
                 original.kind.clone()
             }
@@ -134,8 +134,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Returns what a hard link is a further name of.
-    fn original(&self, target: &Path) -> io::Result<&Node> {
+    /// Returns the node that a hard link refers to.
+    fn link_source(&self, target: &Path) -> io::Result<&Node> {
         let path = self.parent_of(target)?.join(target.file_name().unwrap_or_default());
         match self.nodes.get(&path) {
             Some(node) if node.kind != Kind::Folder => Ok(node),
@@ -143,7 +143,7 @@ impl Tree {
         }
     }
 
-    /// The folder in which a path lies. Links are followed as if the image were the root.
+    /// Returns the folder that contains a path. Links are followed as if the image were the root.
     fn parent_of(&self, path: &Path) -> io::Result<PathBuf> {
         let link = |inside: &Path| match &self.nodes.get(inside.strip_prefix("/").ok()?)?.kind {
             Kind::Link(target) => Some(target.clone()),
@@ -169,7 +169,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes what the layers before this one have at a path and below it.
+    /// Removes the nodes at `top` and below it that belong to layers before `layer`.
     fn remove(&mut self, top: &Path, layer: usize) {
         let below = self.nodes.range(top.to_owned()..).take_while(|(path, _)| path.starts_with(top));
         let gone: Vec<PathBuf> = below.filter(|(_, node)| node.layer < layer).map(|(path, _)| path.clone()).collect();
@@ -179,7 +179,7 @@ impl Tree {
     }
 }
 
-/// Some file systems have no hard links, and all limit their number. Returns the bytes that were copied.
+/// Copies if linking fails: some file systems have no hard links, and all limit their number. Returns the bytes copied.
 fn link_or_copy(from: &Path, to: &Path) -> io::Result<u64> {
     match fs::hard_link(from, to) {
         Ok(()) => Ok(0),

@@ -1,4 +1,4 @@
-//! A workload knows services by the names in their compose file, also where plans have others.
+//! Translates service names. A workload uses the names from the compose file, even where plans use different ones.
 
 use dacapo_core::{
     ServiceName,
@@ -8,12 +8,12 @@ use dacapo_properties::{Operation, Property, Verdict};
 
 use crate::program::Program;
 
-/// For each service with two names: the written one, and the one in plans.
+/// For each service with two names: the one written in the compose file, and the one in plans.
 #[derive(Debug, Clone)]
 pub(super) struct ServiceAliases(Vec<(ServiceName, ServiceName)>);
 
 impl ServiceAliases {
-    pub(super) fn of(programs: &[Program]) -> Self {
+    pub(super) fn new(programs: &[Program]) -> Self {
         Self(programs.iter().filter_map(|it| Some((it.spec.written_name.clone()?, it.spec.service.clone()))).collect())
     }
 
@@ -34,8 +34,8 @@ impl ServiceAliases {
         operations.iter().map(|it| Operation { service: self.written(&it.service).clone(), ..it.clone() }).collect()
     }
 
-    /// Lets a property see requests with the written names.
-    pub(super) fn around(&self, property: Box<dyn Property>) -> Box<dyn Property> {
+    /// Wraps a property, so that it sees requests with the names from the compose file.
+    pub(super) fn wrap(&self, property: Box<dyn Property>) -> Box<dyn Property> {
         if self.0.is_empty() { property } else { Box::new(WithWrittenNames { aliases: self.clone(), property }) }
     }
 }

@@ -1,7 +1,7 @@
-//! Workloads in Lua for programs: what customers ask, and what must hold.
+//! Lua workloads for programs: the requests that customers send, and the invariants that must hold.
 //!
-//! The same functions as for services in Lua, but without events: invariants see what programs answer and say. What
-//! customers ask in the end is the list that the function of `bus:inspect` returns.
+//! A workload has the same functions as for services in Lua, but no events: invariants see the programs' responses and output.
+//! The final reads are the requests that the function given to `bus:inspect` returns.
 
 mod aliases;
 #[cfg(test)]
@@ -25,13 +25,13 @@ use serde_json::Value;
 use self::aliases::ServiceAliases;
 use crate::program::Program;
 
-/// Why there is no scenario in a workload.
+/// Why a workload cannot be turned into a scenario.
 #[derive(Debug, thiserror::Error)]
 pub enum LuaError {
     /// The script cannot be used.
     #[error(transparent)]
     Script(#[from] ScriptError),
-    /// What it returns cannot be used.
+    /// What the script returns cannot be used.
     #[error("{0}; correct the workload")]
     Workload(String),
 }
@@ -47,7 +47,7 @@ pub struct LuaScenario {
 }
 
 impl LuaScenario {
-    /// The scenario of these programs and this workload, under a name.
+    /// Creates a scenario with this name from these programs and this workload.
     pub fn of(name: &str, programs: &[Program], workload: &Script) -> Result<Self, LuaError> {
         let cast = programs.iter().map(|program| (program.spec.service.clone(), program.spec.instances)).collect();
         let has_clients = programs.iter().any(|program| program.spec.is_client);
@@ -56,14 +56,14 @@ impl LuaScenario {
         let scenario = Self {
             name: intern(name),
             cast,
-            aliases: ServiceAliases::of(programs),
+            aliases: ServiceAliases::new(programs),
             invariants: Invariant::all(&workload, false),
             workload,
         };
-        // What is wrong with the workload is told before a campaign begins.
+        // Report mistakes in the workload before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaError::Workload)?;
-        let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
-        scenario.asked_at_the_end(&asked.operations).map_err(LuaError::Workload)?;
+        let sample = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
+        scenario.final_reads(&sample.operations).map_err(LuaError::Workload)?;
         Ok(scenario)
     }
 
@@ -78,7 +78,7 @@ impl LuaScenario {
         Ok(drawn)
     }
 
-    fn asked_at_the_end(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
+    fn final_reads(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
         Ok(self.aliases.for_plan(inspections(&self.workload, &self.aliases.for_workload(operations), &self.names())?))
     }
 }
@@ -130,7 +130,7 @@ impl Scenario for LuaScenario {
     }
 
     fn try_inspections(&self, operations: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
-        self.asked_at_the_end(operations).map_err(|why| fails("bus:inspect", &why))
+        self.final_reads(operations).map_err(|why| fails("bus:inspect", &why))
     }
 
     fn declarations(&self) -> Declarations {
@@ -139,7 +139,7 @@ impl Scenario for LuaScenario {
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let properties = Invariant::properties(&self.invariants, &self.workload).into_iter();
-        properties.map(|property| self.aliases.around(property)).collect()
+        properties.map(|property| self.aliases.wrap(property)).collect()
     }
 
     fn action_paths(&self) -> Vec<String> {

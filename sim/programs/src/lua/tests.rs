@@ -35,7 +35,7 @@ fn scenario(text: &str) -> Result<LuaScenario, String> {
     Ok(LuaScenario {
         name: "programs of a test",
         cast: vec![(ServiceName::of("notes"), 1)],
-        aliases: super::ServiceAliases::of(&[]),
+        aliases: super::ServiceAliases::new(&[]),
         invariants,
         workload,
     })

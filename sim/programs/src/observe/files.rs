@@ -1,4 +1,4 @@
-//! A call on a file, from either tap of the library: the cheap one of trials, or the full one of stories.
+//! One form for the file calls that the preloaded library reports, whether cheaply for trials or in full for stories.
 
 use std::borrow::Cow;
 
@@ -18,16 +18,16 @@ pub(super) struct FileCall<'a> {
     pub(super) offset: Option<u64>,
     /// The first bytes that are read or written, or a second path.
     pub(super) data: &'a [u8],
-    /// It is known to be the first lock of a transaction of SQLite. The cheap tap tells no other.
+    /// Whether this is known to be the first lock of an SQLite transaction. The cheap reports for trials include no other lock.
     pub(super) is_first_lock: bool,
 }
 
 impl<'a> FileCall<'a> {
-    pub(super) fn of(&Call { verb, path, result, offset, data, .. }: &Call<'a>) -> Self {
+    pub(super) fn from_call(&Call { verb, path, result, offset, data, .. }: &Call<'a>) -> Self {
         Self { verb, path: String::from_utf8_lossy(path), result, offset, data, is_first_lock: false }
     }
 
-    pub(super) fn of_step(&StepCall { kind, path, result, offset, data, .. }: &StepCall<'a>) -> Self {
+    pub(super) fn from_step(&StepCall { kind, path, result, offset, data, .. }: &StepCall<'a>) -> Self {
         let verb = match kind {
             StepKind::Open => Verb::Open,
             StepKind::Read => Verb::Read,
@@ -43,7 +43,7 @@ impl<'a> FileCall<'a> {
         Self { verb, path: String::from_utf8_lossy(path), result, offset, data, is_first_lock: kind == StepKind::Lock }
     }
 
-    /// Whether it tries to open a file that is not there.
+    /// Whether the call failed to open a file.
     pub(super) fn is_miss(&self) -> bool {
         self.verb == Verb::Open && self.result < 0
     }
@@ -57,7 +57,7 @@ impl<'a> FileCall<'a> {
         }
     }
 
-    /// What it does to a plain file.
+    /// Returns the event for this call, if the file is an ordinary one.
     pub(super) fn event(&self) -> Event {
         let operation = match self.verb {
             Verb::Open => Operation::Open,

@@ -1,4 +1,4 @@
-//! Finds the keys that a command of Redis reads and writes, as the reference of its commands gives them.
+//! Finds the keys that a Redis command reads and writes, according to the Redis command reference.
 
 use dacapo_picture::detail::Effect;
 
@@ -8,15 +8,15 @@ use super::{
 };
 use crate::script::{Resource, databases::Clarity};
 
-/// Reads besides those that reports know.
+/// Commands that only read, besides those for which `effect_of` returns `Effect::Read`.
 const READING: &str = "WATCH EVAL_RO EVALSHA_RO FCALL_RO DUMP GETBIT BITCOUNT BITPOS EXPIRETIME HSTRLEN HRANDFIELD PFCOUNT SDIFF \
     SINTER SUNION SMISMEMBER SRANDMEMBER ZMSCORE ZREVRANK ZSCAN ZRANGEBYLEX ZLEXCOUNT XREVRANGE XPENDING GEOPOS GEODIST GEOSEARCH \
     JSON.GET";
 
-/// These have changed nothing if they reply with nil or 0. So have all that pop, move, remove or delete.
+/// These commands have changed nothing if they reply with nil or 0. That also holds for all that pop, move, remove or delete.
 const COUNTING: &str = "SETNX MSETNX HSETNX RENAMENX SADD UNLINK EXPIRE PEXPIRE EXPIREAT PERSIST GETEX XREADGROUP XACK";
 
-/// With those above, these are the commands that are known to change only the keys that are found in them.
+/// These commands, and those in `COUNTING`, are known to change only the keys in their arguments.
 const CHANGING: &str = "APPEND SETRANGE SETBIT BITFIELD GETSET INCR INCRBY INCRBYFLOAT DECR DECRBY PEXPIREAT RENAME COPY RESTORE \
     HDEL HINCRBY HINCRBYFLOAT LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP BLPOP BRPOP LMPOP BLMPOP LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH LSET \
     LINSERT LREM LTRIM SREM SPOP SMOVE SDIFFSTORE SINTERSTORE SUNIONSTORE ZADD ZINCRBY ZREM ZREMRANGEBYSCORE ZREMRANGEBYRANK \
@@ -24,26 +24,26 @@ const CHANGING: &str = "APPEND SETRANGE SETBIT BITFIELD GETSET INCR INCRBY INCRB
     PUBLISH JSON.SET";
 
 /// The stored keys that a command uses.
-pub(crate) struct Reach {
+pub(crate) struct KeyUse {
     pub(crate) names: Vec<String>,
     pub(crate) may_write: bool,
-    /// It is known to use no others.
+    /// Whether the command is known to use no other keys.
     pub(crate) is_complete: bool,
 }
 
-/// The first word is in capitals. Returns nothing for a command that uses no stored key, such as one on a channel.
-pub(crate) fn reach(words: &[String]) -> Option<Reach> {
+/// Returns `None` for a command that uses no stored key, such as one on a channel. The first word must be in capitals.
+pub(crate) fn key_use(words: &[String]) -> Option<KeyUse> {
     let (name, arguments) = words.split_first()?;
     let event = read(words, effect_of(name), Resource::Key(String::new()), false)?;
     let is_complete = event.clarity == Clarity::Parsed;
-    let is_of_channel = name.ends_with("PUBLISH") || name.ends_with("SUBSCRIBE");
-    if is_of_channel || is_complete && event.reads.is_empty() && event.writes.is_empty() {
+    let is_pubsub = name.ends_with("PUBLISH") || name.ends_with("SUBSCRIBE");
+    if is_pubsub || is_complete && event.reads.is_empty() && event.writes.is_empty() {
         return None;
     }
-    Some(Reach { names: keys(name, arguments).unwrap_or_default(), may_write: !event.writes.is_empty(), is_complete })
+    Some(KeyUse { names: keys(name, arguments).unwrap_or_default(), may_write: !event.writes.is_empty(), is_complete })
 }
 
-/// The event of these words. The first is the command's name, in capitals. `anything` stands for all keys of its server.
+/// Returns the event for a command, whose name is the first word, in capitals. `anything` stands for all keys of its server.
 pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_values: bool) -> Option<Event> {
     let (name, arguments) = words.split_first()?;
     let is_in = |list: &str| list.split(' ').any(|listed| listed == name);

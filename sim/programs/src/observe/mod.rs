@@ -1,23 +1,23 @@
-//! Bytes and calls on files go in, and typed events come out. Trials ask for them without values, and stories with them.
-//! What is not understood has the operation `Unknown`.
+//! Turns the network bytes and file calls of programs into typed events. Trials use the events without their values, and
+//! stories with them. Anything that is not understood gets the operation `Unknown`.
 //!
 //! | module | content |
 //! |---|---|
-//! | `input`, `event` | what goes in, and what comes out |
-//! | `protocols` | bytes as typed messages |
-//! | `sql`, `keys` | the event of a statement, and of a command of Redis |
-//! | `session` | the events of a message; replies and transactions |
-//! | `files`, `sqlite` | the event of a call on a file; the calls, pages and log of SQLite |
-//! | `stacks` | the frames of Python and Go that have led to a call |
-//! | `values` | the values of databases as JSON |
-//! | `footprint`, `point` | for trials: what a request uses, and where it can be held |
-//! | `story` | for reports: for which request each event happens, and its words |
+//! | `input`, `event` | the input of this module, and its output |
+//! | `protocols` | parses bytes into typed messages |
+//! | `sql`, `keys` | the event for an SQL statement, and for a Redis command |
+//! | `session` | the events for a message; replies and transactions |
+//! | `files`, `sqlite` | the event for a file call; SQLite's calls, pages and log |
+//! | `stacks` | the Python and Go stack frames that led to a call |
+//! | `values` | database values as JSON |
+//! | `access_set`, `point` | for trials: what a request accesses, and where it can be paused |
+//! | `story` | for reports: which request each event belongs to, and its description |
 
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+pub(crate) mod access_set;
 mod event;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod files;
-#[cfg(all(target_os = "linux", not(elsewhere)))]
-pub(crate) mod footprint;
 mod input;
 pub(crate) mod keys;
 mod point;

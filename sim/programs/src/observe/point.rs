@@ -1,14 +1,14 @@
-//! The point of a step that a trial holds or fails. Plans store it as text, so `Display` and `FromStr` are a format.
+//! The point at which a trial pauses a step or makes it fail. Plans store it as text, so `Display` and `FromStr` define a format.
 
 use std::{convert::Infallible, fmt, str::FromStr};
 
-/// The calls on files at which a thread can be held. The library counts them.
+/// The file calls at which a thread can be paused. The preloaded library counts them.
 pub(super) const FILE_CALLS: [&str; 9] =
     ["open", "create", "write", "rename", "delete", "lock", "unlock", "transfer", "wake"];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Point {
-    /// `call` is a place in [`FILE_CALLS`]. The extension may be empty.
+    /// `call` is an index into [`FILE_CALLS`]. The extension may be empty.
     File {
         call: usize,
         extension: String,
@@ -17,7 +17,7 @@ pub(crate) enum Point {
         verb: String,
         table: Option<String>,
     },
-    /// A command of Redis, or a request of HTTP to one of the application's own services.
+    /// A Redis command, or an HTTP request to one of the application's own services.
     Request {
         verb: String,
         service: String,

@@ -1,7 +1,7 @@
-//! Follows one connection: makes events of its calls, pairs them with their replies, and keeps track of transactions.
+//! Follows one connection: turns its calls into events, pairs them with their replies, and tracks transactions.
 //!
-//! A reply answers the oldest open call. A transaction begins with its statement, or when the server says that one is open. It
-//! ends likewise. The event that commits it gets all writes that no savepoint has taken back.
+//! A reply answers the oldest open call. A transaction begins and ends with a statement, or when the server reports that one is
+//! open or closed. The committing event gets all writes that were not rolled back to a savepoint.
 
 use std::collections::VecDeque;
 
@@ -24,11 +24,11 @@ use crate::script::{Resource, databases::Clarity};
 #[derive(Clone)]
 pub(crate) struct Peer {
     pub(crate) service: ServiceName,
-    /// It stands in for a public name.
+    /// Whether the service stands in for a public host.
     pub(crate) is_provider: bool,
 }
 
-/// `T` is what its user keeps with each open call.
+/// The state of one connection. `T` is data that the owner stores with each open call.
 #[derive(Default)]
 pub(super) struct Session<T> {
     pub(super) conversation: Conversation,
@@ -41,12 +41,12 @@ pub(super) struct Session<T> {
 struct Transaction {
     first: Option<EventId>,
     writes: Vec<Resource>,
-    /// The digests of their names, and how many writes came before each.
+    /// For each savepoint, the digest of its name and the number of writes before it.
     savepoints: Vec<(u64, usize)>,
 }
 
 impl Peer {
-    /// What a message asks of this service. It has at least one event.
+    /// Returns the events for a message to this service. There is at least one.
     pub(super) fn events(&self, call: &mut Message, with_values: bool) -> Vec<Event> {
         let (anything, provider) = (Resource::Opaque(self.service.clone()), Resource::Provider(self.service.clone()));
         let mut events = Vec::new();
@@ -89,19 +89,19 @@ impl Peer {
 }
 
 impl<T> Session<T> {
-    /// Returns the call that a reply answers, its events with their outcomes, and how its transaction stands afterwards.
-    pub(super) fn answer(&mut self, reply: &Message) -> Option<(T, Vec<Event>, State)> {
+    /// Returns the call that a reply answers, its events with their outcomes, and the state of its transaction afterwards.
+    pub(super) fn match_reply(&mut self, reply: &Message) -> Option<(T, Vec<Event>, State)> {
         let (call, mut events) = (!reply.is_alone).then(|| self.calls.pop_front())??;
         // Without autocommit, any statement begins a transaction.
         if reply.is_in_transaction == Some(true) && events.iter().all(|event| event.operation != Operation::Begin) {
             self.transaction.get_or_insert_default();
         }
-        for (place, event) in events.iter_mut().enumerate() {
-            event.outcome = reply.outcomes.get(place).copied().unwrap_or(Outcome::Failed);
+        for (index, event) in events.iter_mut().enumerate() {
+            event.outcome = reply.outcomes.get(index).copied().unwrap_or(Outcome::Failed);
             self.follow_transaction(event);
         }
         let last = events.last_mut()?;
-        // Some statements of MySQL commit without saying so.
+        // Some MySQL statements commit implicitly.
         if let Some(transaction) = self.transaction.take_if(|_| reply.is_in_transaction == Some(false))
             && !reply.is_error
         {

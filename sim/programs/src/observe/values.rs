@@ -1,4 +1,4 @@
-//! The values of all databases as JSON, and rows as multisets.
+//! Converts the values of all databases to JSON, and compares rows as multisets.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -13,7 +13,7 @@ pub(crate) const TEXT_BYTES_MAX: usize = 65_536;
 /// Longer binary data is replaced by its digest.
 const BINARY_BYTES_MAX: usize = 32;
 
-/// Many applications keep JSON in columns of text, so an object or a list is read whatever the type is.
+/// Converts a text. Many applications keep JSON in text columns, so an object or a list is parsed whatever the column's type.
 pub(crate) fn text(text: &str) -> Value {
     if text.len() > TEXT_BYTES_MAX {
         return digest_of(text.as_bytes());
@@ -44,7 +44,7 @@ pub(crate) fn number(text: &str) -> Value {
     }
 }
 
-/// `2.0` is the same value as `2`.
+/// Converts a float. A whole number becomes an integer, so that `2.0` equals `2`.
 pub(crate) fn float(number: f64) -> Value {
     if !number.is_finite() {
         number.to_string().into()
@@ -76,12 +76,12 @@ fn digest_of(bytes: &[u8]) -> Value {
     format!("sha256:{}", hex(digest(&SHA256, bytes).as_ref())).into()
 }
 
-/// Gives a row of an earlier definition of its table the present columns. One that it lacks gets its default.
+/// Converts a row from an earlier definition of its table to the present columns. A column that it lacks gets its default.
 pub(crate) fn migrated(row: &[Value], earlier: &[Column], present: &[Column], defaults: &[Value]) -> Vec<Value> {
     let mut values = Vec::new();
     for (column, default) in present.iter().zip(defaults) {
-        let place = earlier.iter().position(|it| it.name == column.name);
-        values.push(place.and_then(|place| row.get(place)).unwrap_or(default).clone());
+        let index = earlier.iter().position(|it| it.name == column.name);
+        values.push(index.and_then(|index| row.get(index)).unwrap_or(default).clone());
     }
     values
 }

@@ -1,5 +1,5 @@
-//! What the result of a preparation depends on: the programs' specs, which are known before, and the real files that it
-//! looked at, which are known afterwards.
+//! Tracks what the result of a preparation depends on: the programs' specs, which are known beforehand, and the real files that it
+//! accessed, which are known afterwards. A file is represented by its *stamp*, a digest of its metadata.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,10 +22,10 @@ const FILE: &str = "inputs.json";
 /// The real content of these folders is hidden from programs, and changes all the time.
 const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/run"];
 
-/// Campaigns write to this folder, so it appears beside a script after the first.
+/// Campaigns write to this folder, so it appears next to a script after the first campaign. It is ignored.
 const OUTPUT: &str = ".dacapo";
 
-/// What is in these is made up, or is no file.
+/// The content of these folders is simulated, or is not a file.
 const SYSTEM: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 /// The real paths that a preparation has looked at, each with its stamp at that time.
@@ -33,15 +33,15 @@ const SYSTEM: [&str; 3] = ["/proc", "/sys", "/dev"];
 pub(crate) struct Inputs(BTreeMap<String, u64>);
 
 impl Inputs {
-    /// Notes a path as it is now, unless it is known. A slash at its end stands for the names in that folder.
-    pub(crate) fn note(&mut self, path: &str) {
+    /// Records the current stamp of a path, unless it has one. A trailing slash stands for the list of names in that folder.
+    pub(crate) fn add(&mut self, path: &str) {
         let is_ignored = TEMPORARY.contains(&path) || SYSTEM.iter().any(|folder| Path::new(path).starts_with(folder));
         if !is_ignored && !self.0.contains_key(path) {
             self.0.insert(path.to_owned(), stamp_of_input(path));
         }
     }
 
-    /// Writes them into the folder of a result.
+    /// Writes the inputs into the folder of a result.
     pub(crate) fn save(&self, result: &Path) -> io::Result<()> {
         fs::write(result.join(FILE), serde_json::to_vec(&self.0)?)
     }
@@ -58,7 +58,7 @@ impl Inputs {
 pub(super) fn edition(hosts: &[HostSpec]) -> u64 {
     let mut edition = 0;
     for host in prepared_hosts(hosts) {
-        // A disk that is prepared again may get its former path.
+        // A disk that is prepared again may get its previous path, so its modification time counts too.
         let disk =
             host.first_start.earlier_disk().map(|disk| (disk, disk.metadata().and_then(|it| it.modified()).ok()));
         edition = digest_of(edition, &(host.root.as_ref().map(|root| &root.folder), disk));
@@ -66,8 +66,8 @@ pub(super) fn edition(hosts: &[HostSpec]) -> u64 {
     edition
 }
 
-/// A digest of all else that decides the preparation of these hosts and is known before it runs. Only those that are
-/// `involved` run in it.
+/// Returns a digest of everything else that affects the preparation of these hosts and is known before it runs. Only the
+/// `involved` hosts run in it.
 pub(super) fn key(hosts: &[HostSpec], involved: &[HostSpec]) -> io::Result<u64> {
     let mut involved = involved.to_vec();
     for HostSpec { program, .. } in &mut involved {
@@ -86,19 +86,19 @@ pub(super) fn key(hosts: &[HostSpec], involved: &[HostSpec]) -> io::Result<u64> 
             let file = match code {
                 CodeSpec::Function(_) => std::env::current_exe()?,
                 CodeSpec::Program(path, _) => path.clone(),
-                // The search for it makes it an input.
+                // A command becomes an input when it is looked up.
                 CodeSpec::Command(_) => continue,
             };
-            key = digest_of(key, &(stamp(&followed(&file)), file));
+            key = digest_of(key, &(stamp(&resolved(&file)), file));
         }
-        key = host.copies.iter().fold(key, |key, (_, source)| with_all_below(key, &followed(source), &host.uncopied));
+        key = host.copies.iter().fold(key, |key, (_, source)| with_all_below(key, &resolved(source), &host.uncopied));
     }
     // The disk of a machine is laid out for all its hosts.
     for host in hosts.iter().filter(|host| involved.iter().any(|other| other.machine == host.machine)) {
         key = digest_of(key, &(&host.machine, serde_json::to_vec(&host.mounts)?));
         for mount in &host.mounts {
             if let MountSource::Bind(source) = &mount.source {
-                key = with_all_below(key, &followed(source), &host.uncopied);
+                key = with_all_below(key, &resolved(source), &host.uncopied);
             }
         }
     }
@@ -117,7 +117,7 @@ fn with_all_below(digest: u64, path: &Path, uncopied: &[String]) -> u64 {
     inside.iter().fold(digest, |digest, path| with_all_below(digest, path, uncopied))
 }
 
-fn followed(path: &Path) -> PathBuf {
+fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
@@ -130,8 +130,8 @@ fn stamp_of_input(path: &str) -> u64 {
     digest_of(0, &entries.map(|entry| (entry.file_name(), kind(&entry))).collect::<BTreeSet<_>>())
 }
 
-/// A digest of what is at a path, or of its absence. What a link leads to and what is in a folder are inputs of their own, if
-/// they were looked at.
+/// Returns a digest of what is at a path, or of its absence. A link's target and a folder's content are separate inputs, if
+/// they were accessed.
 fn stamp(path: &Path) -> u64 {
     match path.symlink_metadata() {
         Ok(found) if found.is_symlink() => digest_of(1, &fs::read_link(path).ok()),

@@ -1,7 +1,7 @@
-//! The results of preparations, which are kept between invocations in a cache folder of the user.
+//! Caches the results of preparations (the disks after first starts and setup steps) between invocations, in the user's cache.
 //!
-//! A result is a folder `KEY-EDITION-N` with the disks and the list of its [inputs]. The edition stands for its images. A result
-//! replaces those of other editions, so the cache does not grow with each build.
+//! A result is a folder `KEY-EDITION-N` with the disks and the list of its [inputs]. The edition is a digest of its images. A new
+//! result replaces those of other editions, so the cache does not grow with each build.
 
 mod inputs;
 
@@ -15,27 +15,27 @@ use std::{
 
 pub(crate) use self::inputs::Inputs;
 use crate::{
-    cache::{self, folders, is_named, new_folder, remove_unless_used, renamed},
+    cache::{self, folders, has_prefix, new_folder, remove_unless_used, rename_unique},
     run_request::{Preparation, RunRequest, prepared_hosts},
     system::{HostSpec, Stage},
 };
 
-/// So many results are kept, those that were used last. A database's has tens of megabytes.
+/// The cache keeps this many results, the most recently used. That of a database has tens of megabytes.
 const KEPT_MAX: usize = 16;
 
-/// The file of a result with what its users are to be told.
+/// The file, in a result, with the warnings to print whenever it is used.
 pub(crate) const WARNINGS: &str = "warnings.txt";
 
-/// The result of a preparation. It stays where it is for as long as this value lives.
+/// The result of a preparation. It is not removed from the cache while this value lives.
 #[derive(Debug)]
 pub(crate) struct PreparedDisks {
     pub(crate) folder: PathBuf,
-    /// The results that have the files which this one only names.
-    pub(crate) rests_on: Vec<Self>,
+    /// The results that hold the files which this one only refers to.
+    pub(crate) bases: Vec<Self>,
     _in_use: File,
 }
 
-/// What a preparation takes from the plans that it is for.
+/// The settings of a plan that affect its preparation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Variant {
     pub(crate) date_us: Option<u64>,
@@ -47,7 +47,7 @@ pub(crate) fn disk_in(result: &Path, machine: &str) -> PathBuf {
     result.join("disks").join(machine)
 }
 
-/// The file in the folder of a result that says that a host has done all its work.
+/// Returns the marker file, in the folder of a result, that says that a host has finished all its work.
 pub(crate) fn completion_in(result: &Path, host: &HostSpec) -> PathBuf {
     result.join(format!("completed-{}", host.name))
 }
@@ -58,9 +58,9 @@ pub(crate) fn has_completed(request: &RunRequest, host: &HostSpec) -> bool {
         && matches!(&request.preparation, Preparation::Made(result) if completion_in(result, host).exists())
 }
 
-/// Says that each run of a program compiles its modules, once in a process.
+/// Warns, once per process, that each run of a program compiles its Python modules.
 pub(crate) fn warn_of_uncompiled(program: &str, path: &str) {
-    if is_new(program) {
+    if is_first_time(program) {
         crate::images::announce(&format!(
             "each run of {program} compiles 100 or more modules of Python, since it finds no bytecode such as {path}; \
              runs are faster after `python -m compileall` on its packages"
@@ -68,21 +68,21 @@ pub(crate) fn warn_of_uncompiled(program: &str, path: &str) {
     }
 }
 
-/// Tells the user something, once in a process.
+/// Prints a line for the user, once per process.
 pub(crate) fn announce_once(line: &str) {
-    if is_new(line) {
+    if is_first_time(line) {
         crate::images::announce(line);
     }
 }
 
-/// Whether this process has not warned of something yet.
-fn is_new(subject: &str) -> bool {
+/// Returns true the first time that this process passes a subject.
+fn is_first_time(subject: &str) -> bool {
     static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     ANNOUNCED.lock().is_ok_and(|mut announced| announced.insert(subject.to_owned()))
 }
 
 impl PreparedDisks {
-    /// The result for these hosts. If the cache has none that is still valid, `make` fills an empty folder.
+    /// Returns the result for these hosts. If the cache has no valid one, `make` fills an empty folder.
     pub(crate) fn of(
         hosts: &[HostSpec],
         variant: Variant,
@@ -97,7 +97,7 @@ impl PreparedDisks {
             make(result)
         };
         Self::in_cache(
-            &cache::of_kind("prepared", "the preparation")?,
+            &cache::directory("prepared", "the preparation")?,
             dacapo_core::digest::digest_of(inputs::key(hosts, prepared_hosts(hosts))?, &variant),
             inputs::edition(hosts),
             make,
@@ -105,17 +105,17 @@ impl PreparedDisks {
         .inspect(Self::warn)
     }
 
-    /// The bytecode of some of these hosts. `purpose` is a digest of all else that decides it.
+    /// Returns the bytecode of some of these hosts. `purpose` is a digest of everything else that affects it.
     pub(crate) fn of_bytecode(
         hosts: &[HostSpec],
         purpose: u64,
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Self> {
         let key = dacapo_core::digest::digest_of(inputs::key(hosts, hosts)?, &purpose);
-        Self::in_cache(&cache::of_kind("prepared", "the bytecode")?, key, inputs::edition(hosts), make)
+        Self::in_cache(&cache::directory("prepared", "the bytecode")?, key, inputs::edition(hosts), make)
     }
 
-    /// Tells its warnings, each once in a process.
+    /// Prints its warnings, each once per process.
     fn warn(&self) {
         let text = fs::read_to_string(self.folder.join(WARNINGS)).unwrap_or_default();
         text.lines().for_each(announce_once);
@@ -123,30 +123,30 @@ impl PreparedDisks {
 
     fn in_cache(cache: &Path, key: u64, edition: u64, make: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Self> {
         let failed = |error| io::Error::other(format!("cannot keep the preparation in {}: {error}", cache.display()));
-        let _turn = cache::take_turn(cache, key).map_err(failed)?;
+        let _turn = cache::lock_key(cache, key).map_err(failed)?;
         let (family, name) = (format!("{key:016x}"), format!("{key:016x}-{edition:016x}"));
-        for folder in folders(cache).into_iter().filter(|folder| is_named(folder, &name)) {
-            // The lock comes first: the folder may be removed until then.
-            match Self::using(folder.clone()).ok().filter(|_| Inputs::are_unchanged(&folder)) {
+        for folder in folders(cache).into_iter().filter(|folder| has_prefix(folder, &name)) {
+            // Lock first: until then, the folder may be removed.
+            match Self::lock(folder.clone()).ok().filter(|_| Inputs::are_unchanged(&folder)) {
                 Some(found) => return Ok(found),
                 None => remove_unless_used(cache, &folder),
             }
         }
-        let mut made = new_folder(cache, "new").and_then(Self::using).map_err(failed)?;
-        if let Err(error) = make(&made.folder) {
-            let _ = fs::remove_dir_all(&made.folder);
+        let mut created = new_folder(cache, "new").and_then(Self::lock).map_err(failed)?;
+        if let Err(error) = make(&created.folder) {
+            let _ = fs::remove_dir_all(&created.folder);
             return Err(error);
         }
-        made.folder = renamed(cache, &made.folder, &name).map_err(failed)?;
-        for replaced in folders(cache).iter().filter(|it| is_named(it, &family) && !is_named(it, &name)) {
+        created.folder = rename_unique(cache, &created.folder, &name).map_err(failed)?;
+        for replaced in folders(cache).iter().filter(|it| has_prefix(it, &family) && !has_prefix(it, &name)) {
             remove_unless_used(cache, replaced);
         }
         folders(cache).iter().skip(KEPT_MAX).for_each(|folder| remove_unless_used(cache, folder));
-        Ok(made)
+        Ok(created)
     }
 
-    fn using(folder: PathBuf) -> io::Result<Self> {
-        Ok(Self { _in_use: cache::hold(&folder)?, folder, rests_on: Vec::new() })
+    fn lock(folder: PathBuf) -> io::Result<Self> {
+        Ok(Self { _in_use: cache::hold(&folder)?, folder, bases: Vec::new() })
     }
 }
 
@@ -173,7 +173,7 @@ mod tests {
             let make = |result: &Path| {
                 self.made.set(self.made.get() + 1);
                 let mut inputs = Inputs::default();
-                inputs.note(self.folder.join("input").to_str().unwrap());
+                inputs.add(self.folder.join("input").to_str().unwrap());
                 inputs.save(result)
             };
             PreparedDisks::in_cache(&self.folder.join("cache"), key, 0, make).unwrap()

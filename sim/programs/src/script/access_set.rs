@@ -1,4 +1,4 @@
-//! What a request and its background work read and write.
+//! Access sets: what a request and its background work read and write.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,9 @@ use super::{Part, ScriptRun, databases::HiddenUse};
 /// Something that requests share.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Resource {
-    /// In small letters, without its schema.
+    /// In lower case, without its schema.
     Table(String),
-    /// Of Redis.
+    /// A key in Redis.
     Key(String),
     File(String),
     Provider(ServiceName),
@@ -23,13 +23,13 @@ pub(crate) enum Resource {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum AccessKind {
-    /// It neither reads nor writes, as a `BEGIN`, a `ROLLBACK` or a log-in.
+    /// It neither reads nor writes, like a `BEGIN`, a `ROLLBACK` or a log-in.
     #[default]
     Control,
     Read,
-    /// A write that lasts only once its transaction commits.
+    /// A write that persists only once its transaction commits.
     PendingWrite,
-    /// A write that lasts at once, or a call to a provider that is no read.
+    /// A write that persists at once, or a call to a provider that is not a read.
     Write,
     /// Its writes are all those of its transaction.
     Commit,
@@ -40,11 +40,11 @@ pub(crate) enum AccessKind {
 pub(crate) struct Access {
     /// The request that was sent last.
     pub(crate) request: (Part, u32),
-    /// How long after that request's response it came; none if before.
+    /// How long after that request's response the access came. `None` if it came before.
     pub(crate) late_us: Option<u64>,
-    /// Where a hold stops it from happening. Only accesses of a tried request have one.
+    /// The step at which a hold can stop this access. Only the accesses of a tried request have one.
     pub(crate) step: Option<Step>,
-    /// The places of the two hosts, if it is a message on a connection that outlasts the request.
+    /// The indices of the two hosts, if it is a message on a connection that outlasts the request.
     pub(crate) link: Option<[usize; 2]>,
     /// How many of the run's moments came before it.
     pub(crate) moment: usize,
@@ -68,7 +68,7 @@ pub(crate) struct RequestFrames {
     pub(crate) frames: BTreeSet<Frame>,
 }
 
-/// A call that is under way.
+/// A frame of a call stack.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Frame {
     /// The file as the runtime names it. For Go, that is its path when it was compiled.
@@ -79,14 +79,14 @@ pub(crate) struct Frame {
     pub(crate) function: String,
 }
 
-/// The accesses of one request in a baseline, in their order. What the programs also do when idle is left out.
+/// The accesses of one request in a baseline, in order. What the programs also do when idle is left out.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Footprint {
+pub(crate) struct AccessSet {
     pub(crate) accesses: Vec<Access>,
 }
 
-impl Footprint {
-    /// That of a request in a run that was traced.
+impl AccessSet {
+    /// Returns the access set of a request in a traced run.
     pub(crate) fn of(run: &ScriptRun, part: Part, id: u32) -> Self {
         Self { accesses: run.accesses.iter().filter(|access| access.request == (part, id)).cloned().collect() }
     }
@@ -95,19 +95,19 @@ impl Footprint {
         self.accesses.iter().flat_map(|access| &access.reads).collect()
     }
 
-    /// What it changes for good.
+    /// Returns what the request changes permanently.
     pub(crate) fn writes(&self) -> BTreeSet<&Resource> {
         let lasting = self.accesses.iter().filter(|access| access.kind != AccessKind::PendingWrite);
         lasting.flat_map(|access| &access.writes).collect()
     }
 
-    /// For how long after the response its background work goes on.
+    /// Returns how long its background work continues after the response.
     pub(crate) fn work_us(&self) -> u64 {
         self.accesses.iter().filter_map(|access| access.late_us).max().unwrap_or_default()
     }
 }
 
-/// Makes `cart:#:` of `cart:17`.
+/// Replaces the ids in a name: `cart:17` becomes `cart:#:`.
 pub(crate) fn without_ids(name: &str) -> String {
     let mut general = String::new();
     for word in name.split([':', '/', '.']) {

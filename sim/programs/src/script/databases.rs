@@ -1,4 +1,4 @@
-//! What traffic leaves open about an access, and what servers of SQL say when they are asked.
+//! What network traffic does not reveal about an access, and what SQL servers report when they are asked about it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,14 +13,14 @@ use super::Resource;
 /// What an access may use beyond the resources that it names.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct HiddenUse {
-    /// The database, cache or unknown service that gets it.
+    /// The database, cache or unknown service that receives the access.
     pub(crate) store: Option<ServiceName>,
     pub(crate) is_sql: bool,
     pub(crate) clarity: Clarity,
-    /// The names in a statement that only the catalogue can explain, such as those of functions.
+    /// The names in a statement that only the catalogue can resolve, such as those of functions.
     pub(crate) names: Vec<String>,
     pub(crate) is_in_transaction: bool,
-    /// What it may read and write, where nothing tells whether it does. Learning fills these.
+    /// What the access may read and write, where nothing shows whether it does. Learning fills these in.
     #[serde(skip)]
     pub(crate) reads: Arc<BTreeSet<Resource>>,
     #[serde(skip)]
@@ -32,9 +32,9 @@ pub(crate) struct HiddenUse {
 pub(crate) enum Clarity {
     #[default]
     Parsed,
-    /// It only reads, but does not say what, as a `SCAN`.
+    /// It only reads, but does not say what, like a `SCAN`.
     UnknownRead,
-    /// Only its verb is known, as of a `CALL` or a script.
+    /// Only its verb is known, as for a `CALL` or a script.
     Unknown,
     /// It is encrypted, or of an unknown protocol.
     Unreadable,
@@ -56,31 +56,31 @@ pub(crate) enum Report {
     Counters(Counters),
 }
 
-/// The names in all databases, in small letters and without their schemas.
+/// The names in all databases, in lower case and without their schemas.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Catalogue {
     pub(crate) databases: BTreeSet<DatabaseId>,
-    /// Some database has not answered.
+    /// Whether some database has not answered.
     pub(crate) has_gaps: bool,
-    /// How late the counters of its slowest server may come.
+    /// How far the counters of the slowest server may lag behind.
     pub(crate) lag_us: u64,
     pub(crate) tables: BTreeSet<String>,
-    /// What leads to other tables: views, parents, partitions, tables with policies, and functions that cannot write.
+    /// Names that lead to other tables: views, parents, partitions, tables with policies, and functions that cannot write.
     pub(crate) indirect: BTreeSet<String>,
     /// The functions that can write.
     pub(crate) functions: BTreeSet<String>,
-    /// The tables at which a write runs code: a trigger, a rule, or the function of a default.
+    /// The tables on which a write runs code: a trigger, a rule, or the function of a default.
     pub(crate) triggering: BTreeSet<String>,
-    /// The tables whose changes a foreign key passes on.
+    /// The tables whose changes cascade through a foreign key.
     pub(crate) cascading: BTreeSet<String>,
-    /// Each table with one that it refers to.
+    /// Pairs of a table and a table that it refers to.
     pub(crate) references: BTreeSet<(String, String)>,
 }
 
-/// What servers have counted up to one time.
+/// The statistics of the servers at one time.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Counters {
-    /// By an id that tells databases, schemas and partitions apart.
+    /// The counters, by an id that distinguishes databases, schemas and partitions.
     pub(crate) tables: BTreeMap<String, Counter>,
     /// The tables that were used since the last question, though perhaps without a count.
     pub(crate) opened: BTreeSet<String>,
@@ -94,7 +94,7 @@ pub(crate) struct Counter {
     /// PostgreSQL counts scans, and `MySQL` the rows that they fetch.
     pub(crate) scans: u64,
     pub(crate) fetched: u64,
-    /// Rows, also of transactions that were rolled back. MariaDB counts all as updated.
+    /// Numbers of rows, including those of transactions that were rolled back. MariaDB counts all as updated.
     pub(crate) inserted: u64,
     pub(crate) updated: u64,
     pub(crate) deleted: u64,

@@ -9,16 +9,16 @@ use super::Part;
 /// The tables of all databases at one time.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Reading {
-    /// The part of the trial that it belongs to.
+    /// The part of the trial that the reading belongs to.
     pub(crate) part: Part,
-    /// One that is missing has not changed since the run began.
+    /// A table that is missing here has not changed since the run began.
     pub(crate) tables: Vec<Table>,
     /// The stores that could not be read, each with the reason.
     pub(crate) unread: Vec<(String, String)>,
 }
 
 impl Reading {
-    /// Whether a table could not be read, or its database, or its server.
+    /// Whether a table, its database or its server could not be read.
     pub(crate) fn is_unread(&self, table: &Table) -> bool {
         let path = format!("{}/{}/", table.store, table.name);
         self.unread.iter().any(|(name, _)| path.starts_with(&format!("{name}/")))
@@ -30,7 +30,7 @@ impl Reading {
 pub(crate) struct Table {
     /// Its service and database, or its file.
     pub(crate) store: String,
-    /// In small letters, without its schema.
+    /// In lower case, without its schema.
     pub(crate) name: String,
     pub(crate) columns: Vec<Column>,
     /// Rows that are new, and the new versions of changed ones.
@@ -43,7 +43,7 @@ pub(crate) struct Table {
 pub(crate) struct Column {
     pub(crate) name: String,
     pub(crate) role: Role,
-    /// It is part of the primary key.
+    /// Whether it is part of the primary key.
     pub(crate) is_key: bool,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum Role {
     Time,
 }
 
-/// A request of HTTP that a program has sent to a provider, or a mail.
+/// An HTTP request that a program has sent to a provider, or a mail.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Call {
     /// The request of the test that was sent last.
@@ -73,34 +73,34 @@ pub(crate) struct Call {
     pub(crate) content_type: String,
     pub(crate) body: String,
     pub(crate) idempotency_key: Option<String>,
-    /// The provider has received all of it.
+    /// Whether the provider has received all of it.
     pub(crate) has_arrived: bool,
-    /// Of the provider's own response; 0 and empty if there was none.
+    /// The status and body of the provider's own response. They are 0 and empty if there was none.
     pub(crate) status: u16,
     pub(crate) response: String,
-    /// It is the call that was made to fail, or the last that was begun between the tried request and the fault.
+    /// Whether this is the call that was made to fail, or the last one begun between the tried request and the fault.
     pub(crate) is_in_doubt: bool,
 }
 
-/// Whether the requests of a race have met.
+/// Whether the requests of a race were really handled at the same time.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Encounter {
     pub(crate) overlap: Overlap,
-    /// The place of the host that has decided it.
+    /// The index of the host whose behaviour decided the result.
     pub(crate) host: usize,
-    /// The rival was read, and has waited within the held host until the hold ended.
+    /// Whether the rival was read, but waited inside the held host until the hold ended.
     pub(crate) is_rival_stuck: bool,
 }
 
-/// What came of the aim of a trial, once its step was reached.
+/// What happened when a trial reached the step that it aims at.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Hit {
     /// The name of the access that was held or failed.
     pub(crate) access: String,
-    /// The name of the last read before it of what it writes, or else of the last access.
+    /// The name of the last earlier read of what this access writes, or else of the last earlier access.
     pub(crate) previous: Option<String>,
-    /// The caller still waits for a silent provider at the end of the run.
+    /// Whether the caller is still waiting for a silent provider at the end of the run.
     pub(crate) still_waits: bool,
-    /// The sender of a held message has timed out, and closed its connection.
+    /// Whether the sender of a held message has timed out, and closed its connection.
     pub(crate) is_given_up: bool,
 }

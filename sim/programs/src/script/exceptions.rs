@@ -1,11 +1,11 @@
-//! What programs print about the requests that they fail with a 5xx.
+//! Finds the error message that a program prints for each request that it fails with a 5xx status.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::trace::What;
 use dacapo_picture::words::clipped;
 
-/// Some servers log an error only after their response.
+/// How long after a response an error line still counts. Some servers log an error only after responding.
 pub(super) const LATE_US: u64 = 100_000;
 
 /// A longer line is cut.
@@ -14,31 +14,31 @@ const LINE_CHARS_MAX: usize = 1_000;
 /// Follows the records of a run whose requests come one after the other.
 #[derive(Debug, Default)]
 pub(crate) struct Exceptions {
-    /// By the operations that got a 5xx.
+    /// The chosen line for each operation that got a 5xx.
     kept: BTreeMap<u64, String>,
-    /// The operation that was sent last, if it has failed, and when.
+    /// The operation that was sent last and the time of its response, if it has failed.
     failed: Option<(u64, u64)>,
-    /// The likeliest line since then.
+    /// The most likely error line since that operation was sent.
     best: Option<(Likelihood, String)>,
-    /// The last line, unless that was a frame.
+    /// The previous line, unless that was a stack frame.
     previous: Option<String>,
 }
 
-/// Whether a line tells of an error, and whether it stands beside frames.
+/// Whether a line mentions an error, and whether it is next to stack frames.
 type Likelihood = (bool, bool);
 
 impl Exceptions {
-    /// The exception of an operation that got a 5xx, or else the last line that was printed meanwhile.
+    /// Returns the exception of an operation that got a 5xx, or else the last line that was printed meanwhile.
     pub(crate) fn of(&self, operation: u64) -> Option<&str> {
         self.kept.get(&operation).map(String::as_str)
     }
 
-    /// Takes a record whose secrets are masked.
-    pub(crate) fn see(&mut self, at_us: u64, what: &What) {
+    /// Processes a record whose secrets are already masked.
+    pub(crate) fn feed(&mut self, at_us: u64, what: &What) {
         match what {
             What::OperationSent { .. } => (self.failed, self.best, self.previous) = (None, None, Some(String::new())),
             What::OperationAnswered { operation, status: 500.., .. } => self.failed = Some((*operation, at_us)),
-            What::Said { text } if self.failed.is_none_or(|(_, us)| at_us <= us + LATE_US) => self.receive(text),
+            What::Said { text } if self.failed.is_none_or(|(_, us)| at_us <= us + LATE_US) => self.rate_line(text),
             _ => return,
         }
         if let (Some((operation, _)), Some((_, line))) = (self.failed, &self.best) {
@@ -46,18 +46,18 @@ impl Exceptions {
         }
     }
 
-    /// An exception stands above or below its frames, which are set in.
-    fn receive(&mut self, text: &str) {
+    /// Rates a printed line. An exception is printed above or below its stack frames, which are indented.
+    fn rate_line(&mut self, text: &str) {
         let (line, has_frames) = if text.starts_with([' ', '\t']) {
             (self.previous.take().unwrap_or_default(), true)
         } else {
             let line = clipped(text, LINE_CHARS_MAX);
             (line.clone(), self.previous.replace(line).is_none())
         };
-        let small = line.to_lowercase();
+        let lower = line.to_lowercase();
         let ends_traceback = has_frames && self.best.as_ref().is_some_and(|(_, it)| it.starts_with("Traceback"));
         let is_error =
-            ends_traceback || ["error", "exception", "panic", "traceback"].iter().any(|it| small.contains(it));
+            ends_traceback || ["error", "exception", "panic", "traceback"].iter().any(|it| lower.contains(it));
         let is_likelier = self.best.as_ref().is_none_or(|(best, _)| (is_error, has_frames) >= *best);
         if is_likelier && line.contains(char::is_alphabetic) && !line.contains(" HTTP/1.") {
             self.best = Some(((is_error, has_frames), line));
@@ -80,9 +80,9 @@ mod tests {
             ("no rows\n\"POST /a HTTP/1.1\" 500", "no rows"),
         ] {
             let mut exceptions = Exceptions { previous: Some(String::new()), ..Exceptions::default() };
-            exceptions.see(0, &What::OperationAnswered { operation: 7, attempt: 1, status: 500, body: String::new() });
+            exceptions.feed(0, &What::OperationAnswered { operation: 7, attempt: 1, status: 500, body: String::new() });
             for line in output.lines() {
-                exceptions.see(1, &What::Said { text: line.to_owned() });
+                exceptions.feed(1, &What::Said { text: line.to_owned() });
             }
             assert_eq!(exceptions.of(7), Some(exception));
         }

@@ -1,4 +1,4 @@
-//! What each host has been in a run, by its traffic.
+//! The role that each host has played in a run, judged by its traffic.
 
 use std::collections::BTreeSet;
 
@@ -10,25 +10,25 @@ pub(crate) struct HostReport {
     pub(crate) name: NodeName,
     pub(crate) service: ServiceName,
     pub(crate) role: HostRole,
-    /// The requests that have led to a message to it before their response.
+    /// The requests that caused a message to this host before their response.
     pub(crate) asked_by: BTreeSet<u32>,
     /// The hosts that have connected to it.
     pub(crate) callers: BTreeSet<NodeName>,
     /// How often it has started, and whether it runs at the end.
     pub(crate) starts: u64,
     pub(crate) is_running: bool,
-    /// It has run beside the test, unlike a migration.
+    /// Whether it has run alongside the test, unlike a migration.
     pub(crate) is_lasting: bool,
-    /// The last error that it has written, or why it has ended.
+    /// The last error that it has printed, or why it has ended.
     pub(crate) said: String,
 }
 
-/// Only a traced run tells all of these apart.
+/// Only a traced run can distinguish all of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum HostRole {
     /// It serves the test, or works for those that do.
     Application,
-    /// It only passes requests on.
+    /// It only forwards requests.
     Proxy,
     /// A database, cache or broker: applications call it, and it calls no database or provider itself.
     Store,

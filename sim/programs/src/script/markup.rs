@@ -1,6 +1,6 @@
 //! Reads HTML and XML as a flat list of elements, each with its attributes and its own text.
 //!
-//! The list is flat since pages leave elements open, and may nest without limit. An element is classified by a short
+//! The list is flat because pages leave elements unclosed, and may nest without limit. An element is classified by a short
 //! selector, which stays the same when a message or a row appears before it.
 
 use dacapo_harness::plan::PathStep;
@@ -11,16 +11,16 @@ use super::{
     tree::{Node, Syntax, lines},
 };
 
-/// Between these signs, a `<` begins no element. The parser does not know that.
+/// Between these delimiters, a `<` does not begin an element. The parser does not know that.
 const RAW_TEXTS: [(&str, &str); 3] = [("<script", "</script"), ("<style", "</style"), ("<![CDATA[", "]]>")];
 
 /// The longest entity that is decoded, and the longest name in a selector.
 const ENTITY_BYTES_MAX: usize = 10;
 const NAME_BYTES_MAX: usize = 60;
 
-/// The elements of a page. None if it has none.
+/// Returns the elements of a page, or `None` if it has none.
 pub(crate) fn elements(page: &str) -> Option<Vec<Node>> {
-    let page = prepared(page);
+    let page = preprocess(page);
     let dom = tl::parse(&page, ParserOptions::default()).ok()?;
     dom.nodes().iter().find_map(tl::Node::as_tag)?;
     let mut all: Vec<Node> =
@@ -41,7 +41,7 @@ pub(crate) fn elements(page: &str) -> Option<Vec<Node>> {
         }
         let outer = std::mem::take(&mut surroundings[index]);
         let is_closed = element.raw().as_bytes().ends_with(format!("</{tag}>").as_bytes());
-        // The class of a row often tells only whether it is odd.
+        // The class of a row often says only whether the row is odd or even.
         let is_landmark = is_closed && (is_cell || name.is_some()) && !matches!(&*tag, "tr" | "li");
         let children = element.children();
         for child in children.top().as_slice() {
@@ -58,7 +58,7 @@ pub(crate) fn elements(page: &str) -> Option<Vec<Node>> {
 
 /// The name and the value of each `input` and `meta` element of a page, in their order.
 pub(crate) fn inputs(page: &str) -> Vec<(String, String)> {
-    let page = prepared(page);
+    let page = preprocess(page);
     let Ok(dom) = tl::parse(&page, ParserOptions::default()) else { return Vec::new() };
     let mut all = Vec::new();
     for element in dom.nodes().iter().filter_map(tl::Node::as_tag) {
@@ -70,14 +70,14 @@ pub(crate) fn inputs(page: &str) -> Vec<(String, String)> {
     all
 }
 
-/// A record of the tag and its attributes. A single line of text is part of it, and several have a record each.
+/// Returns a record of the tag and its attributes. A single line of text is part of it, while several get a record each.
 fn records(element: &HTMLTag<'_>, lines: Vec<String>, is_closed: bool) -> Vec<Vec<(PathStep, Node)>> {
     let mut attributes: Vec<_> = element.attributes().iter().collect();
     // A secret is masked by the name that comes before it.
     attributes.sort_by_key(|(name, _)| (name != "name", name.clone()));
     let mut fields = vec![(PathStep::Key, Node::leaf(element.name().as_utf8_str(), Syntax::Literal))];
     for (name, value) in attributes {
-        let value = without_entities(value.unwrap_or_default().trim());
+        let value = decode_entities(value.unwrap_or_default().trim());
         fields.push((PathStep::Attribute(name.into_owned()), Node::leaf(value, Syntax::Prose)));
     }
     let mut texts = lines.into_iter().map(|line| (PathStep::Content, Node::leaf(line, Syntax::Prose)));
@@ -87,34 +87,34 @@ fn records(element: &HTMLTag<'_>, lines: Vec<String>, is_closed: bool) -> Vec<Ve
     [fields].into_iter().chain(texts.map(|text| vec![text])).collect()
 }
 
-/// The lines of the texts and comments among these children.
+/// Returns the lines of the text nodes and comments among these children.
 fn own_lines(children: &[tl::NodeHandle], nodes: &[tl::Node<'_>]) -> Vec<String> {
     let mut all = Vec::new();
     for child in children {
         if let tl::Node::Raw(text) | tl::Node::Comment(text) = &nodes[child.get_inner() as usize] {
-            all.extend(lines(&without_entities(&text.as_utf8_str())).map(str::to_owned));
+            all.extend(lines(&decode_entities(&text.as_utf8_str())).map(str::to_owned));
         }
     }
     all
 }
 
-/// Its `name`, `id` or first class, without the parts that may differ from row to row or from run to run.
+/// Returns its `name`, `id` or first class, without the parts that may differ from row to row or from run to run.
 fn name_of(element: &HTMLTag<'_>) -> Option<String> {
     ["name", "id", "class"].into_iter().find_map(|key| {
         let value = attribute(element, key)?;
         let parts = value.split_whitespace().next()?.split_inclusive(|sign: char| !sign.is_alphanumeric());
-        let (made, plain): (Vec<&str>, _) = parts.partition(|part| part.contains(char::is_numeric) || is_token(part));
-        let is_random = made.iter().any(|part| part.contains(char::is_alphabetic));
+        let (ids, plain): (Vec<&str>, _) = parts.partition(|part| part.contains(char::is_numeric) || is_token(part));
+        let is_random = ids.iter().any(|part| part.contains(char::is_alphabetic));
         Some(plain.concat()).filter(|name| !is_random && (1..=NAME_BYTES_MAX).contains(&name.len()))
     })
 }
 
 fn attribute(element: &HTMLTag<'_>, name: &'static str) -> Option<String> {
-    Some(without_entities(&element.attributes().get(name)??.as_utf8_str()))
+    Some(decode_entities(&element.attributes().get(name)??.as_utf8_str()))
 }
 
-/// The page as the parser needs it, which takes the slash of `<br/>` for a part of its name.
-fn prepared(page: &str) -> String {
+/// Adapts a page to the parser: escapes each `<` that begins no tag, and separates the slash of `<br/>` from the name.
+fn preprocess(page: &str) -> String {
     let (mut result, mut rest) = (String::new(), page);
     while let Some((before, after)) = rest.split_once('<') {
         let from_sign = &rest[before.len()..];
@@ -127,19 +127,19 @@ fn prepared(page: &str) -> String {
     (result + rest).replace("/>", " />")
 }
 
-fn without_entities(text: &str) -> String {
+fn decode_entities(text: &str) -> String {
     let mut parts = text.split('&');
     let mut result = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let entity = part.split_once(';').filter(|(name, _)| name.len() <= ENTITY_BYTES_MAX);
-        let (sign, rest) = entity.and_then(|(name, rest)| Some((sign_of(name)?, rest))).unwrap_or(('&', part));
+        let (sign, rest) = entity.and_then(|(name, rest)| Some((entity_char(name)?, rest))).unwrap_or(('&', part));
         result.push(sign);
         result.push_str(rest);
     }
     result
 }
 
-fn sign_of(entity: &str) -> Option<char> {
+fn entity_char(entity: &str) -> Option<char> {
     match entity {
         "amp" => Some('&'),
         "lt" => Some('<'),

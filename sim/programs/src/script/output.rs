@@ -1,4 +1,4 @@
-//! What the programs print during each request of a baseline. It is the evidence for a request that does not repeat.
+//! Collects what the programs print during each request of a baseline. This is the evidence for a request that does not repeat.
 
 use std::collections::BTreeMap;
 
@@ -6,18 +6,18 @@ use dacapo_core::{NodeName, trace::What};
 
 use super::exceptions::LATE_US;
 
-/// So many of a request's last lines are kept.
+/// At most this many of a request's last lines are kept.
 const LINES_MAX: usize = 14;
 
-/// Of the lines that are set in under another, so many are kept: the first and the last ones. Some languages print the innermost
-/// frame of a stack first, and others last.
+/// At most this many indented lines under another line are kept: the first and the last ones. Some languages print the
+/// innermost frame of a stack first, and others last.
 const FRAMES_MAX: usize = 4;
 
 /// Follows the records of a run whose requests come one after the other.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     by_operation: BTreeMap<u64, Vec<OutputLine>>,
-    /// The operation that was sent last, and until when lines are taken for its own.
+    /// The operation that was sent last, and until when printed lines are attributed to it.
     open: Option<(u64, u64)>,
 }
 
@@ -32,18 +32,18 @@ impl Output {
         self.by_operation.get(&operation).map_or(&[], Vec::as_slice)
     }
 
-    pub(crate) fn see(&mut self, at_us: u64, host: &NodeName, what: &What) {
+    pub(crate) fn feed(&mut self, at_us: u64, host: &NodeName, what: &What) {
         match (what, self.open) {
             (What::OperationSent { operation, .. }, _) => self.open = Some((*operation, u64::MAX)),
             (What::OperationAnswered { operation, .. } | What::OperationUnknown { operation, .. }, _) => {
                 self.open = Some((*operation, at_us + LATE_US));
             }
-            (What::Said { text }, Some((operation, until_us))) if at_us <= until_us => self.keep(operation, host, text),
+            (What::Said { text }, Some((operation, until_us))) if at_us <= until_us => self.add(operation, host, text),
             _ => {}
         }
     }
 
-    fn keep(&mut self, operation: u64, host: &NodeName, text: &str) {
+    fn add(&mut self, operation: u64, host: &NodeName, text: &str) {
         if !text.contains(char::is_alphanumeric) {
             return;
         }
@@ -67,12 +67,12 @@ mod tests {
     #[test]
     fn a_long_stack_keeps_its_exception_and_both_ends_and_later_lines_are_of_no_request() {
         let (mut output, host) = (Output::default(), NodeName::of("app"));
-        output.see(0, &host, &What::OperationAnswered { operation: 7, attempt: 1, status: 500, body: String::new() });
+        output.feed(0, &host, &What::OperationAnswered { operation: 7, attempt: 1, status: 500, body: String::new() });
         let frames = (1..=40).map(|n| format!("  at {n}"));
         for text in std::iter::once("TypeError".to_owned()).chain(frames) {
-            output.see(1, &host, &What::Said { text });
+            output.feed(1, &host, &What::Said { text });
         }
-        output.see(LATE_US + 1, &host, &What::Said { text: "checkpoint".to_owned() });
+        output.feed(LATE_US + 1, &host, &What::Said { text: "checkpoint".to_owned() });
         let kept: Vec<&str> = output.of(7).iter().map(|line| line.text.as_str()).collect();
         assert_eq!(kept, ["TypeError", "  at 1", "  …", "  at 39", "  at 40"]);
     }

@@ -1,4 +1,5 @@
-//! What a later request may take from an answer. Each value has a place, at which another run finds its own.
+//! Finds the values in a response that a later request may use. Each has a *place*: a path, such as `body.id` or
+//! `cookie.session`, by which another run finds the corresponding value in its own response.
 
 use std::collections::BTreeMap;
 
@@ -8,26 +9,26 @@ use serde_json::Value;
 
 use super::{Answer, markup};
 
-/// A value of so many bytes is not repeated by chance.
+/// A value of at least this many bytes does not recur by chance.
 pub(crate) const LONG: usize = 8;
 
-/// A shorter value is no code.
+/// A shorter value is not treated as a code.
 pub(crate) const CODE_MIN: usize = 4;
 
-/// How the places of cookies begin.
+/// The prefix of the places of cookies.
 pub(crate) const COOKIE: &str = "cookie.";
 
-/// Headers that begin like this describe the answer, and hand nothing out.
+/// Headers with these prefixes only describe the response, and carry no value for later requests.
 const PLAIN_HEADERS: [&str; 9] =
     ["content-", "access-control-", "cache-", "connection", "keep-alive", "date", "vary", "server", "accept"];
 
 /// The fields by which a test picks an item of a list.
 const LABELS: [&str; 8] = ["name", "title", "username", "email", "label", "sku", "text", "description"];
 
-/// In a place, it stands between the index of an item and the digest of its label.
+/// In a place, this separates the index of a list item from the digest of its label.
 const LABELLED: char = '~';
 
-/// The values of one answer.
+/// The values of one response, in one map for each of the three forms of `keys`.
 #[derive(Default)]
 pub(crate) struct Places([BTreeMap<String, String>; 3]);
 
@@ -42,19 +43,19 @@ impl Places {
         all
     }
 
-    /// A list may have another order in each run, so the label of an item counts before its index.
+    /// Returns the value at a place. A list may have another order in each run, so an item's label takes priority over its index.
     pub(crate) fn at(&self, place: &str) -> Option<String> {
         self.0.iter().zip(keys(place)).find_map(|(values, key)| values.get(&key).cloned())
     }
 }
 
-/// A place as it is, with only the labels of its items, and with only their indices.
+/// Returns three forms of a place: unchanged, with only the labels of its items, and with only their indices.
 fn keys(place: &str) -> [String; 3] {
     let with = |nth| place.split('.').map(|it| it.split(LABELLED).nth(nth).unwrap_or(it)).collect::<Vec<_>>().join(".");
     [place.to_owned(), with(1), with(0)]
 }
 
-/// Places and values, the most reliable first.
+/// Returns the places and values of a response, the most reliable first.
 pub(crate) fn of(answer: &Answer) -> Vec<(String, String)> {
     let mut found = Vec::new();
     match answer.json() {
@@ -68,7 +69,7 @@ pub(crate) fn of(answer: &Answer) -> Vec<(String, String)> {
         if name == "set-cookie" {
             let Some((name, value)) = value.split(';').next().and_then(|pair| pair.split_once('=')) else { continue };
             let place = format!("{COOKIE}{}", name.trim());
-            // Of two with one name, the later counts.
+            // Of two cookies with the same name, the later one counts.
             found.retain(|(other, _)| *other != place);
             found.push((place, value.trim().to_owned()));
             found.extend(value.contains('%').then(|| (format!("decoded cookie.{name}"), decoded(value))));
@@ -88,7 +89,7 @@ pub(crate) fn of(answer: &Answer) -> Vec<(String, String)> {
     found
 }
 
-/// The texts and numbers of JSON, each with its path.
+/// Collects the strings and numbers of a JSON value, each with its path.
 pub(crate) fn leaves(value: &Value, path: &str, found: &mut Vec<(String, String)>) {
     match value {
         Value::Object(fields) => fields.iter().for_each(|(name, part)| leaves(part, &format!("{path}.{name}"), found)),
@@ -109,7 +110,7 @@ pub(crate) fn decoded(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-/// Whether a word looks as if a machine had made it.
+/// Whether a word looks machine-generated.
 pub(crate) fn is_token(word: &str) -> bool {
     let capitals = word.matches(char::is_uppercase).count();
     word.len() >= LONG && (word.contains(char::is_numeric) || (3..word.len() - 2).contains(&capitals))
@@ -124,7 +125,7 @@ fn inputs(page: &str) -> impl Iterator<Item = (String, String)> {
     })
 }
 
-/// Tokens in links, scripts and other text, each by the word before it.
+/// Collects the tokens in links, scripts and other text. The place of each is named after the word before it.
 fn tokens(text: &str, within: &str, found: &mut Vec<(String, String)>) {
     let (mut before, mut seen) = ("", BTreeMap::new());
     for word in text.split(|letter: char| !letter.is_alphanumeric() && !"-_".contains(letter)) {
@@ -137,7 +138,7 @@ fn tokens(text: &str, within: &str, found: &mut Vec<(String, String)>) {
     }
 }
 
-/// Short codes in text, such as the digits in a mail, each by the word before it.
+/// Collects short codes in text, such as the digits in a mail. The place of each is named after the word before it.
 fn codes(text: &str, found: &mut Vec<(String, String)>) {
     let text = text.replace("\\n", " ").replace("\\r", " ");
     let (mut before, mut seen) = ("", BTreeMap::new());

@@ -1,4 +1,4 @@
-//! A plan that is parsed once, and the plans of the runs beside trials.
+//! A plan whose details are parsed only once, and the plans for the baseline runs of trials.
 
 use std::{
     ops::Deref,
@@ -11,9 +11,9 @@ use dacapo_harness::{
 };
 
 /// A run ends with its script or its test, and after this time at the latest.
-const LASTING_US: u64 = 2 * 3_600_000_000;
+const DURATION_US: u64 = 2 * 3_600_000_000;
 
-/// A plan that parses its details once, also for its copies. They hold its trial with all fixtures, as JSON.
+/// A plan that parses its details once, and shares them with its clones. The details hold the trial with all fixtures, as JSON.
 #[derive(Debug, Clone)]
 pub(crate) struct ParsedPlan {
     plan: Plan,
@@ -37,13 +37,13 @@ impl ParsedPlan {
         self.plan.behaviour_with(self.details())
     }
 
-    /// The plan as it runs. The seed of a plan with a trial is only its number, and the trial has that of the run.
+    /// Returns the plan as it runs. In a plan with a trial, the seed is only the plan's number, and the trial has the run's seed.
     pub(crate) fn with_seed_of_trial(mut self) -> Self {
         self.plan.seed = self.trial().map_or(self.seed, |trial| trial.seed);
         self
     }
 
-    /// Its [`baseline`] plan.
+    /// Returns its [`baseline`] plan.
     pub(crate) fn baseline(&self, trial: &Trial) -> Plan {
         baseline_with(&self.settings, self.details().clone(), trial)
     }
@@ -62,10 +62,10 @@ impl Deref for ParsedPlan {
     }
 }
 
-/// What all plans of a test have in common.
+/// Returns a plan with only what all plans of a test have in common.
 pub(crate) fn blank(scenario: &str) -> Plan {
     let (profile, mask, operations, faults, bug) = Default::default();
-    let settings = Settings { customers: 2, duration_us: LASTING_US, store: StoreKind::Disk, ..Settings::plain() };
+    let settings = Settings { customers: 2, duration_us: DURATION_US, store: StoreKind::Disk, ..Settings::plain() };
     let (version, scenario) = (plan::VERSION, scenario.to_owned());
     let mut plan = Plan { version, seed: 0, scenario, profile, settings, mask, operations, faults, bug };
     let mut details = PlanDetails::default();
@@ -74,7 +74,7 @@ pub(crate) fn blank(scenario: &str) -> Plan {
     plan
 }
 
-/// A plan with the requests of this trial, and without all in which its trials differ.
+/// Returns a plan with the requests of this trial, but without anything in which the trials of a test differ.
 pub(crate) fn baseline(plan: &Plan, trial: &Trial) -> Plan {
     baseline_with(&plan.settings, plan.details(), trial)
 }

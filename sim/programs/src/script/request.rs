@@ -1,4 +1,5 @@
-//! The bytes of a request, and what they hold: fields, ids, secrets, and the procedure that it calls.
+//! Builds the bytes of a request, and finds its fields, ids, secrets, and the procedure that it calls.
+//! A *flow* is a value that a request takes from an earlier response.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +9,11 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
     places::{LONG, decoded, leaves},
-    words::{is_number, is_of_word},
+    words::{is_number, is_word_char},
 };
 use crate::observe::protocols::{http::Message, multipart, secrets};
 
-/// A POST reads if its procedure begins with one of these, or its path ends with one of the first five.
+/// A POST counts as a read if its procedure begins with one of these, or its path ends with one of the first five.
 pub(crate) const READING_WORDS: [&str; 9] =
     ["search", "query", "lookup", "find", "preview", "get", "list", "read", "fetch"];
 
@@ -22,9 +23,10 @@ pub(crate) const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":acti
 /// Shorter secrets are masked only in their fields, since they would match other words.
 const SECRET_BYTES_MIN: usize = 5;
 
-pub(crate) const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
+/// Words that mark a name as that of an id.
+pub(crate) const ID_WORDS: [&str; 4] = ["id", "pk", "uid", "uuid"];
 
-/// The bytes of a path, a header or a body. `value` finds that of a flow.
+/// Returns the bytes of a path, a header or a body. `value` looks up the value of a flow.
 pub(crate) fn filled(pieces: &[Piece], value: &mut dyn FnMut(&[u32], &str) -> Option<String>) -> Vec<u8> {
     let bytes = |piece: &Piece| match piece {
         Piece::Text(text) => text.clone().into_bytes(),
@@ -38,13 +40,13 @@ pub(crate) fn filled(pieces: &[Piece], value: &mut dyn FnMut(&[u32], &str) -> Op
     pieces.iter().flat_map(bytes).collect()
 }
 
-/// The pieces as text, with the values that stand in.
+/// Returns the pieces as text, with each flow's fallback value.
 pub(crate) fn plain(pieces: &[Piece]) -> String {
     String::from_utf8_lossy(&filled(pieces, &mut |_, _| None)).into_owned()
 }
 
-/// The numbers that a request sends as they were recorded, where ids stand: in its path, in fields for ids, and in arguments
-/// without a name.
+/// Returns the numbers that a request sends as they were recorded, where ids are expected: in its path, in id fields, and in
+/// unnamed arguments.
 pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
     let message = without_flows(request);
     let fields = fields(&message);
@@ -57,7 +59,7 @@ pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
     values.chain(path(&message).split('/')).filter_map(|word| word.parse().ok()).collect()
 }
 
-/// A request with `null` for each value that flows into its path or body.
+/// Returns the request with `null` for each flow in its path or body.
 pub(crate) fn without_flows(request: &TrialRequest) -> Message {
     let literal = |pieces| filled(pieces, &mut |_, _| Some("null".to_owned()));
     Message {
@@ -70,14 +72,14 @@ pub(crate) fn without_flows(request: &TrialRequest) -> Message {
 
 /// The passwords, tokens and cookies that these requests send.
 pub(crate) fn secrets_in(requests: &[TrialRequest]) -> BTreeSet<String> {
-    let of_one = |request: &TrialRequest| {
+    let secrets_in_one = |request: &TrialRequest| {
         let headers: Vec<_> = request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect();
         secrets_of(&plain(&request.path), &plain(&request.body), &headers)
     };
-    requests.iter().flat_map(of_one).collect()
+    requests.iter().flat_map(secrets_in_one).collect()
 }
 
-/// Whether a password is a plain word that also names a secret field. It is masked only as a value, or it would hide such names.
+/// Whether a password is a plain word that also names a secret field. It is then masked only as a value, to keep such names visible.
 fn is_field_name(secret: &str, text: &str) -> bool {
     !secrets::is_distinctive(secret)
         && secrets::is_secret(secret)
@@ -118,14 +120,14 @@ pub(crate) fn encoded(text: &str) -> String {
 }
 
 pub(crate) fn ends_like_id(name: &str) -> bool {
-    is_hint(name) || name.ends_with("id")
+    is_id_name(name) || name.ends_with("id")
 }
 
-/// Whether the last word of a name is a hint, as in `id`, `user_ids` or `postID`, but not in `liquid` or `PAID`.
-pub(crate) fn is_hint(name: &str) -> bool {
+/// Whether the last word of a name marks an id, as in `id`, `user_ids` or `postID`, but not in `liquid` or `PAID`.
+pub(crate) fn is_id_name(name: &str) -> bool {
     let word = last_word(name).rsplit(['_', '-']).next().unwrap_or_default();
     let word = word.strip_suffix(['s', 'S']).unwrap_or(word);
-    HINTS.iter().any(|hint| {
+    ID_WORDS.iter().any(|hint| {
         let Some((before, end)) = word.split_at_checked(word.len().saturating_sub(hint.len())) else { return false };
         let begins_word = end.starts_with(char::is_uppercase) && !before.ends_with(char::is_uppercase);
         end.eq_ignore_ascii_case(hint) && (before.is_empty() || begins_word)
@@ -133,10 +135,10 @@ pub(crate) fn is_hint(name: &str) -> bool {
 }
 
 pub(crate) fn last_word(text: &str) -> &str {
-    text.rsplit(|sign| !is_of_word(sign)).find(|word| !is_number(word)).unwrap_or_default()
+    text.rsplit(|sign| !is_word_char(sign)).find(|word| !is_number(word)).unwrap_or_default()
 }
 
-/// The names and values of its query, and of its form or JSON.
+/// Returns the names and values of a request's query string, and of its form or JSON body.
 pub(crate) fn fields(request: &Message) -> Vec<(String, String)> {
     let mut all = form(request.target.split_once('?').map_or("", |(_, query)| query));
     if let Ok(body) = serde_json::from_slice(&request.body) {
@@ -147,13 +149,13 @@ pub(crate) fn fields(request: &Message) -> Vec<(String, String)> {
     all
 }
 
-/// The fields of a request, with those of a form that can hold files.
+/// Returns the fields of a request, including those of a multipart form.
 pub(crate) fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
     let is_form = request.header("content-type").is_some_and(|kind| kind.contains("multipart/form-data"));
     [fields(request), is_form.then(|| multipart::fields(&request.body)).flatten().unwrap_or_default()].concat()
 }
 
-/// The name of a field without its positions in lists. `line1` and `line2` stay two fields.
+/// Returns the name of a field without its list indices. `line1` and `line2` remain two fields.
 pub(crate) fn without_indices(name: &str) -> String {
     let parts = name.split(['.', '[', ']', '-']).filter(|part| !part.chars().all(char::is_numeric));
     parts.collect::<Vec<_>>().join(".")
@@ -163,12 +165,12 @@ pub(crate) fn path(request: &Message) -> &str {
     request.target.split('?').next().unwrap_or_default()
 }
 
-/// ` (addOrder)`, if this body calls a procedure.
+/// Returns a suffix such as ` (addOrder)` if this body calls a procedure.
 pub(crate) fn called_in(body: Vec<u8>) -> String {
     procedure(&Message { body, ..Message::default() }).map(|(name, _)| format!(" ({name})")).unwrap_or_default()
 }
 
-/// What a request calls where one path serves many procedures, and whether that reads.
+/// Where one path serves many procedures, as in GraphQL: returns the one that a request calls, and whether it only reads.
 pub(crate) fn procedure(request: &Message) -> Option<(String, bool)> {
     let fields = fields_with_uploads(request);
     let field = |name: &str| fields.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());

@@ -1,4 +1,4 @@
-//! A response, as the player hears it and as it is compared.
+//! An HTTP response, as the player of a script receives it and as it is compared between runs.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,18 @@ use serde_json::Value;
 use super::{tree::Node, words};
 use crate::observe::protocols::http::Message;
 
-/// An answer as it is compared.
+/// A response, in the form in which it is compared.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Answer {
-    /// 0 if none came.
+    /// 0 if no response came.
     pub(crate) status: u16,
     pub(crate) headers: Vec<(String, String)>,
-    /// Of bytes that are no text, their number and digest.
+    /// For a binary body, its length and digest.
     pub(crate) body: String,
 }
 
 impl Answer {
-    /// The body of one that has not come, although the host has not refused the request.
+    /// The body used when no response came in time, although the host did not refuse the request.
     pub(crate) const TOO_LATE: &str = "no answer in time";
 
     pub(crate) fn of(message: &Message) -> Self {
@@ -33,7 +33,7 @@ impl Answer {
         serde_json::from_str(&self.body).ok()
     }
 
-    /// The path and query to which it leads.
+    /// Returns the path and query of its `Location` header.
     pub(crate) fn location(&self) -> Option<&str> {
         self.headers
             .iter()
@@ -41,12 +41,12 @@ impl Answer {
             .map(|(_, url)| split_url(url).map_or(&**url, |it| it.1))
     }
 
-    /// Whether its status is one with which a request is confirmed.
+    /// Whether its status confirms the request.
     pub(crate) const fn is_success(&self) -> bool {
         matches!(self.status, 200..400)
     }
 
-    /// Whether it confirms its request, as far as its words say. GraphQL and JSON-RPC tell their errors in the body of a 200.
+    /// Whether it confirms its request, judging by status and body. GraphQL and JSON-RPC report errors in the body of a 200.
     pub(crate) fn is_good(&self) -> bool {
         let shows_error = |body: Value| {
             body["errors"].as_array().is_some_and(|errors| !errors.is_empty())
@@ -57,7 +57,7 @@ impl Answer {
         self.is_success() && !self.json().is_some_and(shows_error)
     }
 
-    /// Whether its request has fared as it did when it got the recorded response. Replays send no conditional reads.
+    /// Whether the request had the same result as in the recording. Replays send no conditional reads, so a recorded 304 matches.
     pub(crate) fn repeats(&self, recorded: &Self) -> bool {
         recorded.status == 304 || (self.status, self.is_good()) == (recorded.status, recorded.is_good())
     }
@@ -70,18 +70,18 @@ impl Answer {
         self.status == 200 && self.headers.iter().any(|(name, kind)| name == "content-type" && kind.contains("html"))
     }
 
-    /// Whether it is good, and has found something.
+    /// Whether it confirms its request, and has found something.
     pub(crate) fn has_content(&self) -> bool {
         let body = self.json().map(|body| body.get("result").or(body.get("data")).unwrap_or(&body).to_string());
         self.is_good() && !matches!(body.as_deref(), Some("null" | "[]"))
     }
 
-    /// Whether it only says that the same request is to be sent elsewhere.
+    /// Whether a status only says that the same request must be sent elsewhere.
     pub(crate) const fn is_detour(status: u16) -> bool {
         matches!(status, 307 | 308)
     }
 
-    /// Whether none came, or an error of the server.
+    /// Whether no response came, or a server error.
     pub(crate) const fn has_failed(&self) -> bool {
         matches!(self.status, 0 | 500..)
     }
@@ -91,7 +91,7 @@ impl Answer {
         matches!(self.status, 0 | 500)
     }
 
-    /// What tells a success from a refusal that has a good status too, as with a form that is shown again.
+    /// Returns what distinguishes a success from a refusal that also has a good status, such as a form that is shown again.
     pub(crate) fn outline(&self) -> (u16, Vec<String>) {
         let fields = self.json().and_then(|body| Some(body.as_object()?.keys().cloned().collect()));
         let words =
@@ -102,7 +102,7 @@ impl Answer {
     }
 }
 
-/// The bytes as text; unless they are said to be one, their number and digest where they are no UTF-8.
+/// Returns the bytes as text. If they are not UTF-8 and `is_text` is false, returns their length and digest instead.
 pub(crate) fn text_of(bytes: &[u8], is_text: bool) -> String {
     if is_text || str::from_utf8(bytes).is_ok() {
         String::from_utf8_lossy(bytes).into_owned()
@@ -111,7 +111,7 @@ pub(crate) fn text_of(bytes: &[u8], is_text: bool) -> String {
     }
 }
 
-/// The host of a URL with its port, and the rest.
+/// Splits a URL into its host with port, and the rest.
 pub(crate) fn split_url(url: &str) -> Option<(&str, &str)> {
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
     let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
@@ -122,7 +122,7 @@ pub(crate) fn split_url(url: &str) -> Option<(&str, &str)> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Shape {
     status: u16,
-    /// The paths at which it has something, each with the value if that is a boolean.
+    /// The paths at which it has a value, each with that value if it is a boolean.
     paths: BTreeSet<(FieldPath, Option<bool>)>,
     /// The plain words of a redirect's target.
     target: Vec<String>,

@@ -1,6 +1,6 @@
-//! The tree that every response, table and list of calls becomes, and its readers for JSON, forms and lines.
+//! The tree into which every response, table and list of calls is converted for comparison, from JSON, forms or lines.
 //!
-//! A tree is at most a few times as deep as `serde_json` allows; deeper JSON is read as lines, and a page is flat.
+//! A tree is at most a few times as deep as `serde_json` allows. Deeper JSON is read as lines, and a page is flat.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -10,11 +10,11 @@ use serde_json::Value;
 
 use super::{markup, places::is_token};
 
-/// What stands for noise, and for an identifier.
+/// The placeholders for *noise* (a value that differs between runs for no relevant reason), and for an identifier.
 pub(crate) const NOISE: &str = "~";
 pub(crate) const ID: &str = "#";
 
-/// A key of a map that has so many bytes, and looks made by a machine, is no name of a field.
+/// A map key of at least this length that looks machine-generated is data, and not the name of a field.
 const KEY_BYTES_MIN: usize = 16;
 
 #[derive(Debug, Clone)]
@@ -24,7 +24,7 @@ pub(crate) enum Node {
     Record(Vec<(PathStep, Node)>),
     /// The order of its items does not count.
     List(Vec<Node>),
-    /// The lines of a text or the elements of a page, in any order too.
+    /// The lines of a text or the elements of a page. Their order does not count either.
     Lines(Vec<Node>),
 }
 
@@ -33,13 +33,13 @@ pub(crate) struct Leaf {
     pub(crate) text: String,
     pub(crate) syntax: Syntax,
     pub(crate) is_noise: bool,
-    /// All of it names an object.
+    /// Whether the whole text is the identifier of an object.
     pub(crate) is_identifier: bool,
     /// The identifiers that were taken out of its text, each with the word before it.
     pub(crate) issued: Vec<(String, String)>,
     /// How many identifiers of its record have the same value.
     pub(crate) equal_identifiers: usize,
-    /// Its text with labels for renumbered identifiers, which are the same in both runs.
+    /// Its text with renumbered identifiers replaced by labels, which are the same in both runs.
     pub(crate) relabelled: Option<String>,
 }
 
@@ -89,7 +89,7 @@ impl Node {
             Value::Bool(_) | Value::Number(_) => Self::leaf(value.to_string(), Syntax::Literal),
             Value::String(text) => Self::leaf(text, Syntax::Quoted),
             Value::Array(items) => Self::List(items.iter().map(Self::of_json).collect()),
-            Value::Object(entries) if !entries.is_empty() && entries.keys().all(|key| is_made_key(key)) => {
+            Value::Object(entries) if !entries.is_empty() && entries.keys().all(|key| is_data_key(key)) => {
                 Self::List(entries.iter().map(|(key, value)| Self::entry(key, value)).collect())
             }
             Value::Object(fields) => Self::Record(
@@ -166,7 +166,7 @@ impl Node {
         for (step, child) in self.children() {
             sum = sum.wrapping_add(match (step, child) {
                 (PathStep::Field(_), Self::Null) => 0,
-                // A selector only classifies. What it says of the surroundings is compared there.
+                // A selector only classifies. The surrounding elements that it names are compared on their own.
                 (PathStep::Element { .. }, _) => child.digest(detail),
                 _ => StableHasher::digest(8, &(step, child.digest(detail))),
             });
@@ -225,7 +225,7 @@ pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().map(str::trim).filter(|line| !line.is_empty())
 }
 
-/// A text with other words in these ranges, which are in order.
+/// Returns the text with these ranges replaced. The ranges must be in order.
 pub(crate) fn replaced(text: &str, replacements: &[(Range<usize>, impl AsRef<str>)]) -> String {
     let (mut result, mut end) = (String::new(), 0);
     for (range, word) in replacements {
@@ -235,6 +235,6 @@ pub(crate) fn replaced(text: &str, replacements: &[(Range<usize>, impl AsRef<str
     result + &text[end..]
 }
 
-fn is_made_key(key: &str) -> bool {
+fn is_data_key(key: &str) -> bool {
     key.parse::<u64>().is_ok() || key.len() >= KEY_BYTES_MIN && is_token(key) && key.contains(char::is_numeric)
 }

@@ -1,8 +1,8 @@
 //! The *trunk* of a run is what it does before its tried request: the start of the programs, and one *leg* for each request.
 //!
-//! Before each leg and after the last one lies a *branch point*. Runs that are equal up to such a point can share a snapshot there.
-//! A cold run too begins with only the request for its start, gets one leg at each point, and the whole request at the last. So
-//! nothing before a point can depend on how the run goes on. Variations, and faults that wait for a call, begin at the last.
+//! A *branch point* lies before each leg and after the last. Runs that are equal up to such a point can share a snapshot there.
+//! Even a cold run begins with only the request for its start, gets one leg at each point, and the whole request at the last. So
+//! nothing before a point can depend on how the run continues. Variations, and faults that wait for a call, begin at the last point.
 
 use std::{collections::BTreeSet, path::PathBuf};
 
@@ -26,7 +26,7 @@ pub(crate) struct Leg {
     pub(crate) moves: Vec<Move>,
 }
 
-/// What the player gets at a branch point.
+/// What the player of the script receives at a branch point.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Handover {
     Leg(Box<Leg>),
@@ -40,12 +40,12 @@ impl Handover {
     }
 }
 
-/// Returns the request for the start of a run; none if the run has no trunk.
+/// Returns the request for the start of a run, or `None` if the run has no trunk.
 pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     let whole = &request.plan;
     let (trial, mut bare) = (split(request).and_then(|_| whole.trial())?, Trial::default());
     (bare.revision, bare.seed, bare.keeps_cookies) = (trial.revision, trial.seed, trial.keeps_cookies);
-    // The start waits for each service that is asked at any time.
+    // The start waits for every service that gets a request at any time.
     let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
     let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..whole.baseline(&bare) };
@@ -65,7 +65,7 @@ pub(crate) fn legs(request: &RunRequest) -> Vec<Leg> {
     legs_of(trunk, request.plan.trial().unwrap_or(&Trial::default()))
 }
 
-/// The pause before a request ends the leg before it. Programs are calmest there, and a trial of that request waits as long.
+/// The pause before a request ends the previous leg. Programs are most idle there, and a trial of that request waits as long.
 fn legs_of(trunk: Script, trial: &Trial) -> Vec<Leg> {
     let (mut legs, mut leg) = (Vec::new(), Leg::default());
     for step in trunk.0 {
@@ -85,7 +85,7 @@ fn legs_of(trunk: Script, trial: &Trial) -> Vec<Leg> {
 }
 
 /// Lets a replay of a short test share the first leg of its trials, and so their start of the programs.
-/// That leg is the pause before the first request. A test with fixtures gets its branch point when it is [staged](super::staged).
+/// That leg is the pause before the first request. A test with fixtures gets its branch point when their loading is added.
 pub(crate) fn share_start(Script(moves): &mut Script, whole: &mut Trial) {
     let has_trunk = moves.iter().any(|step| matches!(step, Move::BranchPoint));
     if has_trunk || whole.requests.len() > SHORT || whole.requests.iter().any(|request| request.fixture.is_some()) {
@@ -103,7 +103,7 @@ pub(crate) fn share_start(Script(moves): &mut Script, whole: &mut Trial) {
 pub(crate) fn split(request: &RunRequest) -> Option<(Script, Script)> {
     let Task::Play(Script(moves)) = &request.task else { return None };
     let (trunk, sequel) = moves.split_at(moves.iter().position(|it| matches!(it, Move::BranchPoint))?);
-    // These stand first in a script, and change nothing before the tried request.
+    // These moves come first in a script, but change nothing before the tried request.
     let (late, trunk): (Vec<_>, _) =
         trunk.iter().cloned().partition(|it| matches!(it, Move::Trace | Move::ReadStacks | Move::Expect(_)));
     Some((Script(trunk), Script([&late, sequel].concat())))
@@ -141,7 +141,7 @@ mod tests {
     use dacapo_core::ServiceName;
 
     use super::*;
-    use crate::script::{REST_US, Way};
+    use crate::script::{REST_US, SendMode};
 
     #[test]
     fn the_trunk_of_a_request_is_the_beginning_of_that_of_a_later_one() {
@@ -149,7 +149,7 @@ mod tests {
             let mut trial = Trial::default();
             (trial.revision, trial.before, trial.tried) = (Trial::REVISION, (1..tried).collect(), vec![tried]);
             trial.requests.extend((1..=4).map(|id| TrialRequest::new(id, ServiceName::of("app"), 80, String::new())));
-            let moves = Script::of(&trial, Way::AsTried, REST_US).0.into_iter();
+            let moves = Script::of(&trial, SendMode::AsTried, REST_US).0.into_iter();
             legs_of(Script(moves.take_while(|it| !matches!(it, Move::BranchPoint)).collect()), &trial)
         });
         assert_eq!(format!("{earlier:?}"), format!("{:?}", &later[..2]));
@@ -167,7 +167,7 @@ mod tests {
         };
         let (mut replay, mut whole) = (Script(vec![Move::Send(Part::Before, 1)]).traced(), trial.clone());
         share_start(&mut replay, &mut whole);
-        assert_eq!(first_leg(replay, &whole), first_leg(Script::of(&trial, Way::AsTried, REST_US), &trial));
+        assert_eq!(first_leg(replay, &whole), first_leg(Script::of(&trial, SendMode::AsTried, REST_US), &trial));
         assert_eq!(whole.requests[0].pause_us, 0);
     }
 

@@ -1,6 +1,6 @@
-//! Reads a text or a URL as words, so that a time or a token in it hides nothing beside it.
+//! Splits a text or a URL into words, so that a time or a token in it does not hide differences in the rest.
 //!
-//! A word is known by its form, and by what leads from the last plain word to it, such as `Date: # ` or `amount=`.
+//! A word is identified by its form, and by the text from the last plain word up to it, such as `Date: # ` or `amount=`.
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -11,14 +11,15 @@ use super::{
     tree::{ID, NOISE, replaced},
 };
 
-/// A word is known by at most so many bytes before it.
+/// At most this many preceding bytes identify a word.
 pub(crate) const AFTER_BYTES_MAX: usize = 40;
 
-/// A token of so many bytes may be a signature or a key.
+/// A token of at least this many bytes may be a signature or a key.
 const OPAQUE_BYTES_MIN: usize = 24;
 
 pub(crate) struct Word<'a> {
     pub(crate) text: &'a str,
+    /// The text before the word that identifies it.
     pub(crate) after: String,
     pub(crate) is_noise: bool,
     range: Range<usize>,
@@ -54,14 +55,14 @@ pub(crate) fn without_noise(text: &str, classes: &BTreeSet<FieldClass>) -> Strin
     replaced(text, &noisy.map(|word| (word.range, NOISE)).collect::<Vec<_>>())
 }
 
-/// The text with a sign for each word that may be a signature or a key.
+/// Returns the text with `sign` in place of each word that may be a signature or a key.
 pub(crate) fn without_opaque(text: &str, sign: &str) -> String {
     let is_opaque = |part: &str| part.len() >= OPAQUE_BYTES_MIN && is_token(part);
     let opaque = ranges(text).into_iter().filter(|range| text[range.clone()].split(['.', ':']).any(is_opaque));
     replaced(text, &opaque.map(|range| (range, sign)).collect::<Vec<_>>())
 }
 
-/// A plain word has no form.
+/// Returns whether a word is a time, a number or a token, or `None` for a plain word.
 pub(crate) fn form_of(word: &str) -> Option<WordForm> {
     let has_digits = word.contains(char::is_numeric);
     if word.starts_with(char::is_numeric) && word.contains(':') {
@@ -74,25 +75,25 @@ pub(crate) fn form_of(word: &str) -> Option<WordForm> {
 }
 
 pub(crate) fn is_link(text: &str) -> bool {
-    // One in 64 tokens of Base64 begins with a slash.
+    // One in 64 Base64 tokens begins with a slash.
     let is_base64 = text.len() >= OPAQUE_BYTES_MIN
         && text.matches(char::is_uppercase).count() > text.len() / 6
         && text.chars().all(|sign| sign.is_ascii_alphanumeric() || "+/=".contains(sign));
-    let begins_so = ["/", "http://", "https://"].iter().any(|begin| text.starts_with(begin));
-    begins_so && !is_base64 && !text.contains(char::is_whitespace)
+    let has_prefix = ["/", "http://", "https://"].iter().any(|begin| text.starts_with(begin));
+    has_prefix && !is_base64 && !text.contains(char::is_whitespace)
 }
 
 fn ranges(text: &str) -> Vec<Range<usize>> {
     let path_end = if is_link(text) { text.find(['?', '#']).unwrap_or(text.len()) } else { 0 };
     let (mut all, mut start) = (Vec::new(), 0);
     for (at, sign) in text.char_indices().chain([(text.len(), ' ')]) {
-        let goes_on = match sign {
+        let is_in_word = match sign {
             '/' => at >= path_end,
             // These end a label, but are part of a time or a token.
             ':' | '=' => at - start > AFTER_BYTES_MAX || form_of(&text[start..at]).is_some(),
             _ => sign.is_alphanumeric() || "_-.+%".contains(sign),
         };
-        if !goes_on {
+        if !is_in_word {
             all.extend((start < at).then_some(start..at));
             start = at + sign.len_utf8();
         }
@@ -104,6 +105,6 @@ pub(crate) fn is_number(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-pub(crate) fn is_of_word(sign: char) -> bool {
+pub(crate) fn is_word_char(sign: char) -> bool {
     sign.is_alphanumeric() || sign == '_' || sign == '-'
 }

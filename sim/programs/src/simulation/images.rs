@@ -1,4 +1,4 @@
-//! What is special about a simulation whose services run images.
+//! The parts of `Simulation` that concern services which run container images.
 
 use std::path::Path;
 
@@ -23,7 +23,7 @@ impl Simulation {
         self
     }
 
-    /// A strict check does not pass with something else in the place of an image.
+    /// Makes a strict check inconclusive if something else was substituted for an image.
     pub(super) fn judge_substitutes(&self, checked: Checked) -> Result<Checked, CheckError> {
         if Policy::strict_if(self.details.strict_folders).fails(Needs::GAP) && !self.substitutes.is_empty() {
             return Err(CheckError::Inconclusive { missed: self.substitutes.clone(), seeds: checked.seeds.len() });
@@ -31,7 +31,7 @@ impl Simulation {
         Ok(checked)
     }
 
-    /// Names the images that are not those with which a saved plan was found.
+    /// Prints a note for each image that differs from the one with which a saved plan was found.
     #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
     pub(super) fn warn_of_other_images(&self, plan: &Path) {
         let now = images::pins(&self.programs);

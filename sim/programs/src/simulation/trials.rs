@@ -1,6 +1,6 @@
-//! The check of a simulation with a [`Test`]: its seed `n` stands for the `n`th trial.
+//! Checks a simulation that has a [`Test`]. The check's seed `n` stands for the `n`th trial.
 //!
-//! The seeds of a suite have gaps, which would make `seeds(100)` run fewer than 100 trials.
+//! The suite's own seeds are not used directly: they have gaps, so `seeds(100)` would run fewer than 100 trials.
 
 use std::sync::Arc;
 
@@ -20,9 +20,9 @@ use crate::{
 
 struct Trials {
     runner: TrialRunner<HarnessAdapter>,
-    /// A saved plan needs none.
+    /// `None` when a saved plan is run.
     suite: Option<Suite>,
-    /// The suite's own seeds, as far as the check names them.
+    /// The suite's own seeds, up to the last trial that the check names.
     seeds: Vec<u64>,
 }
 
@@ -73,11 +73,11 @@ impl Runner for Trials {
         self.runner.scenario()
     }
 
-    /// `DACAPO_SEEDS` is meant for all tests of a package, and may go beyond the last trial. Those seeds begin anew.
+    /// `DACAPO_SEEDS` applies to all tests of a package, and may go beyond the last trial. Such seeds wrap around.
     fn draw_plan(&self, seed: u64, _: &Profile) -> Plan {
         let suite = self.suite.as_ref().expect("only a check of seeds draws plans");
         let nth =
-            |place: u64| self.seeds.get(place as usize).copied().or_else(|| suite.seeds_from(1).nth(place as usize));
+            |index: u64| self.seeds.get(index as usize).copied().or_else(|| suite.seeds_from(1).nth(index as usize));
         let number = seed.checked_sub(1).and_then(nth).or_else(|| nth(seed % suite.count().unwrap_or(1)));
         let number = number.expect("the suite has a trial");
         Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) }

@@ -1,9 +1,9 @@
-//! Which file of the checkout a frame means.
+//! Finds the file in the user's checkout that a stack frame refers to.
 //!
 //! * An installed program and a bind mount use the checkout's file itself.
 //! * A copy, in an image or as an installed package, counts only if its content is the same.
-//! * An image that the project builds may hold only compiled JavaScript. Then the line must have the words of that code.
-//! * A copy that differs is *outdated*. It is no library either, so its caller is not named in its place.
+//! * An image that the project builds may hold only compiled JavaScript. The source line must then have the words of that code.
+//! * A copy that differs is *outdated*. It is not a library either, so its caller is not named instead.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,15 +18,15 @@ use super::{
     own_files::{OwnFiles, is_installed, read},
 };
 use crate::{
-    root::{MountSource, below, normal},
+    root::{MountSource, below, normalise},
     system::{CodeSpec, HostSpec},
 };
 
-/// The sources of some hosts, as they are now.
+/// The current sources of some hosts.
 pub(crate) struct Checkout<'a> {
     hosts: &'a [HostSpec],
     pub(super) files: OwnFiles,
-    /// By the host's name, and the path that it has seen.
+    /// The origin of each file, by the host's name and the path that the host has seen.
     origins: BTreeMap<(&'a str, String), Origin<String>>,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct Checkout<'a> {
 pub(crate) struct OwnFunction {
     pub(crate) path: String,
     pub(crate) name: String,
-    /// That of its text, wherever in the file that stands.
+    /// The digest of its text, regardless of its position in the file.
     pub(crate) digest: u64,
 }
 
@@ -44,12 +44,12 @@ pub(crate) struct OwnFunction {
 pub(super) enum Origin<T> {
     Own(T),
     Library,
-    /// It may be the application's, but the checkout does not have it like that.
+    /// It may be the application's, but the checkout has a different version.
     Outdated,
 }
 
 impl<'a> Checkout<'a> {
-    /// The one in which Dacapo runs.
+    /// Returns the checkout in which Dacapo runs.
     pub(crate) fn new(hosts: &'a [HostSpec]) -> Self {
         Self::around(Path::new("."), hosts)
     }
@@ -58,13 +58,13 @@ impl<'a> Checkout<'a> {
         Self { hosts, files: OwnFiles::around(directory), origins: BTreeMap::new() }
     }
 
-    /// The application's functions among some frames of a host, which may have any order.
+    /// Returns the application's functions among some frames of a host. The frames may be in any order.
     pub(crate) fn own_functions(&mut self, host: &str, frames: &[Frame]) -> Vec<OwnFunction> {
         let mut functions = BTreeSet::new();
         for frame in frames {
             if let Origin::Own(OwnLine { file, number, function }) = self.line_of(host, frame) {
                 let digest = digest_of(0, &code::function_around(&self.files.text(&file), number));
-                functions.insert(OwnFunction { path: self.files.shown(&file), name: function, digest });
+                functions.insert(OwnFunction { path: self.files.relative(&file), name: function, digest });
             }
         }
         functions.into_iter().collect()
@@ -73,7 +73,7 @@ impl<'a> Checkout<'a> {
     /// The texts of all own files, by their paths.
     pub(crate) fn texts(&mut self) -> BTreeMap<String, String> {
         let files = &mut self.files;
-        files.list().iter().map(|file| (files.shown(file), files.text(file).to_string())).collect()
+        files.list().iter().map(|file| (files.relative(file), files.text(file).to_string())).collect()
     }
 
     pub(super) fn line_of(&mut self, host: &str, frame: &Frame) -> Origin<OwnLine> {
@@ -95,18 +95,18 @@ impl<'a> Checkout<'a> {
     }
 
     pub(super) fn show(&mut self, line: &OwnLine, secrets: &BTreeSet<String>) -> Source {
-        // Python calls what has no name `<module>` or `<lambda>`.
+        // Python calls nameless code `<module>` or `<lambda>`.
         let function = if line.function.starts_with('<') { "" } else { &line.function };
-        let mut source = Source::new(&readable(&self.files.shown(&line.file)), line.number, &readable(function), "");
+        let mut source = Source::new(&readable(&self.files.relative(&line.file)), line.number, &readable(function), "");
         source.quote(&self.files.text(&line.file));
         source.mask(&|text| code::shown(text, secrets));
         source
     }
 }
 
-/// Where this machine has what a host finds at a path when it starts.
+/// Returns the real path of the file that a host finds at a path when it starts.
 pub(super) fn real_path(host: &HostSpec, path: &Path) -> PathBuf {
-    let path = normal(&host.directory.as_deref().unwrap_or(Path::new("/")).join(path));
+    let path = normalise(&host.directory.as_deref().unwrap_or(Path::new("/")).join(path));
     let binds = host.mounts.iter().filter_map(|mount| match &mount.source {
         MountSource::Bind(source) => Some((&mount.target, source)),
         _ => None,
@@ -133,7 +133,7 @@ pub(super) fn files_of_command(host: &HostSpec) -> Vec<PathBuf> {
     host.code.to_string().split([' ', '\n', ';', '&']).filter_map(find).collect()
 }
 
-/// The only one with the highest score.
+/// Returns the file with the highest score, or `Origin::Outdated` if there is none or a tie.
 pub(super) fn best(mut scored: Vec<(usize, String)>) -> Origin<String> {
     scored.sort();
     match scored.pop() {
@@ -156,7 +156,7 @@ fn file_of(frame: &Frame, host: &HostSpec, files: &mut OwnFiles) -> Origin<Strin
     let list = files.list();
     let scored = list.iter().map(|file| (common_names(file), file)).filter(|(names, _)| *names > 0);
     let mut copies: Vec<(usize, String)> = scored.map(|(names, file)| (names, file.clone())).collect();
-    // An installed copy keeps its whole path within its package. Single modules of libraries have all the usual names.
+    // An installed copy keeps its whole path within its package. A file name alone is not enough: libraries use all the usual names.
     let mut directories = real.ancestors().skip(1).take_while(|directory| Some(*directory) != image);
     if !copies.is_empty()
         && let Some(depth) = directories.position(is_installed)

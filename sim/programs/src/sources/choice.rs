@@ -1,15 +1,15 @@
-//! Which frame of a stack is named. It is the innermost of the application, with two exceptions.
+//! Chooses which frame of a stack is named. It is the application's innermost frame, with two exceptions.
 //!
-//! **A line that only passes control on is not named**, as one that starts the server or a middleware's call of the next
-//! handler. What a library does below it has no line. Such a line, reached by the same own callers,
+//! **A line that only passes control on is not named**, such as one that starts the server, or a middleware's call of the next
+//! handler. What a library does below it gets no line. A line is of this kind if, with the same callers in the application, it
 //!
 //! * is also on the stack when a response is sent;
-//! * or reads for several routes, and does other things for each;
-//! * or belongs to the program's start, and has a library call the application back.
+//! * or reads for several routes, and does different things for each;
+//! * or belongs to the program's start, and makes a library call back into the application.
 //!
 //! A run with one route lacks that evidence, so the usual spellings of such a call count too.
 //!
-//! **A helper is named with its caller.** A line is a helper's
+//! **A helper is named together with its caller.** A line belongs to a helper
 //!
 //! * if it does different things for different callers, or enters or leaves a `with` block;
 //! * or if it runs a statement of SQL that only a caller quotes;
@@ -24,11 +24,11 @@ use dacapo_picture::detail::{
 
 use super::{Checkout, OwnLine, checkout::Origin, code, go, is_work, plain_words, request_lines, search};
 
-/// A shorter word of a key or a path is quoted in many lines by chance.
+/// A shorter word of a key or a path would be quoted in many lines by chance.
 const WORD_BYTES_MIN: usize = 3;
 
 /// How a middleware calls the next handler in Django, Starlette, WSGI, ASGI, Express and Go.
-const HANDING_OVER: [&str; 7] = [
+const NEXT_HANDLER_CALLS: [&str; 7] = [
     "get_response(request)",
     "call_next(",
     "(environ, start_response)",
@@ -50,10 +50,10 @@ struct OwnStack {
     lines: Vec<OwnLine>,
     /// The quoted texts of each line's call.
     texts: Vec<String>,
-    /// The indexes of the lines that have called a library, which has called the application.
+    /// The indexes of the lines that called a library, which then called back into the application.
     called_back: Vec<usize>,
-    /// So many lines enter or leave a `with` block for the next.
-    managing: usize,
+    /// How many of the innermost lines enter or leave a `with` block on behalf of the next line.
+    with_lines: usize,
 }
 
 /// What an action does, without any values: its operation and its table.
@@ -70,7 +70,7 @@ struct Evidence<'a> {
     by_callers: BTreeMap<&'a OwnLine, BTreeMap<&'a [OwnLine], BTreeSet<TableUse<'a>>>>,
 }
 
-/// The choices by the ids of their actions.
+/// Returns the chosen lines, by action id.
 pub(super) fn from_stacks(actions: &[Action], checkout: &mut Checkout<'_>) -> BTreeMap<u64, Choice> {
     let relevant =
         || actions.iter().filter(|it| !it.meaning.stack.is_empty() && (is_work(it) || it.kind == Kind::Reply));
@@ -90,7 +90,7 @@ pub(super) fn from_stacks(actions: &[Action], checkout: &mut Checkout<'_>) -> BT
 }
 
 impl OwnStack {
-    /// It ends before the first frame that is outdated, or hands the request over.
+    /// Returns the application's part of a stack. It ends before the first frame that is outdated, or calls the next handler.
     fn of(host: &str, frames: &[Frame], checkout: &mut Checkout<'_>) -> Self {
         let (mut stack, mut library) = (Self::default(), None::<&Frame>);
         for frame in frames {
@@ -101,7 +101,7 @@ impl OwnStack {
                     let text = checkout.files.text(&line.file);
                     let call = code::line(&text, line.number);
                     match library.take() {
-                        _ if HANDING_OVER.iter().any(|spelling| call.contains(spelling)) => break,
+                        _ if NEXT_HANDLER_CALLS.iter().any(|spelling| call.contains(spelling)) => break,
                         Some(_) if !stack.lines.is_empty() => stack.called_back.push(stack.lines.len()),
                         Some(callee) if go::is_go(frame) && !go::calls(call, callee) => break,
                         _ => {}
@@ -111,7 +111,7 @@ impl OwnStack {
                 }
             }
             if ["__enter__", "__exit__", "__aenter__", "__aexit__"].iter().any(|name| frame.function.ends_with(name)) {
-                stack.managing = stack.lines.len();
+                stack.with_lines = stack.lines.len();
             }
         }
         stack
@@ -120,8 +120,8 @@ impl OwnStack {
 
 impl<'a> Evidence<'a> {
     fn add(&mut self, action: &'a Action, stack: &'a OwnStack, route: Option<Route<'a>>) {
-        let is_of_start = stack.lines.last().is_some_and(|line| line.function == "<module>");
-        let outermost_callback = stack.called_back.last().filter(|index| is_of_start && **index > stack.managing);
+        let is_startup = stack.lines.last().is_some_and(|line| line.function == "<module>");
+        let outermost_callback = stack.called_back.last().filter(|index| is_startup && **index > stack.with_lines);
         for (index, line) in stack.lines.iter().enumerate() {
             let with_callers = &stack.lines[index..];
             if action.kind == Kind::Reply || outermost_callback == Some(&index) {
@@ -151,7 +151,7 @@ impl<'a> Evidence<'a> {
                     || (quotes_sql(outer) && !quotes_sql(index))
                     || (is_beside_helper && lines[outer].file != lines[0].file)
             };
-            let is_plain = index < stack.managing || self.varies_by_caller(&lines[index]);
+            let is_plain = index < stack.with_lines || self.varies_by_caller(&lines[index]);
             !quotes_object(index) && (is_plain || (index + 1..lines.len()).any(is_better))
         };
         Some(match (0..lines.len().checked_sub(1)?).take_while(is_helper).last() {
@@ -166,14 +166,14 @@ impl<'a> Evidence<'a> {
         self.passing_on.contains(with_callers) || reading.collect::<BTreeSet<_>>().len() > 1
     }
 
-    /// One caller may just get further than another, as with a row that is inserted unless it is found.
+    /// A subset is no difference: one caller may just get further than another, as with a row that is inserted unless it is found.
     fn varies_by_caller(&self, line: &OwnLine) -> bool {
         let all = || self.by_callers.get(line).into_iter().flat_map(BTreeMap::values);
         all().max_by_key(|uses| uses.len()).is_some_and(|most| all().any(|uses| !uses.is_subset(most)))
     }
 }
 
-/// What a line would quote of its object. That of SQLite is a file, but its statements name tables.
+/// Returns the name that a source line would quote for an action's object. For SQLite, that is the tables, and not the file.
 fn name_in_code(action: &Action) -> String {
     if !action.is_on_file() {
         return action.object.clone();

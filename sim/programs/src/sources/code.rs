@@ -1,17 +1,17 @@
-//! What can be read from a source file without knowing its language: lines, quoted texts, and functions by their indentation.
+//! Reads what it can from a source file without knowing its language: lines, quoted texts, and functions by their indentation.
 
 use dacapo_harness::secrets::code::quoted;
 pub(super) use dacapo_harness::secrets::code::{QUOTES, shown, until_quote, words};
 
-/// Of a call with its arguments.
+/// At most this many lines of a call and its arguments are read.
 const CALL_LINES_MAX: usize = 12;
 
-/// It is empty if the text has no line of this number.
+/// Returns the line with this number, or an empty string if there is none.
 pub(super) fn line(text: &str, number: u32) -> &str {
     number.checked_sub(1).and_then(|index| text.lines().nth(index as usize)).unwrap_or_default()
 }
 
-/// The quoted texts of the call that begins at a line, in small letters.
+/// Returns the quoted texts of the call that begins at a line, in lower case.
 pub(super) fn texts_of_call(text: &str, number: u32) -> String {
     let mut call = String::new();
     for line in text.lines().skip(number as usize - 1).take(CALL_LINES_MAX) {
@@ -69,7 +69,7 @@ fn head_of(lines: &[&str], index: usize) -> usize {
     head
 }
 
-/// None for a line that begins nothing: a comment, a bracket, or an empty one.
+/// Returns `None` for a line that begins nothing: a comment, a bracket, or an empty line.
 fn indentation(line: &str) -> Option<usize> {
     let code = line.trim_start();
     (!code.is_empty() && !code.starts_with(['#', '/', ')', ']', '{', '}'])).then(|| line.len() - code.len())

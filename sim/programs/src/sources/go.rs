@@ -1,10 +1,10 @@
-//! The frames of Go, which name files as the compiler has seen them: in the checkout, in a stage of an image, or trimmed.
+//! Maps Go's frames to the checkout. They name files as the compiler saw them: in the checkout, in an image's stage, or trimmed.
 //!
-//! A binary does not have the texts of its sources, so other evidence must show that it was built from the checkout:
+//! A binary does not contain its sources, so other evidence must show that it was built from the checkout:
 //!
 //! * An image has the same file, or the project builds that image. An installed binary is not older than the file.
-//! * The line stands in the function that the frame names.
-//! * The innermost own line has the call that the next frame names.
+//! * The line is inside the function that the frame names.
+//! * The application's innermost line contains the call that the next frame names.
 
 use std::{
     fs,
@@ -36,9 +36,9 @@ pub(super) fn file_of(frame: &Frame, host: &HostSpec, files: &mut OwnFiles) -> O
     let origin = direct.map_or_else(|| by_package(frame, files), Origin::Own);
     let Origin::Own(file) = &origin else { return origin };
     let binaries: Vec<PathBuf> = files_of_command(host).into_iter().filter(|it| is_built_by_go(it)).collect();
-    let is_of_image = |binary: &PathBuf| host.root.as_ref().is_some_and(|root| binary.starts_with(&root.folder));
+    let is_from_image = |binary: &PathBuf| host.root.as_ref().is_some_and(|root| binary.starts_with(&root.folder));
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
-    let is_current = if host.root.is_some() && binaries.iter().all(is_of_image) {
+    let is_current = if host.root.is_some() && binaries.iter().all(is_from_image) {
         read(&real).filter(|_| is_in_image).map_or(host.first_start.is_own_code, |text| *text == *files.text(file))
     } else {
         binaries.last().is_none_or(|binary| modified(binary) >= modified(&files.top.join(file)))
@@ -46,7 +46,7 @@ pub(super) fn file_of(frame: &Frame, host: &HostSpec, files: &mut OwnFiles) -> O
     if is_current { origin } else { Origin::Outdated }
 }
 
-/// The name of the declared function around a frame's line. None if the frame names another.
+/// Returns the name of the declared function around a frame's line, or `None` if the frame names another function.
 pub(super) fn function_at(text: &str, frame: &Frame) -> Option<String> {
     let above = text.lines().take(frame.line as usize);
     let declaration = above.filter(|line| line.starts_with("func ") || line.starts_with("var ")).last()?;
@@ -63,7 +63,7 @@ pub(super) fn calls(line: &str, callee: &Frame) -> bool {
     code::words(line).any(|word| Some(word) == name)
 }
 
-/// The own file that has the frame's package, and the same path within its module.
+/// Finds the application's file that has the frame's package, and the same path within its module.
 fn by_package(frame: &Frame, files: &mut OwnFiles) -> Origin<String> {
     let (seen, mut scored) = (Path::new(&frame.file), Vec::new());
     for file in files.list().iter().filter(|file| Path::new(file).file_name() == seen.file_name()) {
@@ -92,7 +92,7 @@ fn module_of<'a>(file: &'a Path, top: &Path) -> (String, &'a Path) {
     (String::new(), file.file_name().map_or(file, Path::new))
 }
 
-/// `go run` builds anew, so the tool itself does not count.
+/// Whether a file is a Go binary. The `go` tool itself does not count, since `go run` builds afresh.
 fn is_built_by_go(file: &Path) -> bool {
     let mut head = Vec::new();
     let is_read = fs::File::open(file).and_then(|open| open.take(HEAD_BYTES).read_to_end(&mut head)).is_ok();

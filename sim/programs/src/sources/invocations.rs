@@ -1,4 +1,4 @@
-//! The invocations that programs on a bus report, and their lines in the checkout.
+//! Collects the invocations of handlers and folds that programs on a bus report, and finds their lines in the checkout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,8 +23,8 @@ pub(crate) struct Invocations {
 }
 
 impl Invocations {
-    /// Takes a line that came after a step. One that cannot be read is only missing from the story.
-    pub(crate) fn take(&mut self, step: u64, at: Timestamp, host: &NodeName, line: &str) {
+    /// Processes a line that was reported after a step. A line that cannot be parsed is merely missing from the story.
+    pub(crate) fn on_line(&mut self, step: u64, at: Timestamp, host: &NodeName, line: &str) {
         let Ok(Value::Object(wrapped)) = serde_json::from_str(line) else { return };
         let Some(report) = wrapped.values().next() else { return };
         let cache = (host.clone(), report["cache"].as_u64());
@@ -42,14 +42,14 @@ impl Invocations {
     }
 }
 
-/// Leaves each stack the application's own lines, and hides secrets.
+/// Reduces each stack to the application's own lines, and masks secrets.
 pub(crate) fn resolve(invocations: &mut [Invocation], checkout: &mut Checkout<'_>, secrets: &BTreeSet<String>) {
     let mut known: BTreeMap<(String, Vec<Frame>), Vec<Source>> = BTreeMap::new();
     for run in invocations {
         run.mask(&|text| masked(text, secrets));
         let host = run.host.clone();
         for stack in run.stacks_mut() {
-            let frames = stack.drain(..).map(|place| Frame::new(&place.path, place.line, &place.function)).collect();
+            let frames = stack.drain(..).map(|it| Frame::new(&it.path, it.line, &it.function)).collect();
             let find = |(host, frames): &(String, Vec<Frame>)| own_lines(checkout, host, frames, secrets);
             stack.extend(known.entry((host.clone(), frames)).or_insert_with_key(find).clone());
         }

@@ -1,16 +1,16 @@
-//! Finds the line of the application at which each action of a run was made. No line is better than a wrong one.
+//! Finds the source line of the application at which each action of a run was made. Naming no line is better than a wrong one.
 //!
 //! * An action with a stack gets one of its frames, or no line at all.
 //! * Node's stacks come from a hook, which changes the run. So they are taken from a second run.
-//! * A statement without a stack is searched by its text.
+//! * A statement without a stack is searched for by its text.
 //! * The middle of a very long loop gets no lines, which bounds memory and traces.
 //!
 //! | module | content |
 //! |---|---|
 //! | `own_files` | which files of the checkout are the application's |
-//! | `checkout`, `go` | which of them a frame means, if it is still as the program has it |
+//! | `checkout`, `go` | which of them a frame refers to, if the program still runs that version |
 //! | `choice` | which frame of a stack is named |
-//! | `search` | the only text in the sources that is a statement |
+//! | `search` | the only text in the sources that matches a statement |
 //! | `node`, `second_run` | the hook, and which actions of two runs are the same |
 //! | `invocations` | the lines that services on a bus report |
 //! | `code` | functions, quoted texts and secrets in a source file |
@@ -35,19 +35,19 @@ use dacapo_picture::detail::{Action, Kind};
 pub(crate) use self::checkout::{Checkout, OwnFunction};
 use self::{choice::Choice, search::Statements};
 
-/// If one request runs a line again and again, so many of the first and of the last actions name it.
+/// If one request runs a line very often, only this many of its first and of its last actions name that line.
 const LOOP_END_ACTIONS: usize = 1_000;
 
 /// A line in one of the application's own files.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct OwnLine {
-    /// From the top of the checkout.
+    /// The path from the top of the checkout.
     file: String,
     number: u32,
     function: String,
 }
 
-/// Gives each action its source, where that is certain.
+/// Sets the source line of each action, where that is certain.
 pub(crate) fn add_to(actions: &mut [Action], checkout: &mut Checkout<'_>, secrets: &BTreeSet<String>) {
     let mut choices = choice::from_stacks(actions, checkout);
     let mut statements = None;
@@ -69,7 +69,7 @@ pub(crate) fn add_to(actions: &mut [Action], checkout: &mut Checkout<'_>, secret
     }
 }
 
-/// The ids of such actions. All that a host does outside of requests counts as one request.
+/// Returns the ids of the actions in the middle of long loops. All that a host does outside requests counts as one request.
 fn amid_long_loops(actions: &[Action], choices: &BTreeMap<u64, Choice>) -> Vec<u64> {
     let mut loops = BTreeMap::<_, Vec<u64>>::new();
     for action in actions {
@@ -82,7 +82,7 @@ fn amid_long_loops(actions: &[Action], choices: &BTreeMap<u64, Choice>) -> Vec<u
     middles.flatten().copied().collect()
 }
 
-/// Whether it is a statement, a command, a call or the use of a file, and no mere upkeep.
+/// Whether an action is a statement, a command, a call or the use of a file, and not mere housekeeping.
 fn is_work(action: &Action) -> bool {
     (matches!(action.kind, Kind::Call | Kind::Message) || action.is_on_file()) && !action.is_routine()
 }

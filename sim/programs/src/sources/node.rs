@@ -1,4 +1,4 @@
-//! Puts the hook `node.cjs` on the hosts that run Node. `observe::story` reads what it tells.
+//! Installs the hook `node.cjs` on the hosts that run Node. `observe::story` reads the stacks that it reports.
 
 use std::path::Path;
 
@@ -13,11 +13,11 @@ use crate::{
 
 const HOOK: &str = include_str!("node.cjs");
 
-/// A prepared disk gets no further files. So an image mounts the hook, and an installed program has it in memory.
+/// No files can be added to a prepared disk. So an image mounts the hook, and an installed program has it in memory.
 const IN_IMAGE: &str = "/.dacapo-stacks.cjs";
 const IN_MEMORY: &str = "/dev/shm/dacapo-stacks.cjs";
 
-/// Whether a host has loaded Node, and has worked without stacks.
+/// Whether a host has loaded Node, and has done work for which no stacks are known.
 pub(crate) fn needs_hook(host: &HostSpec, detail: &Detail) -> bool {
     let work = || detail.actions.iter().filter(|action| action.is_on(&host.name) && is_work(action));
     let has_stacks = work().any(|action| action.request.is_some() && !action.meaning.stack.is_empty());
@@ -29,7 +29,7 @@ pub(crate) fn has_hook(host: &HostSpec) -> bool {
         || host.files.iter().any(|(path, _)| path == Path::new(IN_MEMORY))
 }
 
-/// Returns the option with which Node loads it.
+/// Adds the hook to a program, and returns the option that makes Node load it.
 pub(crate) fn add_hook(program: &mut ProgramSpec) -> String {
     let path = if program.root.is_some() {
         program.mounts.push(MountSpec::new(IN_IMAGE, MountSource::Text(HOOK.to_owned())));

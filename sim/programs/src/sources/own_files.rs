@@ -1,7 +1,7 @@
-//! The application's own source files.
+//! Lists and reads the application's own source files.
 //!
-//! The checkout is the git repository in which Dacapo runs, or else its working directory. A source file there is the
-//! application's unless a package manager or a toolchain has left its marks on a directory above it.
+//! The checkout is the git repository in which Dacapo runs, or else its working directory. A source file there belongs to the
+//! application, unless a directory above it has the marker files of a package manager or a toolchain.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -19,7 +19,7 @@ const EXTENSIONS: [&str; 24] = [
 /// Runtimes look for installed packages in directories of these names.
 const PACKAGE_DIRECTORIES: [&str; 3] = ["node_modules", "site-packages", "dist-packages"];
 
-/// What shows that a directory is a virtual environment, a standard library, a cache, or a copy of dependencies.
+/// Files that mark a directory as a virtual environment, a standard library, a cache, or a copy of dependencies.
 const MARKS: [&str; 7] = [
     "pyvenv.cfg",
     "conda-meta",
@@ -30,13 +30,13 @@ const MARKS: [&str; 7] = [
     "composer/installed.json",
 ];
 
-/// A shop may have a module `vendor` of its own, so these need further evidence.
+/// An application may have its own module called `vendor`, so these names need further evidence.
 const VENDOR_DIRECTORIES: [&str; 4] = ["vendor", "_vendor", "vendored", "third_party"];
 const VENDOR_MARKS: [&str; 6] = ["modules.txt", "vendor.txt", "LICENSE", "LICENSE.txt", "LICENSE.md", "COPYING"];
 
-/// A larger checkout is not listed, since a part of it cannot show that a match is the only one.
+/// A larger checkout is not listed at all, since a partial list cannot show that a match is the only one.
 const ENTRIES_MAX: usize = 200_000;
-/// Nobody has written a larger file by hand.
+/// A larger file is assumed not to be written by hand.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Files are named by their paths from the top of the checkout. Nothing is read until it is needed.
@@ -51,7 +51,7 @@ impl OwnFiles {
     pub(super) fn around(directory: &Path) -> Self {
         let working_directory = fs::canonicalize(directory).unwrap_or_default();
         let is_repository = |directory: &&Path| directory.join(".git").exists();
-        // A project in a directory of builds or packages is no part of the repository around that.
+        // A project inside a directory of builds or packages is not part of the repository around that directory.
         let boundary = working_directory.ancestors().find(|it| is_repository(it) || is_installed(it));
         let top = boundary.filter(is_repository).unwrap_or(&working_directory);
         Self { top: top.to_owned(), working_directory, list: None, texts: BTreeMap::new() }
@@ -61,7 +61,7 @@ impl OwnFiles {
         Rc::clone(self.list.get_or_insert_with(|| list(&self.top).unwrap_or_default().into()))
     }
 
-    /// The own file at a path of this machine.
+    /// Returns the application's file at a real path, if it is one.
     pub(super) fn at(&self, real: &Path) -> Option<String> {
         let real = fs::canonicalize(real).ok()?;
         let file = real.strip_prefix(&self.top).ok()?.to_str()?;
@@ -69,14 +69,14 @@ impl OwnFiles {
         (!directories.any(is_installed)).then(|| file.to_owned())
     }
 
-    /// It is empty if the file cannot be read.
+    /// Returns the text of a file, or an empty string if it cannot be read.
     pub(super) fn text(&mut self, file: &str) -> Rc<str> {
         let text = self.texts.entry(file.to_owned());
         Rc::clone(text.or_insert_with(|| read(&self.top.join(file)).unwrap_or_default().into()))
     }
 
-    /// The path that leads to a file from the working directory.
-    pub(super) fn shown(&self, file: &str) -> String {
+    /// Returns the path of a file relative to the working directory.
+    pub(super) fn relative(&self, file: &str) -> String {
         let whole = self.top.join(file);
         for (levels, directory) in self.working_directory.ancestors().enumerate() {
             if let Ok(rest) = whole.strip_prefix(directory) {
@@ -87,7 +87,7 @@ impl OwnFiles {
     }
 }
 
-/// Whether all in a directory is somebody else's code.
+/// Whether everything in a directory is third-party code.
 pub(super) fn is_installed(directory: &Path) -> bool {
     let has_any = |marks: &[&str]| marks.iter().any(|mark| directory.join(mark).exists());
     let is_named = |path: &Path, names: &[&str]| names.iter().any(|name| path.ends_with(name));
@@ -106,15 +106,15 @@ pub(super) fn read(real: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(real).ok()?).into_owned())
 }
 
-/// Whether `pip install --target` has filled it.
+/// Whether `pip install --target` has filled this directory.
 fn has_wheels(directory: &Path) -> bool {
     let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.any(|entry| entry.file_name().as_encoded_bytes().ends_with(b".dist-info"))
 }
 
-/// Leaves out hidden directories, and follows no links.
+/// Lists the source files under `top`. It skips hidden directories, and follows no links.
 fn list(top: &Path) -> Option<Vec<String>> {
-    // A whole machine is no checkout.
+    // The root directory is not a checkout.
     top.parent()?;
     let (mut files, mut directories, mut entries) = (Vec::new(), VecDeque::from([top.to_owned()]), 0);
     while let Some(directory) = directories.pop_front() {

@@ -1,8 +1,8 @@
-//! Searches the sources for a statement of SQL whose stack is not known.
+//! Searches the sources for an SQL statement whose stack is not known.
 //!
 //! A quoted text matches if it is the whole statement, apart from case and spaces. A placeholder stands for one value.
-//! Only a single match counts. Some texts may have made the statement and so prevent another match, but are never named:
-//! one that is continued, one with a placeholder for more than a value, and one in a test.
+//! Only a unique match counts. Some texts could have produced the statement, and so make another match ambiguous, but are never
+//! named themselves: one that the code appends to, one with a placeholder for more than a value, and one in a test.
 
 use std::{collections::BTreeMap, rc::Rc};
 
@@ -13,10 +13,10 @@ use crate::observe::sql_pieces;
 
 const VERBS: [&str; 7] = ["select", "insert", "update", "delete", "with", "replace", "merge"];
 
-/// More sources are not searched, to bound time and memory.
+/// If the sources are larger than this, none are searched, to bound time and memory.
 const BYTES_MAX: usize = 64 << 20;
 
-/// All quoted texts of the application that begin as statements do.
+/// All quoted texts of the application that begin like a statement.
 #[derive(Default)]
 pub(super) struct Statements {
     all: Vec<SqlLiteral>,
@@ -42,14 +42,14 @@ enum Part {
     Rest,
 }
 
-/// `BEGIN` and `COMMIT` are not, since drivers send them too.
+/// Whether an action is a statement on a table. `BEGIN` and `COMMIT` are not searched for, since drivers send them too.
 pub(super) fn is_searchable(action: &Action) -> bool {
     action.kind == Kind::Call
         && !action.is_routine()
         && action.meaning.accesses.iter().any(|it| it.store == Store::Table)
 }
 
-/// Whether a text in small letters begins as a statement does, and goes on to a table.
+/// Whether a lower-case text begins like a statement, and continues with `from`, `into` or `set`.
 pub(super) fn is_statement(text: &str) -> bool {
     let mut words = text.split_whitespace();
     words.next().is_some_and(|word| VERBS.contains(&word)) && words.any(|word| matches!(word, "from" | "into" | "set"))
@@ -125,7 +125,7 @@ fn statement_at(before: &str, quote: &str, after: &str) -> Option<Vec<Part>> {
     Some(parts)
 }
 
-/// Words in small letters, values and signs. The pieces of `1.5` are one token.
+/// Splits SQL into lower-case words, values and signs. The pieces of `1.5` are one token.
 fn tokens(sql: &str) -> Vec<String> {
     let is_number = |token: &str| token.starts_with(|letter: char| letter.is_ascii_digit());
     let mut all: Vec<String> = Vec::new();
@@ -159,7 +159,7 @@ fn parts(tokens: &[String]) -> Vec<Part> {
     all
 }
 
-/// With `is_open`, the program may have filled in or appended anything.
+/// Whether a literal matches the tokens that were sent. With `is_open`, the program may have filled in or appended anything.
 fn matches(parts: &[Part], sent: &[String], is_open: bool) -> bool {
     // The numbers of tokens that the parts so far can stand for, in ascending order.
     let mut ends = vec![0];

@@ -1,8 +1,8 @@
-//! Takes the stacks of a second run of the same plan, which a hook has changed.
+//! Copies stacks to a run from a second run of the same plan. That run has the hook, and may therefore differ.
 //!
-//! Two actions are *alike* if they have the same host, route and text, apart from numbers and ids. An action gets the stack of
-//! those that are alike and have the same earlier actions in their requests. If there are none, it gets that of all that are
-//! alike, provided that both runs have equally many. It gets none if those stacks differ.
+//! Two actions are *alike* if they have the same host, route and text, apart from numbers and ids. An action gets the stack of the
+//! alike actions that have the same earlier actions in their requests. If there are none, it gets the stack of all alike actions,
+//! provided that both runs have equally many. It gets no stack if those stacks differ.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +21,7 @@ use super::{is_work, plain_words, request_lines};
 struct Key {
     index: usize,
     alone: u64,
-    /// It includes the earlier actions of its request, and whether they have found anything.
+    /// This digest also covers the earlier actions of its request, and whether they found anything.
     in_order: Option<u64>,
 }
 

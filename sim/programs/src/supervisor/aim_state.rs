@@ -1,9 +1,9 @@
-//! Carries out the aim of a trial: holds one step, or makes one call to a provider fail.
+//! Carries out the *aim* of a trial: holds (pauses) one step, or makes one call to a provider fail.
 //!
-//! The step is awaited from the sending of the first tried request until that of any other. A hold stops one connection or one
-//! thread. It ends when the rival has its response and its work has had a moment, and 2 s after the rival was due at the latest.
-//! A hold that ends before its rival was sent is no hit.
-//! If the rival still waits within the held host at the end, that host hands over its locks fairly for a moment.
+//! The step is awaited from when the first tried request is sent until any other is. A hold stops one connection or one thread.
+//! It ends shortly after the rival has its response and has done its work, and at the latest 2 s after the rival was due.
+//! A hold that ends before its rival was sent does not count as a hit.
+//! If the rival is still waiting inside the held host at the end, that host briefly hands over its locks fairly.
 
 use std::io;
 
@@ -15,30 +15,30 @@ use dacapo_harness::{
 
 use super::{Run, SECOND_NS, US_NS};
 use crate::{
-    observe::footprint::{EventId, HeldStep, HoldTarget, Sieve, call_of},
+    observe::access_set::{EventId, HeldStep, HoldTarget, Sieve, call_of},
     run_request::{Line, Observation, Packet},
     script::{Hit, Move, Part, SETTLE_US, Script},
 };
 
-/// For so long a rival may take. One that takes longer probably waits for a lock of the held request.
+/// The longest time that a rival may take. One that takes longer is probably waiting for a lock of the held request.
 const RIVAL_NS: u64 = 2 * SECOND_NS;
 
-/// Whoever closes its connection sooner after a held message has not waited for a reply.
+/// A sender that closes its connection sooner than this after a held message was not waiting for a reply.
 const TIMEOUT_MIN_NS: u64 = SECOND_NS / 10;
 
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nContent-Length: 43\r\n\
     Connection: close\r\n\r\n{\"error\":{\"message\":\"Service Unavailable\"}}";
 const MAIL_UNAVAILABLE: &str = "451 4.3.0 Try again later\r\n";
 
-/// The aim of a run, and how far it is.
+/// The aim of a run, and its progress.
 pub(super) struct AimState {
     aim: Aim,
     step: Step,
-    /// The script has a rival, which was not sent during the hold yet.
+    /// Whether the script has a rival that has not yet been sent during the hold.
     lacks_rival: bool,
     state: State,
     held: Option<HeldStep>,
-    /// That of the message at the step.
+    /// The connection of the message at the step.
     connection: Option<u64>,
     /// When that message was sent.
     sent_ns: u64,
@@ -47,15 +47,16 @@ pub(super) struct AimState {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
+    /// The tried request has not been sent yet.
     Early,
     Awaiting,
     Holding {
         until_ns: u64,
     },
-    /// The call is cut off from its provider, and gets its error once all of it is sent.
+    /// The call is cut off from its provider, and gets its error once it has been sent completely.
     Refusing,
     Refused,
-    /// The caller waits in vain.
+    /// The response is withheld, and the caller waits in vain.
     Silent,
     Over,
 }
@@ -88,12 +89,12 @@ impl AimState {
 }
 
 impl Run<'_> {
-    /// When the hold ends, if one lasts.
+    /// Returns when the current hold ends, if there is one.
     pub(super) fn release_ns(&self) -> Option<u64> {
         if let State::Holding { until_ns } = self.aim_state.as_ref()?.state { Some(until_ns) } else { None }
     }
 
-    /// A request is sent.
+    /// Called when a request is sent.
     pub(super) fn aim_at_request(&mut self, part: Part) {
         let Some(aim_state) = &mut self.aim_state else { return };
         match (aim_state.state, part) {
@@ -115,7 +116,7 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn rival_is_answered(&mut self, id: u32) {
+    pub(super) fn on_rival_answered(&mut self, id: u32) {
         if let Some(AimState { state: State::Holding { until_ns }, .. }) = &mut self.aim_state {
             let rival = self.details.trial.as_ref().and_then(|trial| trial.request(id));
             let work_us = SETTLE_US + rival.map_or(0, |rival| rival.work_us);
@@ -123,7 +124,7 @@ impl Run<'_> {
         }
     }
 
-    /// Takes a packet that has just set out, and the event that it belongs to.
+    /// Processes a packet that has just been sent, with the event that it belongs to.
     pub(super) fn aim_at_packet(&mut self, packet: &Packet, event: Option<EventId>) -> io::Result<()> {
         let (Some(aim_state), Some(probe), 0) = (&mut self.aim_state, &mut self.probe, packet.way) else {
             return Ok(());
@@ -141,7 +142,7 @@ impl Run<'_> {
         (aim_state.held, aim_state.connection) = (Some(HeldStep::Message(event)), Some(packet.connection));
         aim_state.sent_ns = self.now_ns;
         if !matches!(&aim_state.aim, Aim::Hold(hold) if hold.lead_us == 0) {
-            probe.calls.doubt(packet.connection);
+            probe.calls.mark_in_doubt(packet.connection);
         }
         match aim_state.aim {
             Aim::Unavailable(_) => {
@@ -169,8 +170,8 @@ impl Run<'_> {
         }
     }
 
-    /// The library has stopped a thread at the step.
-    pub(super) fn thread_is_held(&mut self, host: usize, thread: u32) -> io::Result<()> {
+    /// Called when the preloaded library has stopped a thread at the step.
+    pub(super) fn on_thread_held(&mut self, host: usize, thread: u32) -> io::Result<()> {
         let (Some(aim_state @ AimState { state: State::Awaiting, .. }), Some(probe)) =
             (&mut self.aim_state, &self.probe)
         else {
@@ -198,7 +199,7 @@ impl Run<'_> {
         caller.map_or(Ok(()), |socket| self.report_observation(Observation::Released(socket)))
     }
 
-    /// Says whether a rival that waits for a lock of the held host gets it as soon as it is free.
+    /// Sets whether a rival that waits for a lock in the held host gets it as soon as it is free.
     pub(super) fn hand_over_locks(&self, is_on: bool) {
         let held = self.aim_state.as_ref().and_then(|aim_state| self.index(&aim_state.step.host));
         if let Some(process) = held.and_then(|host| self.hosts[host].process.as_ref()) {
@@ -222,7 +223,7 @@ impl Run<'_> {
         self.record(&simulator(), What::Said { text })
     }
 
-    /// Nothing is held or awaited any longer.
+    /// Stops holding and awaiting anything.
     fn end_aim(&mut self) {
         if let Some(aim_state) = &mut self.aim_state {
             aim_state.state = State::Over;
@@ -238,14 +239,14 @@ impl Run<'_> {
         self.report(&Line::FaultBegun)
     }
 
-    /// Takes a packet of the caller whose call fails.
+    /// Responds, in place of the provider, to a packet from the caller whose call is made to fail.
     fn answer_for_provider(&mut self, packet: &Packet) -> io::Result<()> {
         let (Some(aim_state), Some(probe)) = (&mut self.aim_state, &self.probe) else { return Ok(()) };
         let is_command = |word: &[u8]| packet.bytes.trim_ascii().eq_ignore_ascii_case(word);
         let (state, reply) = match (aim_state.state, probe.call_reader(packet.connection)) {
             (State::Silent, None) if probe.journal.ended_ns.is_none() => (State::Over, ""),
             (State::Refusing, Some(reader)) if reader.is_sending() => return Ok(()),
-            (State::Refusing, Some(reader)) if reader.is_of_mail() => (State::Refused, MAIL_UNAVAILABLE),
+            (State::Refusing, Some(reader)) if reader.is_smtp() => (State::Refused, MAIL_UNAVAILABLE),
             (State::Refusing, Some(_)) => (State::Over, UNAVAILABLE),
             (State::Refused, _) if is_command(b"RSET") => (State::Refused, "250 OK\r\n"),
             (State::Refused, _) if is_command(b"QUIT") => (State::Refused, "221 Bye\r\n"),
@@ -256,7 +257,7 @@ impl Run<'_> {
         let (network, world) = self.network();
         let caller = network.reply(packet.connection, reply.as_bytes(), &world);
         if reply == UNAVAILABLE {
-            // It says `Connection: close`, so a caller may read until the end.
+            // The response says `Connection: close`, so a caller may read until the connection is closed.
             network.reply(packet.connection, &[], &world);
         }
         caller.map_or(Ok(()), |socket| self.report_observation(Observation::Reply(socket, reply.to_owned())))

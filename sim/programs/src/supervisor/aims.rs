@@ -1,4 +1,4 @@
-//! Faults that wait for a message between two hosts, and so meet it on its way.
+//! Triggers the faults that wait for a message between two hosts, and so strike while it is in transit.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use dacapo_harness::{Plan, Trigger, fault::points::Message, intern};
 
 use super::Run;
 
-/// The messages that count for some faults.
+/// Selects the messages that count towards the trigger of some faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Aim {
     /// The sender and the receiver.
@@ -20,15 +20,15 @@ pub(super) struct Aim {
 }
 
 impl Aim {
-    /// Those of a plan, each once.
+    /// Returns the distinct aims of a plan's faults.
     pub(super) fn all(plan: &Plan, names: &[NodeName]) -> Vec<Self> {
         let index = |name: &NodeName| names.iter().position(|other| other == name);
-        let of = |trigger: &Trigger| {
+        let parse = |trigger: &Trigger| {
             let Trigger::On { host, point, .. } = trigger else { return None };
             let Message { to, after_us } = Message::read(point)?;
             Some(Self { hosts: [index(host)?, index(&to)?], after_us, point: intern(point) })
         };
-        let mut all: Vec<Self> = plan.faults.iter().filter_map(|fault| of(&fault.trigger)).collect();
+        let mut all: Vec<Self> = plan.faults.iter().filter_map(|fault| parse(&fault.trigger)).collect();
         all.sort_unstable();
         all.dedup();
         all
@@ -36,7 +36,7 @@ impl Aim {
 }
 
 impl Run<'_> {
-    /// After a turn, the faults begin that wait for one of its messages.
+    /// After a turn, begins the faults that were waiting for one of its messages.
     pub(super) fn trigger_at_messages(&mut self) -> io::Result<()> {
         let (now_us, mut begun) = (self.plan_us(), Vec::new());
         for hosts in self.network.messages.drain(..).filter(|_| self.origin_ns.is_some()) {
@@ -48,12 +48,12 @@ impl Run<'_> {
         self.begin_aimed(begun)
     }
 
-    /// These faults have reached their points in the turn that has just ended.
+    /// Begins these faults, which have reached their trigger points in the turn that has just ended.
     pub(super) fn begin_aimed(&mut self, faults: Vec<u32>) -> io::Result<()> {
         if faults.is_empty() {
             return Ok(());
         }
         faults.into_iter().try_for_each(|fault| self.begin_fault(fault))?;
-        self.move_hosts()
+        self.update_hosts()
     }
 }

@@ -1,5 +1,5 @@
-//! Runs with a [trunk]. At each branch point the player gets the next part of its script. A run that is frozen at one reads
-//! requests from its socket, and carries out the rest of each in a branch.
+//! Handles runs with a [trunk]. At each branch point, the player gets the next part of its script. A run that is frozen at one
+//! reads requests from its socket, and carries out the rest of each in a branch. The frozen process is the snapshot's *keeper*.
 
 use std::{
     io::{self, Write as _},
@@ -17,29 +17,29 @@ use crate::{
     script::trunk::{self, Handover, Leg},
 };
 
-/// How far a run is with its trunk.
+/// A run's progress through its trunk.
 #[derive(Default)]
 pub(super) struct Branching<'a> {
-    /// The request with whose trunk the run has begun.
+    /// The complete request, with whose trunk the run has begun.
     pub(super) whole: Option<&'a RunRequest>,
     legs: Vec<Leg>,
     /// The number of the next branch point.
     point: usize,
-    /// The player has reached that point in this step.
+    /// Whether the player has reached that point in this step.
     pub(super) is_due: bool,
-    /// This process is the supervisor of a branch.
+    /// Whether this process is the supervisor of a branch.
     is_branch: bool,
 }
 
 impl<'a> Branching<'a> {
-    /// The run goes on as this request says.
+    /// Makes the run continue according to this request.
     pub(super) fn follow(&mut self, whole: &'a RunRequest) {
         (self.whole, self.legs) = (Some(whole), trunk::legs(whole));
     }
 }
 
 impl<'a> Run<'a> {
-    /// Passes a branch point, if the run is at one. The keeper of a snapshot leaves it only with an error.
+    /// Passes a branch point, if the run is at one. The keeper of a snapshot returns from this only with an error.
     pub(super) fn pass_branch_point(&mut self) -> io::Result<()> {
         if !std::mem::take(&mut self.branching.is_due) {
             return Ok(());
@@ -48,7 +48,7 @@ impl<'a> Run<'a> {
         self.branching.point += 1;
         self.report_point(point)?;
         if let Some(freeze) = self.request.freeze.filter(|freeze| freeze.point == point) {
-            let whole = self.keep(freeze)?;
+            let whole = self.freeze_run(freeze)?;
             self.branching.is_branch = true;
             self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));
             self.report_point(point)?;
@@ -70,7 +70,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The engine takes the real time between these lines, to see where a snapshot pays.
+    /// The engine measures the real time between these lines, to decide where a snapshot pays.
     fn report_point(&mut self, point: usize) -> io::Result<()> {
         if self.request.freeze.is_none() {
             return Ok(());
@@ -79,11 +79,11 @@ impl<'a> Run<'a> {
         self.out.flush()
     }
 
-    /// Freezes the run. Returns in each branch, with the request for that.
-    fn keep(&self, freeze: Freeze) -> io::Result<RunRequest> {
+    /// Freezes the run. Returns once in each branch, with the request for that branch.
+    fn freeze_run(&self, freeze: Freeze) -> io::Result<RunRequest> {
         let mut socket = self.out.get_ref();
-        let lives: Vec<_> = self.hosts.iter().filter_map(|it| Some((it.name.as_str(), it.process.as_ref()?))).collect();
-        let mut snapshot = Snapshot::take(&lives, self.machines.folder(), socket.as_raw_fd(), freeze.bytes_max)?;
+        let alive: Vec<_> = self.hosts.iter().filter_map(|it| Some((it.name.as_str(), it.process.as_ref()?))).collect();
+        let mut snapshot = Snapshot::take(&alive, self.machines.folder(), socket.as_raw_fd(), freeze.bytes_max)?;
         #[cfg(test)]
         if freeze.forgets_contents {
             snapshot.forget_contents();
@@ -97,7 +97,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Replaces all that [`Run::new`] has derived from what a trunk leaves out.
+    /// Switches to the complete request: replaces everything that [`Run::new`] derived from parts that a trunk leaves out.
     fn adopt(&mut self, whole: &'a RunRequest) {
         let plan = &whole.plan;
         // A trunk has all faults of its plan, or none.
@@ -113,6 +113,6 @@ impl<'a> Run<'a> {
                 process.page.life().follows(self.rules(n), only);
             }
         }
-        self.aim_probe();
+        self.configure_probe();
     }
 }

@@ -1,13 +1,13 @@
-//! Makes sure that a recorded test has met today's code.
+//! Makes sure that a recorded test has run against the current code.
 //!
 //! What a test compiles stays on its own disk, so a service keeps its old executable. The recording is refused if the test has
-//! looked at a *source* of that file which is newer, and the service has not. These count as its sources:
+//! accessed a newer *source* of that executable, and the service has not. These count as its sources:
 //!
 //! * the files that its list of dependencies names (`NAME.d`, as cargo and C compilers write it);
 //! * without a list, the files whose whole paths the executable contains, as Go's do;
-//! * if the test has built it anew with other bytes, all files of the project outside the build's folder.
+//! * if the test has rebuilt it with different bytes, all files of the project outside the build's folder.
 //!
-//! A service that builds its own code is up to date, but pays for that in every run. That gets a note.
+//! A service that builds its own code is up to date, but pays for that in every run. The user gets a note about it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,28 +26,28 @@ use crate::{
     tables::{FileState, Files as _},
 };
 
-/// The endings of built code that is no executable of the system.
+/// The extensions of built code that is not a native executable.
 const BUILT_CODE: [&str; 8] = ["js", "mjs", "cjs", "jar", "war", "class", "dll", "wasm"];
 
-/// The real paths that each host has looked at, by its place.
-pub(super) type LookedAt = BTreeMap<usize, BTreeSet<PathBuf>>;
+/// The real paths that each host has accessed, by host index.
+pub(super) type AccessedPaths = BTreeMap<usize, BTreeSet<PathBuf>>;
 
 /// What a test has done with the files of the project.
 struct TestFiles<'a> {
     directory: &'a Path,
-    /// The real files that it has looked at and left as they were, with the times of their last changes.
+    /// The real files that the test has accessed but not changed, with their modification times.
     read: Vec<(&'a Path, SystemTime)>,
 }
 
 impl Run<'_> {
-    /// The test at this place has ended.
+    /// Checks for stale executables. Called when the test, whose host has this index, has ended.
     pub(super) fn check_builds(&mut self, test: usize) -> io::Result<()> {
         let (specs, mut looked_at) = (self.specs, std::mem::take(&mut self.looked_at));
         let machines = self.machines.files(specs);
-        let files_of = |n: usize| machines.iter().find(|files| files.hosts.iter().any(|host| host.place == n));
+        let files_of = |n: usize| machines.iter().find(|files| files.hosts.iter().any(|host| host.index == n));
         let (Some(own), Some(directory)) = (files_of(test), &specs[test].directory) else { return Ok(()) };
-        let of_test = looked_at.remove(&test).unwrap_or_default();
-        let read = of_test.iter().filter(|path| written(own, test, path).is_none());
+        let test_paths = looked_at.remove(&test).unwrap_or_default();
+        let read = test_paths.iter().filter(|path| own_version(own, test, path).is_none());
         let files =
             TestFiles { directory, read: read.filter_map(|it| Some((it.as_path(), changed_at(it)?))).collect() };
         for (n, spec) in specs.iter().enumerate().filter(|(_, spec)| !spec.is_test) {
@@ -64,7 +64,7 @@ impl Run<'_> {
             }
             let named: Vec<PathBuf> = named_in_command(spec).iter().filter_map(|name| real_path(spec, name)).collect();
             for code in named.iter().chain(used.iter().filter(|path| path.starts_with(directory))) {
-                let is_rebuilt = is_code(code) && written(own, test, code).is_some_and(|new| differ(&new, code));
+                let is_rebuilt = is_code(code) && own_version(own, test, code).is_some_and(|new| differ(&new, code));
                 if let Some(source) = files.newer_source(code, is_rebuilt, &used) {
                     self.end(Ending::Unusable(files.refusal(spec, code, source)));
                     return Ok(());
@@ -76,7 +76,7 @@ impl Run<'_> {
 }
 
 impl TestFiles<'_> {
-    /// `used` is what the service has looked at itself.
+    /// Returns a source of `code` that is newer than it. `used` has the paths that the service has accessed itself.
     fn newer_source(&self, code: &Path, is_rebuilt: bool, used: &BTreeSet<PathBuf>) -> Option<&Path> {
         let built_at = changed_at(code).filter(|_| is_rebuilt || is_executable(code))?;
         let newer = self.read.iter().filter(|(path, time)| *time > built_at && !used.contains(*path));
@@ -110,7 +110,7 @@ impl TestFiles<'_> {
     }
 }
 
-/// What brings a file up to date.
+/// Returns the command that brings a built file up to date.
 fn build_command(code: &Path, source: &Path) -> String {
     let folder = code.parent().and_then(Path::file_name).unwrap_or_default();
     match source.extension().and_then(|it| it.to_str()) {
@@ -128,12 +128,12 @@ fn dependencies(list: &str) -> impl Iterator<Item = String> + use<> {
     names.into_iter().filter(|name| !name.ends_with(':') && name != "\\")
 }
 
-/// Code that a service has written in this run: a program, or a file that its command names.
+/// Returns code that a service has written in this run: a program, or a file that its command names.
 fn built_at_start(files: &MachineFiles<'_>, n: usize, spec: &HostSpec) -> Option<PathBuf> {
     let named: Vec<PathBuf> = named_in_command(spec).iter().filter_map(|name| files.path_of(n, name)).collect();
     files.opened_plain_files().into_iter().find(|path| {
         let FileState::Opened { real, .. } = files.state(path) else { return false };
-        // Runtimes unpack libraries too. And a program on a common disk may be another service's.
+        // Runtimes also unpack libraries, and a program on a shared disk may be another service's.
         let is_alone = files.hosts.iter().all(|host| host.spec.service == spec.service);
         let is_program = is_alone && path.extension().is_none() && is_executable(&real);
         (is_program || named.contains(path) && is_code(&real))
@@ -141,7 +141,7 @@ fn built_at_start(files: &MachineFiles<'_>, n: usize, spec: &HostSpec) -> Option
     })
 }
 
-/// The paths that the words of a host's command would be.
+/// Returns the words of a host's command, each interpreted as a path.
 fn named_in_command(spec: &HostSpec) -> Vec<PathBuf> {
     let (program, words) = match &spec.code {
         CodeSpec::Program(path, arguments) => (Some(path.clone()), &arguments[..]),
@@ -159,8 +159,8 @@ pub(super) fn real_path(spec: &HostSpec, name: &Path) -> Option<PathBuf> {
     bound.map(|path| path.components().collect()).or_else(|| spec.root.is_none().then(|| name.to_owned()))
 }
 
-/// Where a host has its own version of a real file.
-fn written(files: &MachineFiles<'_>, n: usize, name: &Path) -> Option<PathBuf> {
+/// Returns the path of a host's own version of a real file, if it has one.
+fn own_version(files: &MachineFiles<'_>, n: usize, name: &Path) -> Option<PathBuf> {
     match files.state(&files.path_of(n, name)?) {
         FileState::Opened { real, .. } => Some(real),
         _ => None,

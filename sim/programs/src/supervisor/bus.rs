@@ -1,7 +1,7 @@
-//! The bus among the programs: its records become the run's.
+//! Handles the bus when it runs among the programs: its records become records of the run.
 //!
-//! Programs record no frames. So a frame that the bus receives is recorded as sent by its peer at that moment, and one that
-//! the bus sends is recorded as received when the network has carried its bytes there.
+//! Programs do not record frames. So a frame that the bus receives is recorded as sent by its peer at that moment, and a frame
+//! that the bus sends is recorded as received when the network has delivered its bytes.
 
 mod administrator;
 mod deadlines;
@@ -31,14 +31,14 @@ use crate::{
     run_request::{Ending, RunRequest},
     system::{
         BUG_VARIABLE, BUS_ADDRESS, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, PROBED_VARIABLE,
-        ROUTINES_VARIABLE, note_hello,
+        ROUTINES_VARIABLE, update_probed,
     },
 };
 
-/// An event has so long to be handled once the faults are over: three deadlines of a delivery.
+/// Once the faults are over, an event must be handled within this time, which is three delivery deadlines.
 const HANDLED_WITHIN_US: u64 = 90_000_000;
 
-/// Timers for keys are stopped when services have been busy for so long. One delivery's deadline or a call's pause is shorter.
+/// Timers for keys are stopped once services have been busy this long. One delivery's deadline or a call's pause is shorter.
 const TIMERS_STOP_AFTER_US: u64 = 45_000_000;
 
 /// The variable that tells programs where to report their folds.
@@ -49,11 +49,11 @@ const STEPS: (&str, &str) = ("DACAPO_STEPS", ASSERTIONS);
 /// What is known of the bus.
 #[derive(Debug, Default)]
 pub(super) struct Bus {
-    /// Its place among the hosts.
+    /// The index of its host.
     pub(super) host: usize,
-    /// The last commit, until it is known whether it is durable. If the bus dies meanwhile, its next life looks.
+    /// The last commit, until it is known whether it is durable. If the bus dies meanwhile, its next incarnation checks that.
     pub(super) doubtful: Option<Record>,
-    /// By the numbers that the bus has given its connections.
+    /// The peers, by the numbers that the bus has given to their connections.
     peers: BTreeMap<u64, Peer>,
     pub(super) known: Known,
     pub(super) timers: WaitingTimers,
@@ -63,7 +63,7 @@ pub(super) struct Bus {
     /// The services whose latest `hello` asks the bus to retry parked keys.
     probed: BTreeSet<ServiceName>,
     lockstep: Lockstep,
-    /// Since when the run waits without a break for services to handle everything.
+    /// Since when the run has been waiting, without a break, for services to handle everything.
     busy_since_us: Option<u64>,
     /// When the run last began to wait for a timer that was not due.
     timer_awaited_us: u64,
@@ -76,24 +76,24 @@ struct Peer {
     incarnation: u64,
     /// The service that its `hello` has named.
     service: Option<ServiceName>,
-    /// A delivery to it waits in the network.
+    /// Whether a delivery to it is held in the network.
     is_held: bool,
     /// The network's number of the connection.
     stream: u64,
-    /// How many bytes the bus had sent when frames were last noted.
+    /// How many bytes the bus had sent when `mark_sent_frames` last ran.
     sent_bytes: usize,
-    /// Frames of the bus that have not arrived, each with the count of bytes by which it has, once it is written.
-    under_way: VecDeque<(Option<usize>, Frame)>,
+    /// The bus's frames that have not arrived. Once a frame is written, it has the byte count at which it will have arrived.
+    in_flight: VecDeque<(Option<usize>, Frame)>,
 }
 
 impl Bus {
-    /// None if the run has no bus. A preparation has none, since nobody would judge what it puts into the log.
+    /// Returns `None` if the run has no bus. A preparation has none, since nobody would judge what it puts into the log.
     pub(super) fn of(request: &RunRequest) -> Option<Self> {
         let host = request.system.hosts.iter().position(|spec| spec.is_bus).filter(|_| !request.prepares())?;
         Some(Self { host, ..Self::default() })
     }
 
-    /// Takes the record of a restore, and the timers of its backup.
+    /// Applies the record of a restore, and takes over the timers of its backup.
     pub(super) fn replace_log(&mut self, record: &Record, timers: WaitingTimers) {
         self.known.observe(record);
         self.peers.clear();
@@ -116,7 +116,7 @@ impl Run<'_> {
         self.bus.as_ref().is_some_and(|bus| bus.host != n && !self.starts[bus.host].is_settled())
     }
 
-    /// Gives a life that begins the variables that have to do with the bus.
+    /// Adds the environment variables that concern the bus to a program that is about to start.
     pub(super) fn add_bus_settings(&mut self, spec: &mut ProgramSpec) {
         let Some(bus) = &mut self.bus else { return };
         if spec.is_bus {
@@ -140,22 +140,22 @@ impl Run<'_> {
         }
     }
 
-    /// Takes a message of the bus.
-    pub(super) fn take_from_bus(&mut self, message: OfBus) -> io::Result<()> {
+    /// Processes a message from the bus.
+    pub(super) fn on_bus_message(&mut self, message: OfBus) -> io::Result<()> {
         let Some(bus) = &mut self.bus else { return Ok(()) };
         match message {
-            OfBus::Peer(connection, address) => self.note_peer(connection, address)?,
+            OfBus::Peer(connection, address) => self.add_peer(connection, address)?,
             OfBus::Committing(record) => bus.doubtful = Some(record),
             OfBus::Durable => {
                 let record = bus.doubtful.take().ok_or_else(|| io::Error::other("the bus has no commit under way"))?;
-                self.record_of_bus(record.what)?;
+                self.record_for_bus(record.what)?;
             }
-            OfBus::Record(record) => self.record_of_bus(record.what)?,
+            OfBus::Record(record) => self.record_for_bus(record.what)?,
         }
         Ok(())
     }
 
-    fn note_peer(&mut self, connection: u64, address: SocketAddr) -> io::Result<()> {
+    fn add_peer(&mut self, connection: u64, address: SocketAddr) -> io::Result<()> {
         let (Some(bus), SocketAddr::V4(address)) = (&mut self.bus, address) else { return Ok(()) };
         let Some(host) = (0..self.hosts.len()).find(|n| host::own_address(self.specs, *n) == address.ip().to_bits())
         else {
@@ -169,45 +169,45 @@ impl Run<'_> {
             is_held: false,
             stream,
             sent_bytes: 0,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
         };
         bus.peers.insert(connection, peer);
-        // By this record the judge knows that the host's next welcome is of the restored log.
+        // This record shows the judge that the host's next welcome belongs to the restored log.
         if bus.known.replacements() > 0 {
             self.record(&self.names[host].clone(), What::Connected { connection })?;
         }
         Ok(())
     }
 
-    fn record_of_bus(&mut self, what: What) -> io::Result<()> {
+    fn record_for_bus(&mut self, what: What) -> io::Result<()> {
         let at = Timestamp(self.plan_us());
         let Some(bus) = &mut self.bus else { return Ok(()) };
         let node = self.names[bus.host].clone();
         match &what {
-            // Lives are recorded as those of all programs.
+            // Starts and stops are already recorded, as for all programs.
             What::Started { .. } | What::Stopped { .. } => return Ok(()),
             What::Recovered { recovered } => {
                 bus.doubtful = None;
-                self.restores.note_recovery(self.hosts[bus.host].incarnation, recovered.term);
+                self.restores.record_recovery(self.hosts[bus.host].incarnation, recovered.term);
             }
             What::CommitDurable { commit } => {
                 self.faults.observe(commit);
                 commit.events.iter().for_each(|event| bus.timers.observe(event));
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
-                commit.events.iter().try_for_each(|event| self.note_call(event))?;
+                commit.events.iter().try_for_each(|event| self.observe_call(event))?;
                 self.judge_update(commit);
                 self.notify_waiting_customers(commit)?;
             }
             What::FrameSent { connection, frame } => {
-                self.mocks.note_frame(frame);
-                bus.peers.get_mut(connection).into_iter().for_each(|it| it.under_way.push_back((None, frame.clone())));
+                self.mocks.observe_frame(frame);
+                bus.peers.get_mut(connection).into_iter().for_each(|it| it.in_flight.push_back((None, frame.clone())));
             }
             What::FrameReceived { connection, frame } => {
                 if let (Some(peer), Frame::ToBus(frame)) = (bus.peers.get_mut(connection), frame) {
                     self.updates.observe_frame(bus.known.log(), peer.host, *connection, frame);
                     if let ToBus::Hello(hello) = &**frame {
                         peer.service = Some(hello.service.clone());
-                        note_hello(&mut bus.probed, hello);
+                        update_probed(&mut bus.probed, hello);
                     }
                 }
                 if let Some(sender) = bus.peers.get(connection).map(|peer| self.names[peer.host].clone()) {
@@ -219,12 +219,12 @@ impl Run<'_> {
         self.record(&node, what)
     }
 
-    /// A host has had its turn. If it is the bus, it has written its frames with the bytes that it has sent.
-    pub(super) fn note_sent_frames(&mut self, n: usize) {
+    /// Called after a host's turn. If the host is the bus, its pending frames are among the bytes that it has now sent.
+    pub(super) fn mark_sent_frames(&mut self, n: usize) {
         for peer in self.bus.iter_mut().filter(|bus| bus.host == n).flat_map(|bus| bus.peers.values_mut()) {
             let Some((sent, _)) = self.network.answered_bytes(peer.stream) else { continue };
             if std::mem::replace(&mut peer.sent_bytes, sent) < sent {
-                peer.under_way.iter_mut().for_each(|(bytes, _)| _ = bytes.get_or_insert(sent));
+                peer.in_flight.iter_mut().for_each(|(bytes, _)| _ = bytes.get_or_insert(sent));
             }
         }
     }
@@ -234,13 +234,13 @@ impl Run<'_> {
         let mut records = Vec::new();
         bus.peers.retain(|connection, peer| {
             let host = &self.hosts[peer.host];
-            let lives =
+            let is_alive =
                 host.incarnation == peer.incarnation && (host.process.is_some() || peer.host >= self.starts.len());
             let Some((_, arrived)) = self.network.answered_bytes(peer.stream) else { return false };
             let have_come =
-                peer.under_way.iter().take_while(|(bytes, _)| lives && bytes.is_some_and(|it| it <= arrived));
+                peer.in_flight.iter().take_while(|(bytes, _)| is_alive && bytes.is_some_and(|it| it <= arrived));
             let have_come = have_come.count();
-            for (_, frame) in peer.under_way.drain(..have_come) {
+            for (_, frame) in peer.in_flight.drain(..have_come) {
                 records.push((host.name.clone(), What::FrameReceived { connection: *connection, frame }));
             }
             true
@@ -248,7 +248,7 @@ impl Run<'_> {
         records.into_iter().try_for_each(|(node, what)| self.record(&node, what))
     }
 
-    /// The faults have ended. The timers that are due by now become work of the run.
+    /// Called when the faults have ended. The timers that are due by then become work that the run waits for.
     pub(super) fn note_due_timers(&mut self) {
         let bus_time = self.faults.bus_time(self.plan_us());
         if let Some(bus) = &mut self.bus {
@@ -261,7 +261,7 @@ impl Run<'_> {
         let (now_us, healed_us) = (self.plan_us(), self.request.plan.settings.duration_us);
         let within_us = self.allowed_ns(HANDLED_WITHIN_US * US_NS) / US_NS;
         let Some(bus) = &mut self.bus else { return false };
-        // What is doubtful may hold more work.
+        // A commit in doubt may hold more work.
         let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
         let oldest =
             oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us.max(bus.timer_awaited_us))));

@@ -1,4 +1,4 @@
-//! Tells the engine what is sent over connections, if it has asked for that.
+//! Passes each packet that was sent to the parts of the supervisor that observe traffic, and to the engine if it has asked.
 
 use std::io;
 
@@ -13,11 +13,11 @@ impl Run<'_> {
         }
         for packet in self.network.sent.as_mut().map(std::mem::take).unwrap_or_default() {
             let (from, to) = (packet.hosts[packet.way], packet.hosts[1 - packet.way]);
-            self.note_sign(from, Sign::Message { to, bytes: packet.bytes.len() });
+            self.record_sign(from, Sign::Message { to, bytes: packet.bytes.len() });
             if let Some(watch) = &mut self.second_start {
-                watch.take_packet(&packet);
+                watch.observe_packet(&packet);
             }
-            self.follow_keys(&packet)?;
+            self.track_keys(&packet)?;
             self.dump_for_packet(&packet)?;
             let cause = self.probe_packet(&packet)?;
             self.count_message(&packet, cause);

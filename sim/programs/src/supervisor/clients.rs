@@ -1,4 +1,4 @@
-//! Clients: what each is told, the history that it prints, and when it is done.
+//! Handles clients, the programs that perform operations and print their history: their settings, that history, and their end.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,28 +15,28 @@ use dacapo_core::{
 
 use super::{Run, SECOND_NS, US_NS};
 use crate::{
-    checkers::lines::entries,
+    checkers::lines::parse_entries,
     run_request::Ending,
     swarm::{USUAL_RUN_US, is_lengthened},
     warning::Warning,
 };
 
-/// A client that still runs so many times the time of recovery after the faults is taken to run for ever.
+/// A client that still runs this many recovery times after the faults is assumed to run for ever.
 const RECOVERIES_MAX: u64 = 10;
 
-/// Their results may have come before they began, so they say nothing about buffers.
+/// The results of these operations may arrive before they begin, so they do not show whether the client buffers its output.
 const MAY_BE_PREFETCHED: [&str; 2] = ["dequeue", "drain"];
 
 /// What is known of a client.
 #[derive(Debug, Default)]
 pub(super) struct Client {
-    /// Operations that have begun, in all its lives.
+    /// The number of operations that have begun, across all its incarnations.
     invoked: u64,
     incarnation: Incarnation,
     /// For how long it has tried in vain since the faults and its last success, and when its last operation ended.
-    vain_ns: u64,
+    failing_ns: u64,
     ended_ns: u64,
-    /// Since when it has had an operation under way, and none has ended.
+    /// Since when it has had an operation in flight, without any operation ending.
     waits_since_ns: Option<u64>,
     /// The keys of the sets and queues to which it has added.
     filled: BTreeSet<Option<String>>,
@@ -46,24 +46,24 @@ pub(super) struct Client {
 
 #[derive(Debug, Default)]
 struct Incarnation {
-    /// Its turns before which something has arrived.
+    /// The number of its turns before which something had arrived.
     arrivals: u64,
-    /// The operations that are under way, by process, each with the count of arrivals at its begin.
+    /// The operations in flight, by process, each with the value of `arrivals` when it began.
     open: BTreeMap<String, (Entry, u64)>,
-    /// Its last operation that has ended, unless that has succeeded.
+    /// The operation that ended last, unless it succeeded.
     unsuccessful: Option<Entry>,
-    /// Operations that have succeeded, and those of them during which nothing has arrived.
+    /// The number of successful operations, and of those during which nothing arrived.
     succeeded: u64,
     instant: u64,
 }
 
 impl Client {
-    /// Something has arrived for it.
-    pub(super) fn receives(&mut self) {
+    /// Called when something has arrived for the client.
+    pub(super) fn on_arrival(&mut self) {
         self.incarnation.arrivals += 1;
     }
 
-    /// Whether it knows the outcome of its last operation; none if its history does not say.
+    /// Whether it knows the outcome of its last operation. `None` if its history does not show that.
     pub(super) fn was_answered(&self) -> Option<bool> {
         match &self.incarnation.unsuccessful {
             _ if !self.incarnation.open.is_empty() => None,
@@ -72,14 +72,14 @@ impl Client {
         }
     }
 
-    /// Takes the time of an entry, counted from the end of the faults. Of a rest between two failures, at most `rest_max_ns`
-    /// count as trying.
-    fn time(&mut self, entry_type: EntryType, now_ns: u64, rest_max_ns: u64) {
+    /// Updates the timers for an entry at `now_ns`, counted from the end of the faults. Of a pause between two failures, at most
+    /// `rest_max_ns` count as trying.
+    fn track_time(&mut self, entry_type: EntryType, now_ns: u64, rest_max_ns: u64) {
         let began_ns = *self.waits_since_ns.get_or_insert(now_ns);
         match entry_type {
             EntryType::Invoke => return,
-            EntryType::Ok => self.vain_ns = 0,
-            _ => self.vain_ns += now_ns - began_ns + (began_ns - self.ended_ns).min(rest_max_ns),
+            EntryType::Ok => self.failing_ns = 0,
+            _ => self.failing_ns += now_ns - began_ns + (began_ns - self.ended_ns).min(rest_max_ns),
         }
         (self.ended_ns, self.waits_since_ns) = (now_ns, (!self.incarnation.open.is_empty()).then_some(now_ns));
     }
@@ -88,8 +88,8 @@ impl Client {
         self.incarnation.open.get(&entry.process).is_some_and(|(open, _)| open.f == entry.f)
     }
 
-    /// Takes an entry. The error says why it does not follow from those before.
-    fn take(&mut self, entry: &Entry) -> Result<(), String> {
+    /// Applies an entry of the history. The error says why it does not follow from the earlier entries.
+    fn apply(&mut self, entry: &Entry) -> Result<(), String> {
         let (incarnation, process) = (&mut self.incarnation, &entry.process);
         match (entry.entry_type, incarnation.open.remove(process)) {
             (EntryType::Invoke, None) => {
@@ -121,14 +121,14 @@ impl Client {
 }
 
 impl Run<'_> {
-    /// The variables for the next life of a client. Like a process of Jepsen, it has a new number after a crash, so values
-    /// that it makes of its number stay unique.
-    pub(super) fn instruct(&mut self, n: usize) -> Vec<(String, String)> {
-        let (count, place) = (self.clients.len() as u64, self.clients.range(..n).count() as u64);
+    /// Returns the variables for a client's next incarnation. Like a process in Jepsen, it gets a new number after a crash, so
+    /// values that it derives from its number stay unique.
+    pub(super) fn client_variables(&mut self, n: usize) -> Vec<(String, String)> {
+        let (count, index) = (self.clients.len() as u64, self.clients.range(..n).count() as u64);
         let left_us = self.request.plan.settings.duration_us.saturating_sub(self.plan_us());
         let Some(client) = self.clients.get_mut(&n) else { return Vec::new() };
         (client.incarnation, client.waits_since_ns) = (Incarnation::default(), None);
-        let number = place + count * self.hosts[n].incarnation;
+        let number = index + count * self.hosts[n].incarnation;
         let planned = self.details.clients.get(&self.names[n]).copied().unwrap_or_default();
         [
             ("DACAPO_CLIENT", number.to_string()),
@@ -140,9 +140,10 @@ impl Run<'_> {
         .into()
     }
 
-    /// Takes a line of a host if it belongs to a history, and says whether it does.
+    /// Processes a host's line of output if it belongs to a history, and returns whether it does.
     pub(super) fn take_history(&mut self, n: usize, line: &str) -> io::Result<bool> {
-        let Some(entries) = self.clients.get(&n).and_then(|client| entries(line, |it| client.is_doing(it))) else {
+        let Some(entries) = self.clients.get(&n).and_then(|client| parse_entries(line, |it| client.is_doing(it)))
+        else {
             return Ok(false);
         };
         let name = self.names[n].clone();
@@ -150,9 +151,9 @@ impl Run<'_> {
         let now_us = self.plan_us();
         for entry in entries {
             let client = self.clients.entry(n).or_default();
-            match entry.and_then(|entry| client.take(&entry).map(|()| entry)) {
+            match entry.and_then(|entry| client.apply(&entry).map(|()| entry)) {
                 Ok(entry) => {
-                    client.time(entry.entry_type, healed_for_ns, rest_max_ns);
+                    client.track_time(entry.entry_type, healed_for_ns, rest_max_ns);
                     match (entry.entry_type, entry.f.as_str()) {
                         (EntryType::Invoke, "add" | "enqueue") => {
                             client.filled.insert(entry.key.clone());
@@ -163,7 +164,7 @@ impl Run<'_> {
                         _ => {}
                     }
                     if entry.entry_type == EntryType::Ok {
-                        self.progress();
+                        self.record_progress();
                     }
                     self.record(&name, What::Program(InProgram::History(entry)))?;
                 }
@@ -178,9 +179,9 @@ impl Run<'_> {
         Ok(true)
     }
 
-    /// A life of a host is over. An answer cannot come while nothing arrives, so a client most of whose operations seem to
-    /// succeed like that has printed them late, and their order would accuse the servers.
-    pub(super) fn look_at_history(&mut self, n: usize) {
+    /// Checks a history when an incarnation has ended. No response can come while nothing arrives, so a client most of whose
+    /// operations seem to succeed like that has printed them late. Their order would then wrongly accuse the servers.
+    pub(super) fn check_history(&mut self, n: usize) {
         let Some(Client { incarnation, .. }) = self.clients.get(&n) else { return };
         if incarnation.arrivals > 0 && incarnation.instant * 4 > incarnation.succeeded * 3 {
             self.end(Ending::Unusable(format!(
@@ -191,7 +192,7 @@ impl Run<'_> {
         }
     }
 
-    /// All clients are done. One that waits for the faults of a usual run, and not for those of its own, has read too early.
+    /// Called when all clients are done. One that waits only as long as a usual run's faults last, and not its own, reads too early.
     pub(super) fn warn_of_early_read(&mut self) -> io::Result<()> {
         let plan = &self.request.plan;
         let keys = self.clients.values().flat_map(|client| &client.filled);
@@ -212,14 +213,14 @@ impl Run<'_> {
         running.map(|(n, client)| (*n, client))
     }
 
-    /// Whether there are clients, and none has had anything to do with another host.
+    /// Whether there are clients, and none has communicated with another host.
     pub(super) fn have_clients_reached_nobody(&self) -> bool {
-        let is_of_client = |pair: &[usize; 2]| match pair.map(|n| self.clients.contains_key(&n)) {
+        let has_client = |pair: &[usize; 2]| match pair.map(|n| self.clients.contains_key(&n)) {
             // Where all programs are clients, they are each other's servers.
             [true, true] => pair[0] != pair[1] && self.clients.len() == self.specs.len(),
             [one, other] => one || other,
         };
-        !self.clients.is_empty() && !self.network.met.iter().any(is_of_client)
+        !self.clients.is_empty() && !self.network.met.iter().any(has_client)
     }
 
     pub(super) fn are_clients_done(&self) -> bool {
@@ -231,16 +232,16 @@ impl Run<'_> {
             .map_or(0, |origin_ns| at_ns.saturating_sub(origin_ns + self.request.plan.settings.duration_us * US_NS))
     }
 
-    /// Whether a client has tried in vain for the time of recovery: in many operations, in one, or between two, as when it
-    /// connects again. To rest is no attempt.
+    /// Whether a client has tried in vain for the whole recovery time: in many operations, in one, or between two, as when it
+    /// reconnects. A pause does not count as an attempt.
     fn has_tried_long(&self, n: usize, client: &Client) -> bool {
         let waited_ns = client.waits_since_ns.map_or(0, |since_ns| self.since_faults_ns(self.now_ns) - since_ns);
         let failed_ns = self.network.exchanges.failed_ns(n).filter(|_| client.waits_since_ns.is_none());
         let called_ns = failed_ns.map_or(0, |ns| self.since_faults_ns(ns).saturating_sub(client.ended_ns));
-        client.vain_ns.max(waited_ns).max(called_ns) >= self.recovery_ns()
+        client.failing_ns.max(waited_ns).max(called_ns) >= self.recovery_ns()
     }
 
-    /// What a client waits for in vain, if one does.
+    /// Describes what a client is waiting for in vain, if one is.
     pub(super) fn stuck_client(&self) -> Option<String> {
         self.running_clients().filter(|(n, client)| self.has_tried_long(*n, client)).find_map(
             |(n, Client { incarnation, .. })| {
@@ -259,7 +260,7 @@ impl Run<'_> {
         )
     }
 
-    /// Why the run cannot go on, if a client runs for too long.
+    /// Returns why the run cannot continue, if a client runs for too long.
     pub(super) fn endless_client(&self) -> Option<String> {
         let limit_ns = RECOVERIES_MAX * self.recovery_ns();
         let (is_late, minutes) = (self.since_faults_ns(self.now_ns) > limit_ns, limit_ns / (60 * SECOND_NS));
@@ -268,7 +269,7 @@ impl Run<'_> {
             "the client {} still runs {minutes} simulated minutes after the faults; let it end with 0 when it has done \
              its DACAPO_OPERATIONS, or raise --recover-within, of which it gets ten times\n{}",
             self.names[n],
-            self.hosts[n].output.shown()
+            self.hosts[n].output.excerpt()
         ))
     }
 }
@@ -280,8 +281,8 @@ mod tests {
     /// What becomes of the last of these lines.
     fn taken(lines: &[&str]) -> String {
         let (mut client, mut last) = (Client::default(), String::new());
-        for entry in lines.iter().filter_map(|line| entries(line, |_| true)).flatten() {
-            last = entry.and_then(|entry| client.take(&entry).map(|()| entry.to_string())).unwrap_or_else(|why| why);
+        for entry in lines.iter().filter_map(|line| parse_entries(line, |_| true)).flatten() {
+            last = entry.and_then(|entry| client.apply(&entry).map(|()| entry.to_string())).unwrap_or_else(|why| why);
         }
         last
     }

@@ -1,4 +1,4 @@
-//! Does for a life in an image what a container runtime does.
+//! Does for a program in an image what a container runtime would do.
 
 use dacapo_preload::{
     life::Life,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Run<'_> {
-    /// Tells a new life of its limits and its gateway.
+    /// Gives a new incarnation its limits and its gateway.
     pub(super) fn set_container(&self, n: usize) {
         let Some((spec, life)) = self.container(n) else { return };
         let mut container = Container::default();
@@ -23,7 +23,7 @@ impl Run<'_> {
         life.set_container(container);
     }
 
-    /// Tells a new life that it runs the container's own command.
+    /// Informs a new incarnation that it runs the container's own command.
     pub(super) fn set_first_process(&self, n: usize) {
         let Some((spec, life)) = self.container(n) else { return };
         let mut first = FirstProcess::default();

@@ -1,12 +1,12 @@
-//! The runs of circumstances that are about hosts. Whatever becomes of a host there is reported, and the judge decides.
+//! Supports the circumstances that concern hosts. In those runs, whatever happens to a host is only reported; the judge decides.
 
 use std::io;
 
 use super::{Run, SECOND_NS};
-use crate::{observe::footprint::Probe, run_request::Line, script::HostReport, system::Presence};
+use crate::{observe::access_set::Probe, run_request::Line, script::HostReport, system::Presence};
 
 impl Run<'_> {
-    /// Whether the run goes on after a panic, and without a host that cannot start.
+    /// Whether the run continues after a panic, and without a host that cannot start.
     pub(super) fn outlives_hosts(&self) -> bool {
         let circumstance = self.details.trial.as_ref().and_then(|trial| trial.circumstance());
         // A trunk does not know its circumstance.
@@ -32,7 +32,7 @@ impl Run<'_> {
                 callers: probe.callers_of(n).into_iter().map(|caller| self.names[caller].clone()).collect(),
                 starts: host.incarnation,
                 is_running,
-                is_lasting: is_running || host.turn_ns > self.origin_ns.unwrap_or_default() + SECOND_NS / 2,
+                is_lasting: is_running || host.last_turn_ns > self.origin_ns.unwrap_or_default() + SECOND_NS / 2,
                 said: if is_running { host.output.last_error() } else { host.output.likely_cause() },
             });
         }

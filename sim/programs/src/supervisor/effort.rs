@@ -1,113 +1,113 @@
-//! The real time that a turn takes, and when the supervisor gives up on it.
+//! Measures the real time that a turn takes, and decides when the supervisor gives up on it.
 //!
-//! Only a loop whose registers repeat is known to be endless. Any other work may end, and gets far longer.
+//! Only a loop whose registers repeat is known to be endless. Any other work may end, and is given far more time.
 //!
-//! Each look interrupts the program, and each question steps it through hundreds of instructions. So both are rare, until a thread
-//! of the life has waited in a loop, which goes on until the next question. When they come changes no result.
-//! A life that computes much, as in the imports of a large application, is asked later with each question that has found no loop.
+//! Each *poll* interrupts the program, and each *inspection* single-steps it through hundreds of instructions. So both are rare
+//! until one of its threads has busy-waited, since such a loop lasts until the next inspection. Their timing changes no result.
+//! A program that computes a lot, as in a large application's imports, is inspected later each time that no loop was found.
 
 use std::time::Duration;
 
-/// A wait that outlasts the kernel's tick also sets no timer of the hardware, which is slow in a virtual machine.
-const USUAL: Pace = Pace { look_every: Duration::from_millis(16), first_question: 1, growth: 8 };
-const AFTER_SPIN: Pace = Pace { look_every: Duration::from_millis(2), first_question: 4, growth: 2 };
+/// A wait that outlasts the kernel's tick also avoids setting a hardware timer, which is slow in a virtual machine.
+const USUAL: Pace = Pace { poll_every: Duration::from_millis(16), first_inspection: 1, growth: 8 };
+const AFTER_SPIN: Pace = Pace { poll_every: Duration::from_millis(2), first_inspection: 4, growth: 2 };
 
-/// However many questions were in vain, the next comes after so many looks without a call.
-const FIRST_QUESTION_MAX: u32 = 16;
+/// However many inspections found nothing, the next comes after at most this many polls without a call.
+const FIRST_INSPECTION_MAX: u32 = 16;
 
-/// After so much processor time without a wait, a process is examined for a loop that changes nothing.
+/// After this much processor time without a wait, a process is examined for a loop that changes nothing.
 pub(super) const SUSPECT_AFTER: Duration = Duration::from_secs(5);
 
-/// Work without a wait that is taken to be endless, in processor time.
+/// After this much processor time without a wait, work is assumed to be endless.
 pub(super) const WORK_MAX: Duration = Duration::from_secs(60);
 
-/// A wait that is not simulated, in real time.
+/// The longest real time that a process may spend in a wait that is not simulated.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// A process that has used so much processor time does not wait. Answering the supervisor takes less.
+/// A process that has used this much processor time is not waiting. Answering the supervisor takes less.
 const SIGN_OF_WORK: Duration = Duration::from_millis(100);
 
-/// A process that makes no call is asked at least so often.
-const ASK_EVERY: Duration = Duration::from_millis(512);
+/// A process that makes no call is inspected at least this often.
+const INSPECT_EVERY: Duration = Duration::from_millis(512);
 
-/// How closely a life is watched.
+/// How closely an incarnation of a host is watched.
 #[derive(Clone, Copy)]
 pub(super) struct Pace {
-    /// How long the supervisor waits before it looks whether the process is still there.
-    pub(super) look_every: Duration,
-    /// After so many looks without a call, a process is asked where it is.
-    first_question: u32,
-    /// It is asked again when its time without a call has grown by this factor.
+    /// How long the supervisor waits before it polls whether the process is still there.
+    pub(super) poll_every: Duration,
+    /// After this many polls without a call, a process is inspected to see where it is.
+    first_inspection: u32,
+    /// It is inspected again when its time without a call has grown by this factor.
     growth: u32,
 }
 
 impl Pace {
-    /// For a life that has been asked so many `questions`.
-    pub(super) fn of(has_spun: bool, questions: u32) -> Self {
+    /// Returns the pace for an incarnation after this many `inspections`. `has_spun` says whether it has busy-waited.
+    pub(super) fn of(has_spun: bool, inspections: u32) -> Self {
         if has_spun {
             return AFTER_SPIN;
         }
-        Self { first_question: (questions / 2).clamp(USUAL.first_question, FIRST_QUESTION_MAX), ..USUAL }
+        Self { first_inspection: (inspections / 2).clamp(USUAL.first_inspection, FIRST_INSPECTION_MAX), ..USUAL }
     }
 }
 
-/// What the supervisor sees of a life at one look.
+/// What the supervisor sees of an incarnation at one poll.
 #[derive(Default, Clone, Copy)]
-pub(super) struct Look {
+pub(super) struct Sample {
     pub(super) now_ns: u64,
     /// The process that has the turn, and its processor time.
     pub(super) runner: (u32, Duration),
     pub(super) calls: u64,
 }
 
-/// What one turn of a life has taken so far, since its clock last moved.
+/// The time that one turn of an incarnation has taken so far, since its clock last moved.
 #[derive(Default)]
 pub(super) struct Effort {
     pub(super) worked: Duration,
     /// The real time since `worked` was `worked_before_wait`.
     pub(super) waited: Duration,
     worked_before_wait: Duration,
-    last: Look,
-    /// The real time without a call, and what it was at the last question.
+    last: Sample,
+    /// The real time without a call, and its value at the last inspection.
     quiet: Duration,
-    asked_at: Option<Duration>,
+    inspected_at: Option<Duration>,
 }
 
 impl Effort {
-    pub(super) fn add(&mut self, look: Look, pace: Pace) {
-        if look.now_ns != self.last.now_ns {
+    pub(super) fn add(&mut self, sample: Sample, pace: Pace) {
+        if sample.now_ns != self.last.now_ns {
             *self = Self::default();
         }
-        let last = std::mem::replace(&mut self.last, look);
-        if look.runner.0 == last.runner.0 {
-            self.worked += look.runner.1.saturating_sub(last.runner.1);
+        let last = std::mem::replace(&mut self.last, sample);
+        if sample.runner.0 == last.runner.0 {
+            self.worked += sample.runner.1.saturating_sub(last.runner.1);
         }
-        self.waited += pace.look_every;
+        self.waited += pace.poll_every;
         if self.worked >= self.worked_before_wait + SIGN_OF_WORK {
             (self.waited, self.worked_before_wait) = (Duration::ZERO, self.worked);
         }
-        if look.calls == last.calls {
-            self.quiet += pace.look_every;
+        if sample.calls == last.calls {
+            self.quiet += pace.poll_every;
         } else {
-            (self.quiet, self.asked_at) = (Duration::ZERO, None);
+            (self.quiet, self.inspected_at) = (Duration::ZERO, None);
         }
     }
 
-    /// Returns whether the process is now to be asked where it is, and takes note of that.
-    pub(super) fn asks(&mut self, pace: Pace) -> bool {
-        let due = match self.asked_at {
-            None => pace.look_every * pace.first_question,
-            Some(last) => (last * pace.growth).min(last + ASK_EVERY),
+    /// Returns whether the process should be inspected now, and if so records that.
+    pub(super) fn should_inspect(&mut self, pace: Pace) -> bool {
+        let threshold = match self.inspected_at {
+            None => pace.poll_every * pace.first_inspection,
+            Some(last) => (last * pace.growth).min(last + INSPECT_EVERY),
         };
-        if self.quiet >= due {
-            self.asked_at = Some(self.quiet);
+        if self.quiet >= threshold {
+            self.inspected_at = Some(self.quiet);
         }
-        self.quiet >= due
+        self.quiet >= threshold
     }
 
-    /// Whether it has been asked since its last call.
-    pub(super) const fn has_asked(&self) -> bool {
-        self.asked_at.is_some()
+    /// Whether the process has been inspected since its last call.
+    pub(super) const fn was_inspected(&self) -> bool {
+        self.inspected_at.is_some()
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
     fn with_share(permille: u32) -> Effort {
         let mut effort = Effort::default();
         for n in 0..=7_500 {
-            effort.add(Look { runner: (7, USUAL.look_every * n * permille / 1_000), ..Look::default() }, USUAL);
+            effort.add(Sample { runner: (7, USUAL.poll_every * n * permille / 1_000), ..Sample::default() }, USUAL);
         }
         effort
     }
@@ -129,12 +129,12 @@ mod tests {
         for (has_spun, expected_ms) in [(false, [16, 128, 640, 1_152]), (true, [8, 16, 32, 64])] {
             let (mut effort, pace, mut asked_ms) = (Effort::default(), Pace::of(has_spun, 0), Vec::new());
             for _ in 0..100 {
-                effort.add(Look::default(), pace);
-                asked_ms.extend(effort.asks(pace).then_some(effort.quiet.as_millis()));
+                effort.add(Sample::default(), pace);
+                asked_ms.extend(effort.should_inspect(pace).then_some(effort.quiet.as_millis()));
             }
             assert_eq!(asked_ms[..4], expected_ms);
-            effort.add(Look { calls: 1, ..Look::default() }, pace);
-            assert!(!effort.asks(pace) && !effort.has_asked());
+            effort.add(Sample { calls: 1, ..Sample::default() }, pace);
+            assert!(!effort.should_inspect(pace) && !effort.was_inspected());
         }
     }
 
@@ -142,7 +142,7 @@ mod tests {
     fn questions_in_vain_delay_the_next_one_within_a_bound_and_only_until_a_loop_is_found() {
         let first_ms = |has_spun, questions| {
             let pace = Pace::of(has_spun, questions);
-            (pace.look_every * pace.first_question).as_millis()
+            (pace.poll_every * pace.first_inspection).as_millis()
         };
         assert_eq!([0, 10, u32::MAX].map(|questions| first_ms(false, questions)), [16, 80, 256]);
         assert_eq!(first_ms(true, u32::MAX), 8);

@@ -1,7 +1,7 @@
-//! Runs a person's command inside a host of a run that holds.
+//! Runs a user's command inside a host of a paused run.
 //!
-//! Time has to pass for a server to answer, but the command is to see the moment of the hold. So only that host runs, and
-//! those that it calls. The clock is never faster than the real one, and stands while the command waits for input.
+//! Time has to pass for a server to answer, but the command should see the state at the hold. So only that host runs, and the
+//! hosts that it calls. The clock is never faster than the real one, and stands still while the command waits for input.
 
 use std::{collections::BTreeSet, io, os::fd::OwnedFd, path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -13,14 +13,14 @@ use super::{
 };
 use crate::{attendance::Order, hold::wire, system::HostSpec};
 
-/// How often the command looks at its real input and output.
+/// How often the command polls its real input and output.
 const POLL_EVERY_NS: u64 = 10_000_000;
 
 /// Shells add this to the number of a signal that has ended a command.
 const SIGNALLED: i32 = 128;
 
 impl Run<'_> {
-    /// Returns the command's exit code. No command means a shell. The run cannot go on afterwards.
+    /// Returns the command's exit code. Without a command, a shell is started. The run cannot continue afterwards.
     pub(super) fn exec(&mut self, n: usize, words: &[String], stdio: Vec<OwnedFd>) -> io::Result<u8> {
         let mut words = words.to_vec();
         if words.iter().all(|word| word.contains('=')) {
@@ -33,17 +33,17 @@ impl Run<'_> {
         let mut awake = BTreeSet::from([n]);
         loop {
             let (network, world) = self.network();
-            network.arrive_from(&mut awake, &world);
+            network.process_events_from(&mut awake, &world);
             self.mail.append(&mut self.network.touched);
             self.life(n).inspect(|life| life.poll_command());
             for &other in &awake {
-                if let Some(code) = self.turn_aside(other)?.filter(|_| other == n) {
+                if let Some(code) = self.unrecorded_turn(other)?.filter(|_| other == n) {
                     return Ok(code as u8);
                 }
             }
-            let is_ended =
+            let ended_error =
                 || io::Error::other(format!("the program of {} has ended, and the command with it", self.names[n]));
-            let is_reading = self.life(n).ok_or_else(is_ended)?.command_awaits_input();
+            let is_reading = self.life(n).ok_or_else(ended_error)?.command_awaits_input();
             let wakes = awake.iter().map(|it| if self.mail.contains(it) { 0 } else { self.hosts[*it].wakes_ns });
             let next_ns = wakes.chain(self.network.due_after_ns(self.now_ns)).min().unwrap_or(u64::MAX);
             let passes_ns = next_ns.saturating_sub(self.now_ns).clamp(US_NS, POLL_EVERY_NS);
@@ -70,7 +70,7 @@ impl Run<'_> {
             self.set_impairment(n)?;
             self.hosts[n].health_check = None;
             if self.life(n).is_some_and(|life| life.processes().next().is_none()) {
-                self.bury(n);
+                self.remove_process(n);
             }
             let Some(life) = self.life(n) else { continue };
             for point in Point::ALL {
@@ -84,10 +84,10 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// In a host that is down, the command is the only process.
+    /// Starts the command. In a host that is down, it is the only process.
     fn start_command(&mut self, n: usize, command: Code) -> io::Result<()> {
-        // A process may stand in the middle of its turn.
-        self.turn_aside(n)?;
+        // A process may be stopped in the middle of its turn.
+        self.unrecorded_turn(n)?;
         if let Some(process) = &mut self.hosts[n].process {
             if !process.add_code(command)? {
                 return Err(io::Error::other(format!("{} has no room for another process", self.names[n])));
@@ -103,14 +103,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// A turn that nobody records or judges. Returns the exit code of the host's command, if that has ended.
-    fn turn_aside(&mut self, n: usize) -> io::Result<Option<i32>> {
+    /// Gives a host a turn that is neither recorded nor judged. Returns the exit code of its command, if that has ended.
+    fn unrecorded_turn(&mut self, n: usize) -> io::Result<Option<i32>> {
         let has_mail = self.mail.remove(&n);
-        let Some(turn) = self.turn(n, 0, has_mail)? else { return Ok(None) };
-        self.carry(n)?;
+        let Some(turn) = self.run_turn(n, 0, has_mail)? else { return Ok(None) };
+        self.pass_notices(n)?;
         let status = self.life(n).and_then(Life::command_status);
         if let Turn::Ended(end) = turn {
-            self.bury(n);
+            self.remove_process(n);
             if let End::Hung(_) = end {
                 return Err(io::Error::other(format!("{} did not stop to compute, and was ended", self.names[n])));
             }
@@ -118,13 +118,13 @@ impl Run<'_> {
         Ok(status.map(|status| if libc::WIFEXITED(status) { libc::WEXITSTATUS(status) } else { SIGNALLED + status }))
     }
 
-    fn bury(&mut self, n: usize) {
+    fn remove_process(&mut self, n: usize) {
         (self.hosts[n].process, self.hosts[n].wakes_ns) = (None, u64::MAX);
-        self.network.died(n, false);
+        self.network.host_died(n, false);
     }
 }
 
-/// The command of the best shell that a host has.
+/// Returns the command for the best shell that a host has.
 fn shell(host: &HostSpec) -> io::Result<Vec<String>> {
     let has = |file: &Path| host.root.as_ref().map_or_else(|| file.exists(), |root| root.resolve(file).exists());
     if has("/bin/bash".as_ref()) {

@@ -1,6 +1,6 @@
-//! First starts in the preparation: services start as their dependencies allow, and run until they are ready.
+//! Runs the first starts in the preparation: services start as their dependencies allow, and run until they are ready.
 //!
-//! A service that does not get ready is no error here. The runs meet the same, and know how to tell of it.
+//! A service that does not become ready is not an error here. The runs will hit the same problem, and can report it.
 
 use std::{io, ops::Range};
 
@@ -10,11 +10,11 @@ use crate::system::{Condition, Restart};
 /// The longest wait for a service that passes no health check, or that opens no port.
 const READY_WITHIN_NS: u64 = 90 * SECOND_NS;
 
-/// The wait after that: a server may listen before its workers have started.
+/// The additional wait once all are ready: a server may listen before its workers have started.
 const SETTLES_NS: u64 = 3 * SECOND_NS;
 
 impl Run<'_> {
-    /// Starts the instances of a program, unless what they depend on does not come about.
+    /// Starts the instances of a program, unless the conditions that they depend on are never met.
     pub(super) fn start_first(&mut self, program: Range<usize>) -> io::Result<()> {
         let specs = self.specs;
         for (service, condition) in &specs[program.start].needs {
@@ -34,16 +34,16 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Waits for all that were started. Returns how one has failed, if its disk is of no use.
+    /// Waits for all services that were started. Returns the error of one that has failed, if that makes its disk unusable.
     pub(super) fn await_first_starts(&mut self) -> io::Result<Option<String>> {
         if !self.preparing.starting.is_empty() {
             self.await_ready(&self.preparing.starting.iter().copied().collect::<Vec<_>>())?;
-            self.go_on(SETTLES_NS, |run| run.preparing.spoiled.is_some())?;
+            self.run_until(SETTLES_NS, |run| run.preparing.failure.is_some())?;
         }
-        Ok(self.preparing.spoiled.clone())
+        Ok(self.preparing.failure.clone())
     }
 
-    /// A service whose first start is prepared has ended by itself.
+    /// Called when a service whose first start is prepared has ended by itself.
     pub(super) fn first_start_ended(&mut self, n: usize, end: &End) {
         let spec = &self.specs[n];
         if matches!(end, End::Code(0)) {
@@ -56,33 +56,33 @@ impl Run<'_> {
         if spec.may_exit {
             return;
         }
-        let (how, said) = (host::describe(end), self.hosts[n].output.likely_cause());
+        let (how, cause) = (host::describe(end), self.hosts[n].output.likely_cause());
         let warning =
-            format!("warning: the first start of {} failed, and was repeated: {how}, after {said:?}\n", self.names[n]);
+            format!("warning: the first start of {} failed, and was repeated: {how}, after {cause:?}\n", self.names[n]);
         self.preparing.warnings.entry(n).or_insert(warning);
         if (spec.first_start.must_succeed || spec.restart == Restart::Never) && self.preparing.starting.contains(&n) {
             let (which, advice) = match spec.first_start.earlier_disk() {
                 Some(_) => ("second", "If it can start only once on a disk, give it `first_start: each_run`"),
                 None => ("first", "If it only has to try again, give it `may_exit: true`"),
             };
-            self.preparing.spoiled.get_or_insert(format!(
+            self.preparing.failure.get_or_insert(format!(
                 "the {which} start of {} failed: {}\n  Its command: {}\n{}\n  {advice} under its `x-dacapo`.",
                 self.names[n],
                 host::describe(end),
                 spec.code,
-                self.hosts[n].output.shown(),
+                self.hosts[n].output.excerpt(),
             ));
         }
     }
 
-    /// A health check alone does not do: databases pass it with a temporary server, which no other host can reach.
+    /// Waits until these hosts are ready. A health check is not enough: databases pass it with a temporary, unreachable server.
     fn await_ready(&mut self, hosts: &[usize]) -> io::Result<()> {
         let is_ready = |run: &Self, n: usize| {
             let is_awaited = run.preparing.starting.contains(&n) && run.preparing.running.contains(&n);
             !is_awaited || !run.starts[n].awaits_health && run.listens_outside(n)
         };
         let within_ns = READY_WITHIN_NS + self.granted.until_ns.saturating_sub(self.now_ns);
-        self.go_on(within_ns, |run| run.preparing.spoiled.is_some() || hosts.iter().all(|n| is_ready(run, *n)))?;
+        self.run_until(within_ns, |run| run.preparing.failure.is_some() || hosts.iter().all(|n| is_ready(run, *n)))?;
         self.preparing.starting.retain(|n| !hosts.contains(n));
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The lines in which programs on a bus report what they fold, and what their handlers do. Both stand beside the trace.
+//! Processes the lines in which programs on a bus report their folds and what their handlers do. Neither is part of the trace.
 
 use std::io;
 
@@ -12,16 +12,16 @@ use serde_json::Value;
 use super::Run;
 use crate::run_request::{Audit, Ending, Line, fold_report};
 
-/// How such a line begins.
+/// The prefix of a line that reports a fold.
 pub(super) const BEGIN: &str = "{\"dacapo_fold\"";
-/// How the report of a handler or decision begins.
+/// The prefix of a line that reports a handler or a decision.
 pub(super) const STEP_BEGIN: &str = "{\"dacapo_step\"";
 
-/// Of a line in an error.
+/// At most this many characters of a line are shown in an error.
 const SHOWN_CHARS_MAX: usize = 240;
 
 impl Run<'_> {
-    /// Programs report their steps in every run, so that the run which is told is the one that has failed.
+    /// Processes the report of a step. Programs report steps in every run, so that the explained run is the one that failed.
     pub(super) fn take_step(&mut self, n: usize, line: String) -> io::Result<()> {
         self.hold_emitted_events(n, &line);
         if policy::has_strict_programs(self.details)
@@ -35,13 +35,13 @@ impl Run<'_> {
         self.report(&Line::Step(self.plan_us(), n, line))
     }
 
-    /// Takes the report of a fold.
+    /// Processes the report of a fold.
     pub(super) fn take_fold(&mut self, n: usize, line: &str) -> io::Result<()> {
         let (Some(bus), Some(spec)) = (&mut self.bus, self.specs.get(n)) else { return Ok(()) };
         let flaw = match fold_report(line) {
             Ok(Report::Begun { cache, service, instance, .. }) => {
                 bus.caches.insert((n, cache));
-                // By this record the summary knows which programs report.
+                // This record shows the summary which programs report folds.
                 self.record(&spec.name, What::Forgotten { service, instance, incarnation: cache, key: None })?;
                 None
             }
@@ -68,9 +68,9 @@ fn late_emit(host: &str, line: &str) -> Option<String> {
     }
     let report: Value = serde_json::from_str(line).ok()?;
     let Emit { event_type, key, stack, .. } = Emit::deserialize(report.pointer("/dacapo_step/late")?).ok()?;
-    let place = stack.first().map(|it| format!(" at {}:{}", it.path, it.line)).unwrap_or_default();
+    let site = stack.first().map(|it| format!(" at {}:{}", it.path, it.line)).unwrap_or_default();
     Some(format!(
-        "{host} has emitted {event_type} of {key}{place} after its step had ended, so the step lacks that event; \
+        "{host} has emitted {event_type} of {key}{site} after its step had ended, so the step lacks that event; \
          await all that emits"
     ))
 }

@@ -1,7 +1,7 @@
-//! Requests at which a former release fails during a rolling update.
+//! Detects requests at which the previous (*former*) release fails during a rolling update.
 //!
 //! * A request *fails* if it gets a 500, or its connection is closed without a response.
-//! * Its customer then keeps asking that host, and the host keeps its former release.
+//! * Its customer then keeps sending to that host, and the host keeps its former release.
 //! * Faults make requests fail too. So only a failure that outlasts them violates `former_routes_work`.
 //! * A route that has failed before the update does not count, since the update may be its fix.
 
@@ -12,10 +12,10 @@ use dacapo_core::{ServiceName, readable::readable, trace::What};
 use super::{Run, SECOND_NS, US_NS};
 use crate::{host_message::FailedRequest, run_request::Ending};
 
-/// What a route needs has so long to recover after the faults, as for a handler.
+/// After the faults, what a route depends on has this long to recover, as for a handler.
 const RECOVERS_WITHIN_NS: u64 = 20 * SECOND_NS;
 
-/// So many attempts in a row must fail. One may meet a stale connection of a pool.
+/// This many attempts in a row must fail. A single one may hit a stale connection of a pool.
 const FAILURES_MIN: u32 = 3;
 
 #[derive(Default)]
@@ -26,11 +26,11 @@ pub(super) struct FormerRoutes {
 }
 
 impl FormerRoutes {
-    pub(super) fn fail_at(&self, host: usize) -> bool {
+    pub(super) fn are_failing_at(&self, host: usize) -> bool {
         self.failing.values().any(|failing| *failing == host)
     }
 
-    /// Takes a record of a customer. If it is of a failure, the note of that follows.
+    /// Processes a record of a customer. If the attempt has failed, a separate report of that follows.
     pub(super) fn observe(&mut self, what: &What) {
         if let What::OperationUnknown { operation, .. }
         | What::OperationAnswered { operation, .. }
@@ -60,7 +60,7 @@ impl Run<'_> {
                 "the former release keeps failing at {line}: {}; first deploy a release that reads what the new one \
                  writes\n{}",
                 readable(&error),
-                self.hosts[n].output.shown()
+                self.hosts[n].output.excerpt()
             )));
         }
     }

@@ -1,9 +1,9 @@
-//! Health checks. One is repeated until it has succeeded once, since nothing depends on it afterwards.
+//! Runs health checks. A check is repeated until it has succeeded once, since nothing depends on it afterwards.
 //!
-//! * A check keeps the times that it states, as in Docker. Without an interval it is polled, and without a timeout never ended.
-//! * The time that it asks for is *granted*: it is added to the limit of the start. That is its start period, and its retries.
-//! * When those are used up, Docker calls the service unhealthy, and Compose gives up. Here that is a warning. The check goes
-//!   on, with at least Docker's usual timeout, and further time counts against the limit.
+//! * A check follows the times that it states, as in Docker. Without an interval it is polled; without a timeout it is never killed.
+//! * The time that it asks for (its start period and its retries) is *granted*: it is added to the time limit of the start.
+//! * When that time is used up, Docker calls the service unhealthy, and Compose gives up. Here that is only a warning. The check
+//!   continues, with at least Docker's default timeout, and further time counts against the limit.
 //! * Once the time of the plan has begun, checks are polled. Requests and faults do not wait for an interval.
 
 use std::io;
@@ -11,7 +11,7 @@ use std::io;
 use super::{Run, SECOND_NS, host, process::Executable};
 use crate::{program::ProgramSpec, system::HealthTimes, warning::Warning};
 
-/// The wait before each check that states none.
+/// The wait before each check that states no interval.
 const POLL_NS: u64 = SECOND_NS / 4;
 
 /// Docker's defaults.
@@ -27,17 +27,17 @@ const INTERVAL_MIN_NS: u64 = SECOND_NS / 1_000;
 const INTERVAL_MAX_NS: u64 = 300 * SECOND_NS;
 const GRANTED_MAX_NS: u64 = 1_800 * SECOND_NS;
 
-/// The health check of a life.
+/// The health check of one incarnation of a host.
 pub(super) struct HealthCheck {
     command: Executable,
     schedule: Schedule,
     /// The number of its process, while it runs.
     running: Option<i32>,
-    /// When it runs next. While it runs, that is when it is ended.
+    /// When it runs next. While it is running, this is when it times out.
     pub(super) due_ns: u64,
 }
 
-/// The time that was granted to the checks of a run. What several are granted at once counts once.
+/// The time that was granted to the checks of a run. Overlapping grants count once.
 #[derive(Debug, Default)]
 pub(super) struct GrantedTime {
     pub(super) sum_ns: u64,
@@ -45,7 +45,7 @@ pub(super) struct GrantedTime {
     pub(super) until_ns: u64,
 }
 
-/// When the checks of a life run, and how many have failed.
+/// When the checks of an incarnation run, and how many have failed.
 #[derive(Debug, Clone, Copy)]
 struct Schedule {
     times: HealthTimes,
@@ -57,7 +57,7 @@ struct Schedule {
 }
 
 impl Run<'_> {
-    /// Gives a life that begins its health check, if that is still awaited.
+    /// Schedules the health check of a new incarnation, if the host is still awaited to become healthy.
     pub(super) fn plan_health_check(&mut self, n: usize, spec: &ProgramSpec) {
         let is_wanted = !self.request.prepares() || spec.first_start.is_prepared;
         let Some(words) = spec.health.as_ref().filter(|_| self.starts[n].awaits_health && is_wanted) else { return };
@@ -67,13 +67,13 @@ impl Run<'_> {
             (words, HealthTimes::default())
         };
         let (command, schedule) = (host::command(words, &spec.variables), Schedule::new(times, self.now_ns));
-        // A program that keeps ending is not granted its time again with each life.
-        self.starts[n].grants_end_ns.get_or_insert(self.now_ns + schedule.asked_ns());
+        // A program that keeps exiting is not granted its time again with each incarnation.
+        self.starts[n].grants_end_ns.get_or_insert(self.now_ns + schedule.requested_ns());
         self.hosts[n].health_check = Some(HealthCheck { command, schedule, running: None, due_ns: u64::MAX });
         self.plan_next_check(n);
     }
 
-    /// Starts or ends the health check of a host that is about to have its turn, if that is due.
+    /// Starts or kills the health check of a host that is about to have its turn, if that is due.
     pub(super) fn check_health(&mut self, n: usize) -> io::Result<()> {
         let host = &mut self.hosts[n];
         let (Some(check), Some(process)) = (&mut host.health_check, &mut host.process) else { return Ok(()) };
@@ -83,7 +83,7 @@ impl Run<'_> {
         if let Some(number) = check.running {
             process.page.life().kill_added(number);
             check.due_ns = u64::MAX;
-            return self.say(n, "its health check is ended at its `timeout`".to_owned());
+            return self.log_line(n, "its health check is ended at its `timeout`".to_owned());
         }
         if process.add(check.command.clone())? {
             check.running = Some(process.page.life().added_number());
@@ -103,10 +103,10 @@ impl Run<'_> {
                 self.grant(check.schedule.waited_from_ns, self.now_ns);
             }
             self.starts[n].awaits_health = false;
-            return self.say(n, "is healthy".to_owned());
+            return self.log_line(n, "is healthy".to_owned());
         }
         let Some(HealthCheck { schedule, .. }) = &mut self.hosts[n].health_check else { return Ok(()) };
-        if self.origin_ns.is_none() && schedule.fails(self.now_ns) {
+        if self.origin_ns.is_none() && schedule.record_failure(self.now_ns) {
             let text =
                 "is unhealthy for Docker: its health check has used up its `retries`; give it a longer `start_period`";
             self.warn(n, Warning::Unhealthy, text.to_owned())?;
@@ -115,7 +115,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Whether a server has yet to start while a check takes the time that it was granted. Others may fail for lack of it.
+    /// Whether a server has yet to start while a check is using its granted time. Other programs may fail because it is missing.
     pub(super) fn is_start_held_by_check(&self) -> bool {
         self.now_ns < self.granted.until_ns
             && (0..self.starts.len())
@@ -135,7 +135,7 @@ impl Run<'_> {
         }
     }
 
-    /// The time between two moments does not count against the limit of the start.
+    /// Excludes the time from `from_ns` to `until_ns` from the time limit of the start.
     fn grant(&mut self, from_ns: u64, until_ns: u64) {
         let added_ns = until_ns.saturating_sub(from_ns.max(self.granted.until_ns));
         if added_ns > 0 && self.origin_ns.is_none() {
@@ -154,7 +154,7 @@ impl Schedule {
         self.began_ns.saturating_add(self.times.start_period_ns.unwrap_or_default())
     }
 
-    /// How many failures make it unhealthy. None do if it states nothing about the time after its start period.
+    /// How many failures make the host unhealthy. `None` if the check states nothing about the time after its start period.
     fn retries(&self) -> Option<u64> {
         let HealthTimes { interval_ns, timeout_ns, retries, .. } = self.times;
         retries.or(interval_ns.or(timeout_ns).and(Some(USUAL_RETRIES)))
@@ -164,8 +164,8 @@ impl Schedule {
         self.retries().is_some_and(|retries| self.failures >= retries)
     }
 
-    /// The longest that its start period and its retries take.
-    fn asked_ns(&self) -> u64 {
+    /// Returns the longest time that the start period and the retries can take.
+    fn requested_ns(&self) -> u64 {
         let HealthTimes { interval_ns, timeout_ns, start_period_ns, .. } = self.times;
         let try_ns = interval_ns.unwrap_or(USUAL_INTERVAL_NS).saturating_add(timeout_ns.unwrap_or_default());
         let tries_ns = try_ns.saturating_mul(self.retries().unwrap_or_default());
@@ -185,8 +185,8 @@ impl Schedule {
         if self.is_unhealthy() { stated_ns.max(USUAL_TIMEOUT_NS) } else { stated_ns }
     }
 
-    /// A check has failed. Returns whether that makes it unhealthy.
-    fn fails(&mut self, now_ns: u64) -> bool {
+    /// Records a failed check. Returns whether it has just made the host unhealthy.
+    fn record_failure(&mut self, now_ns: u64) -> bool {
         let Some(late_ns) = now_ns.checked_sub(self.start_period_ends_ns()) else { return false };
         let was_unhealthy = self.is_unhealthy();
         // Polls are far more frequent than Docker's checks.
@@ -204,7 +204,7 @@ mod tests {
         let (mut schedule, mut now_ns, mut all) = (Schedule::new(times, 0), 0, Vec::new());
         while !schedule.is_unhealthy() {
             now_ns += schedule.wait_ns(now_ns);
-            schedule.fails(now_ns);
+            schedule.record_failure(now_ns);
             all.push(now_ns / SECOND_NS);
         }
         all
@@ -228,8 +228,8 @@ mod tests {
 
     #[test]
     fn no_time_is_granted_unasked_and_none_without_end() {
-        assert_eq!(Schedule::new(HealthTimes::default(), 0).asked_ns(), 0);
+        assert_eq!(Schedule::new(HealthTimes::default(), 0).requested_ns(), 0);
         let endless = Schedule::new(HealthTimes { interval_ns: Some(u64::MAX), ..HealthTimes::default() }, 0);
-        assert_eq!((endless.asked_ns(), endless.wait_ns(0)), (GRANTED_MAX_NS, INTERVAL_MAX_NS));
+        assert_eq!((endless.requested_ns(), endless.wait_ns(0)), (GRANTED_MAX_NS, INTERVAL_MAX_NS));
     }
 }

@@ -1,54 +1,54 @@
-//! How far a host that only sleeps and wakes may move its clock by itself. Another host reaches it only through the
-//! network, which takes its time, and all else that concerns it is planned.
+//! Computes a host's *horizon*: how far it may advance its own clock, without the supervisor, while it only sleeps and
+//! wakes. This is safe because other hosts reach it only through the network, which has latency, and all else is planned.
 
 use super::{Run, TIDY_EVERY_NS, US_NS, starts::Start};
 
 impl Run<'_> {
-    /// Nothing reaches this host before that time, and the supervisor has nothing to decide.
+    /// The time before which nothing reaches host `n` and the supervisor has nothing to decide. 0 if it must not run ahead.
     pub(super) fn horizon_ns(&self, n: usize) -> u64 {
         if !self.may_run_ahead(n) {
             return 0;
         }
         let settings = &self.request.plan.settings;
         let change_ns = self.faults.next_change_us(self.plan_us()).map_or(u64::MAX, |us| us.saturating_mul(US_NS));
-        let mut reach_ns = settings.latency_us.0 * US_NS;
+        let mut min_delay_ns = settings.latency_us.0 * US_NS;
         let mut horizon_ns = self.until_ns.min(self.tidied_ns + TIDY_EVERY_NS).min(self.leaps.next_ns());
         horizon_ns = horizon_ns.min(self.mocks.next_ns(self.now_ns)).min(self.updates.next_ns());
         match self.origin_ns {
             Some(origin_ns) => horizon_ns = horizon_ns.min(origin_ns.saturating_add(change_ns)),
-            // With whatever a host does, the plan may begin.
-            None => reach_ns = reach_ns.min(change_ns).min(settings.duration_us * US_NS),
+            // Any action of a host may start the plan's clock.
+            None => min_delay_ns = min_delay_ns.min(change_ns).min(settings.duration_us * US_NS),
         }
-        let others = (0..self.hosts.len()).filter(|other| *other != n).map(|other| self.acts_ns(other));
+        let others = (0..self.hosts.len()).filter(|other| *other != n).map(|other| self.next_action_ns(other));
         let deadlines = (0..self.starts.len()).filter_map(|any| self.counts_as_up_ns(any));
-        let deadlines = deadlines.chain(self.awaits_servers_ns()).chain(self.hosts[n].patience_ends_ns());
-        let horizon_ns = others.map(|ns| ns.saturating_add(reach_ns)).chain(deadlines).fold(horizon_ns, u64::min);
-        self.network.horizon_ns(n, reach_ns, horizon_ns)
+        let deadlines = deadlines.chain(self.server_wait_ns()).chain(self.hosts[n].kill_deadline_ns());
+        let horizon_ns = others.map(|ns| ns.saturating_add(min_delay_ns)).chain(deadlines).fold(horizon_ns, u64::min);
+        self.network.horizon_ns(n, min_delay_ns, horizon_ns)
     }
 
     fn may_run_ahead(&self, n: usize) -> bool {
         let specs = self.specs;
         specs.get(n).is_some_and(|spec| specs.iter().filter(|other| other.shares_power(spec)).count() == 1)
             && self.behaviour.runs_ahead
-            // The supervisor asks a mock, and copies the store, at moments that are not planned.
+            // The supervisor calls mocks, and copies the bus's store, at times that are not planned.
             && !self.network.mocks.contains(&n)
             && (!specs[n].is_bus || self.faults.will_restore().is_empty())
             && !self.faults.is_bus_time_stopped()
             && !self.request.prepares()
             && self.release_ns().is_none()
             && self.round_ends_ns().is_none()
-            && !(if self.request.is_of_test() { self.is_trying() } else { self.faults.waits_for_points() })
+            && !(if self.request.is_test_run() { self.is_trying() } else { self.faults.waits_for_points() })
             && !self.starts.iter().any(Start::is_failing)
     }
 
     /// The earliest time at which a host may do something, or cause a change of the phase.
-    fn acts_ns(&self, n: usize) -> u64 {
+    fn next_action_ns(&self, n: usize) -> u64 {
         let host = &self.hosts[n];
         match host.process {
             // What it has done at this instant may not have had its consequences yet.
-            _ if host.turn_ns == self.now_ns => self.now_ns,
+            _ if host.last_turn_ns == self.now_ns => self.now_ns,
             Some(_) if self.mail.contains(&n) => self.now_ns,
-            Some(_) => host.wakes_ns.min(host.patience_ends_ns().unwrap_or(u64::MAX)).max(self.now_ns),
+            Some(_) => host.wakes_ns.min(host.kill_deadline_ns().unwrap_or(u64::MAX)).max(self.now_ns),
             None if host.starts_ns > self.now_ns => host.starts_ns,
             None => u64::MAX,
         }

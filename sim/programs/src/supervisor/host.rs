@@ -1,4 +1,4 @@
-//! A host of a run, through all its lives.
+//! The state of one simulated host across all its incarnations, and helpers to set up its process: command, names, clocks.
 
 use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
@@ -19,7 +19,7 @@ use super::{
     linux::Reboots,
     output::LastOutput,
     process::{Code, End, Executable, Process, Shared, Turn},
-    runtimes::Signs,
+    runtimes::FailureScanner,
 };
 pub(crate) use crate::topology::address;
 use crate::{
@@ -27,16 +27,16 @@ use crate::{
     system::{CodeSpec, HostSpec},
 };
 
-/// How long a program that was asked to end has for it, as with most supervisors.
-pub(super) const END_WITHIN_NS: u64 = 10_000_000_000;
+/// How long a program may take to exit after its stop signal, as with most process supervisors.
+pub(super) const STOP_TIMEOUT_NS: u64 = 10_000_000_000;
 
-/// The address that a host takes for its own: that of its network, which a compose file may have fixed.
+/// The address that a host sees as its own: that of the owner of its network. A compose file may have fixed it.
 pub(super) fn own_address(specs: &[HostSpec], host: usize) -> u32 {
-    let owner = crate::topology::owner(specs, host);
+    let owner = crate::topology::network_owner(specs, host);
     specs.get(owner).and_then(|spec| spec.network.addresses.first()).map_or(address(owner), |fixed| fixed.to_bits())
 }
 
-/// All addresses of so many hosts.
+/// Each address with the index of its host: the default addresses of the first `hosts` hosts, then the fixed ones.
 pub(super) fn addresses(specs: &[HostSpec], hosts: usize) -> impl Iterator<Item = (u32, usize)> {
     let fixed =
         specs.iter().enumerate().flat_map(|(n, it)| it.network.addresses.iter().map(move |ip| (ip.to_bits(), n)));
@@ -48,39 +48,39 @@ pub(super) fn addresses(specs: &[HostSpec], hosts: usize) -> impl Iterator<Item 
 pub(super) enum Role {
     /// It runs a program.
     Program(Box<HostSpec>),
-    /// It is a customer: an address alone, from which the process of all customers calls.
+    /// It is a customer, which is only an address. One shared process sends the requests of all customers.
     Customer,
 }
 
-/// See the module.
+/// One simulated host. It outlives its processes.
 pub(super) struct Host {
     pub(super) name: NodeName,
     pub(super) role: Role,
     pub(super) incarnation: u64,
     pub(super) process: Option<Process>,
-    /// When the process goes on by itself.
+    /// When the process next wakes without outside input.
     pub(super) wakes_ns: u64,
     /// When it last had a turn.
-    pub(super) turn_ns: u64,
+    pub(super) last_turn_ns: u64,
     /// It is not started before this time.
     pub(super) starts_ns: u64,
-    /// What its latest life wrote last.
+    /// The last output of its latest incarnation.
     pub(super) output: LastOutput,
-    pub(super) signs: Signs,
-    /// What was read of it, and the trace does not have yet.
-    pub(super) unread: Vec<InboxItem>,
-    /// The first process of its latest life has exited with 0 while others were running.
+    pub(super) failures: FailureScanner,
+    /// Items that were read from its inbox and are not in the trace yet.
+    pub(super) pending_items: Vec<InboxItem>,
+    /// The first process of its latest incarnation has exited with 0 while others were running.
     pub(super) has_left_orphans: bool,
     pub(super) health_check: Option<HealthCheck>,
     pub(super) reboots: Reboots,
-    /// How often its lives have reached each point for which a fault waits.
+    /// How often the host has reached each point for which a fault can wait, summed over its incarnations.
     pub(super) reached: [u64; Point::ALL.len()],
-    /// The count and the hash of the system calls of its latest life, as far as the engine knows them.
-    calls: (u64, u64),
-    /// It was asked to end at this time.
-    asked_ns: Option<u64>,
-    /// Since when threads of it wait for locks, without a break.
-    locked_ns: Option<u64>,
+    /// The count and the hash of the system calls of its latest incarnation, as last reported to the engine.
+    reported_calls: (u64, u64),
+    /// When it was sent its stop signal.
+    stop_requested_ns: Option<u64>,
+    /// Since when some of its threads have been waiting for locks, without a break.
+    locked_since_ns: Option<u64>,
 }
 
 impl Host {
@@ -92,22 +92,22 @@ impl Host {
             incarnation: 0,
             process: None,
             wakes_ns: u64::MAX,
-            turn_ns: 0,
+            last_turn_ns: 0,
             starts_ns: 0,
             output,
-            signs: Signs::default(),
-            unread: Vec::new(),
+            failures: FailureScanner::default(),
+            pending_items: Vec::new(),
             has_left_orphans: false,
             health_check: None,
             reboots: Reboots::default(),
             reached: [0; Point::ALL.len()],
-            calls: (0, 0),
-            asked_ns: None,
-            locked_ns: None,
+            reported_calls: (0, 0),
+            stop_requested_ns: None,
+            locked_since_ns: None,
         }
     }
 
-    /// Begins a life.
+    /// Starts a new incarnation.
     pub(super) fn start(
         &mut self,
         code: Code,
@@ -115,25 +115,25 @@ impl Host {
         prepare: impl FnOnce(&Shared) -> Option<crate::disk::SharedDisk>,
     ) -> io::Result<()> {
         self.incarnation += 1;
-        self.signs = Signs::default();
-        (self.asked_ns, self.output, self.unread) = (None, LastOutput::default(), Vec::new());
-        (self.calls, self.has_left_orphans, self.health_check) = ((0, 0), false, None);
+        self.failures = FailureScanner::default();
+        (self.stop_requested_ns, self.output, self.pending_items) = (None, LastOutput::default(), Vec::new());
+        (self.reported_calls, self.has_left_orphans, self.health_check) = ((0, 0), false, None);
         self.process = Some(Process::start(code, prepare)?);
         self.wakes_ns = now_ns;
         Ok(())
     }
 
-    /// Lets the process run, and says how it came back.
+    /// Runs the process for one turn, and returns how the turn ended. `None` if the host has no process.
     pub(super) fn run(&mut self, now_ns: u64, horizon_ns: u64, has_mail: bool) -> Option<Turn> {
         let process = self.process.as_mut()?;
         if has_mail {
             process.page.delivered.store(1, Relaxed);
         }
-        self.turn_ns = now_ns;
+        self.last_turn_ns = now_ns;
         let check_ns = self.health_check.as_ref().map_or(u64::MAX, |check| check.due_ns);
         let turn = process.run(now_ns, horizon_ns.min(check_ns));
         let is_locked = process.page.locked.load(Relaxed) > 0;
-        self.locked_ns = is_locked.then(|| self.locked_ns.unwrap_or(now_ns));
+        self.locked_since_ns = is_locked.then(|| self.locked_since_ns.unwrap_or(now_ns));
         self.wakes_ns = match turn {
             Turn::Rests { until_ns } => until_ns.min(check_ns),
             Turn::Ended(_) => u64::MAX,
@@ -141,20 +141,20 @@ impl Host {
         Some(turn)
     }
 
-    /// A hash of all system calls of this life, if it has made any since this was last asked.
-    pub(super) fn new_calls(&mut self) -> Option<u64> {
+    /// A hash of all system calls of this incarnation, if it has made any since the previous call of this method.
+    pub(super) fn new_calls_hash(&mut self) -> Option<u64> {
         let calls = self.process.as_ref()?.calls();
-        (std::mem::replace(&mut self.calls, calls) != calls)
+        (std::mem::replace(&mut self.reported_calls, calls) != calls)
             .then(|| digest_of(self.incarnation, &(self.name.as_str(), calls)))
     }
 
-    /// What is to be done so that it is down in this way: its process is to be killed, or only asked.
-    pub(super) fn ends(&mut self, down: Down, now_ns: u64) -> bool {
+    /// Returns `true` if the caller must kill the process. For a graceful stop, sends the stop signal once instead.
+    pub(super) fn request_stop(&mut self, down: Down, now_ns: u64) -> bool {
         let (Some(process), Role::Program(spec)) = (&self.process, &self.role) else { return false };
         if down != Down::Leaving || spec.stop_signal == signal::KILL {
             return true;
         }
-        self.asked_ns.get_or_insert_with(|| {
+        self.stop_requested_ns.get_or_insert_with(|| {
             process.page.signal.store(spec.stop_signal, Relaxed);
             self.wakes_ns = now_ns;
             now_ns
@@ -162,28 +162,27 @@ impl Host {
         false
     }
 
-    /// What its threads wait for, if that may be a deadlock.
-    pub(super) fn lock(&self, origin_ns: u64) -> Option<String> {
-        let since = dacapo_core::Timestamp(self.locked_ns?.saturating_sub(origin_ns) / 1_000);
+    /// Describes the threads that wait for locks, if there are any, since that may be a deadlock.
+    pub(super) fn describe_lock_wait(&self, origin_ns: u64) -> Option<String> {
+        let since = dacapo_core::Timestamp(self.locked_since_ns?.saturating_sub(origin_ns) / 1_000);
         let threads = self.process.as_ref()?.page.locked.load(Relaxed);
         Some(format!("{}: {threads} threads wait for a lock since {since}", self.name))
     }
 
-    /// Whether it was asked to end.
-    pub(super) fn was_asked(&self) -> bool {
-        self.asked_ns.is_some()
+    pub(super) fn is_stop_requested(&self) -> bool {
+        self.stop_requested_ns.is_some()
     }
 
-    /// When a process that does not end although it was asked to is killed.
-    pub(super) fn patience_ends_ns(&self) -> Option<u64> {
-        self.process.as_ref().and(self.asked_ns).map(|asked_ns| asked_ns + END_WITHIN_NS)
+    /// When the process is killed if it has not exited after its stop signal.
+    pub(super) fn kill_deadline_ns(&self) -> Option<u64> {
+        self.process.as_ref().and(self.stop_requested_ns).map(|asked_ns| asked_ns + STOP_TIMEOUT_NS)
     }
 }
 
-/// What a process with these variables begins with.
-pub(super) fn code(spec: &CodeSpec, variables: &[(String, String)], behaviour: Behaviour) -> Code {
+/// Builds the code that a process runs, with these environment variables.
+pub(super) fn build_code(spec: &CodeSpec, variables: &[(String, String)], behaviour: Behaviour) -> Code {
     match spec {
-        &CodeSpec::Function(offset) => Code::Function(variables.to_vec(), Box::new(move || entry::call(offset))),
+        &CodeSpec::Function(offset) => Code::Function(variables.to_vec(), Box::new(move || entry::call_at(offset))),
         CodeSpec::Program(path, arguments) => Code::Program(executable(&path.to_string_lossy(), arguments, variables)),
         CodeSpec::Command(words) if behaviour.direct_exec => Code::Program(command(words, variables)),
         CodeSpec::Command(words) => Code::Program(executable("/usr/bin/env", words, variables)),
@@ -203,7 +202,7 @@ pub(super) fn command(mut words: &[String], variables: &[(String, String)]) -> E
 }
 
 pub(crate) fn executable(path: &str, arguments: &[String], variables: &[(String, String)]) -> Executable {
-    // What has a zero in it was refused when the program was defined.
+    // Text with a NUL byte was already rejected when the program was defined.
     let text = |text: &str| CString::new(text).unwrap_or_default();
     Executable {
         path: text(path),
@@ -235,8 +234,8 @@ pub(super) fn known_names<'a>(
     known
 }
 
-/// Each name with its address: those of hosts, of services, each of which is all its instances, and their aliases. The first
-/// name of an address is what its host calls itself.
+/// Each name with its address: the names of hosts, of services (which resolve to all their instances), and aliases.
+/// The first name of an address is the name by which its host calls itself.
 fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> impl Iterator<Item = (&'a str, u32)> {
     let (all, specs) = (specs, specs.iter().enumerate());
     let own = specs.clone().filter_map(|(n, spec)| Some((spec.hostname.as_deref()?, n)));
@@ -253,7 +252,7 @@ fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> impl Iterator<
         .map(|(name, n)| (name, own_address(all, n)))
 }
 
-/// The names that only this host has for others.
+/// The names from this host's `links`, which only this host can resolve.
 fn linked_names(specs: &[HostSpec], host: usize) -> impl Iterator<Item = (&str, u32)> {
     specs.get(host).into_iter().flat_map(|spec| &spec.network.links).flat_map(move |(name, service)| {
         (0..specs.len())
@@ -262,13 +261,13 @@ fn linked_names(specs: &[HostSpec], host: usize) -> impl Iterator<Item = (&str, 
     })
 }
 
-/// Tells a process these names.
+/// Writes the names that a process can resolve to its shared page.
 pub(super) fn write_names(page: &SharedPage, known: &[(&str, u32)]) {
-    for (place, &(name, address)) in page.names.iter().zip(known) {
+    for (slot, &(name, address)) in page.names.iter().zip(known) {
         let letters = names::shortened(name.as_bytes());
-        place.address.store(address, Relaxed);
-        place.length.store(letters.clone().count() as u8, Relaxed);
-        for (to, from) in place.bytes.iter().zip(letters) {
+        slot.address.store(address, Relaxed);
+        slot.length.store(letters.clone().count() as u8, Relaxed);
+        for (to, from) in slot.bytes.iter().zip(letters) {
             to.store(from, Relaxed);
         }
     }
@@ -287,7 +286,7 @@ pub(super) fn set_clocks(page: &SharedPage, epoch_us: u64, now_ns: u64, off: Clo
     page.clock_drift_ppb.store(off.ppm * 1_000, Relaxed);
 }
 
-/// How a life ended, in words for the trace.
+/// Describes how an incarnation ended, for the trace.
 pub(super) fn describe(end: &End) -> String {
     match end {
         End::Code(code) => format!("it ended with code {code}"),

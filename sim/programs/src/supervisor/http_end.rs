@@ -1,4 +1,4 @@
-//! The supervisor's end of a connection that carries one request of HTTP/1, and its response. It never waits.
+//! The supervisor's end of a connection that carries one HTTP/1 request and its response. It never blocks.
 
 use std::{collections::VecDeque, os::fd::OwnedFd};
 
@@ -14,17 +14,17 @@ use crate::observe::protocols::http::{Message, Parser};
 const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// These headers describe one connection, so they are not passed on.
-const OF_CONNECTION: [&str; 5] = ["connection", "content-length", "expect", "keep-alive", "transfer-encoding"];
+const HOP_BY_HOP_HEADERS: [&str; 5] = ["connection", "content-length", "expect", "keep-alive", "transfer-encoding"];
 
 pub(super) struct HttpEnd {
     fd: OwnedFd,
     parser: Parser,
-    /// The parser's way of what is received.
-    way: usize,
+    /// The direction that this end receives, for the parser: 0 for requests, 1 for responses.
+    direction: usize,
     unsent: VecDeque<u8>,
 }
 
-/// What has arrived since the last look.
+/// What has arrived since the previous call of `receive`.
 pub(super) enum ReadProgress {
     Nothing,
     Part,
@@ -35,15 +35,15 @@ pub(super) enum ReadProgress {
 
 impl HttpEnd {
     /// The end that receives the request.
-    pub(super) fn of_server(fd: OwnedFd) -> Self {
-        Self { fd, parser: Parser::new(BODY_BYTES_MAX), way: 0, unsent: VecDeque::new() }
+    pub(super) fn server(fd: OwnedFd) -> Self {
+        Self { fd, parser: Parser::new(BODY_BYTES_MAX), direction: 0, unsent: VecDeque::new() }
     }
 
     /// The end that sends this request.
-    pub(super) fn of_client(fd: OwnedFd, request: &Message) -> Self {
+    pub(super) fn client(fd: OwnedFd, request: &Message) -> Self {
         let (mut parser, bytes) = (Parser::new(BODY_BYTES_MAX), encode(request));
         parser.feed(0, &bytes);
-        let mut end = Self { fd, parser, way: 1, unsent: bytes.into() };
+        let mut end = Self { fd, parser, direction: 1, unsent: bytes.into() };
         end.flush();
         end
     }
@@ -54,7 +54,7 @@ impl HttpEnd {
     }
 
     /// Responds without the second half of the body.
-    pub(super) fn break_off(&mut self, response: &Message) {
+    pub(super) fn respond_half(&mut self, response: &Message) {
         self.respond(response);
         self.unsent.truncate(self.unsent.len() - response.body.len().div_ceil(2));
     }
@@ -63,7 +63,7 @@ impl HttpEnd {
         !self.unsent.is_empty()
     }
 
-    /// Sends as much as there is room for. Returns whether there was any.
+    /// Sends as much as the socket accepts. Returns whether any bytes left the queue.
     pub(super) fn flush(&mut self) -> bool {
         let before = self.unsent.len();
         while self.has_unsent() {
@@ -84,7 +84,7 @@ impl HttpEnd {
                 Err(Errno::AGAIN) => return received,
                 Err(_) => 0,
             };
-            if let Some(message) = self.parser.feed(self.way, &buffer[..count]).into_iter().next() {
+            if let Some(message) = self.parser.feed(self.direction, &buffer[..count]).into_iter().next() {
                 return ReadProgress::Whole(message);
             }
             if self.parser.is_foreign() {
@@ -109,7 +109,7 @@ fn encode(message: &Message) -> Vec<u8> {
         Ok(status) => format!("HTTP/1.1 {} {}", message.status, status.canonical_reason().unwrap_or("Unknown")),
         Err(_) => format!("{} {} HTTP/1.1", message.method, message.target),
     }];
-    for (name, value) in message.headers.iter().filter(|(name, _)| !OF_CONNECTION.contains(&name.as_str())) {
+    for (name, value) in message.headers.iter().filter(|(name, _)| !HOP_BY_HOP_HEADERS.contains(&name.as_str())) {
         lines.push(format!("{}: {value}", message.spelled(name)));
     }
     let body = if matches!(message.status, 204 | 304) { &[] } else { message.body.as_slice() };

@@ -1,4 +1,5 @@
-//! The two files through which a life is heard, its output and its messages, read in the order in which they were written.
+//! Reads the two files that a host's processes write to the supervisor: their output, and the simulator's messages.
+//! The items of both files are merged in the order in which they were written.
 
 use std::{
     fs::File,
@@ -31,8 +32,8 @@ pub(super) struct Inbox {
     messages_read: usize,
     /// How many bytes of the output a person was shown.
     output_shown: u64,
-    lines: Lines,
-    reports: Lines,
+    lines: LineSplitter,
+    reports: LineSplitter,
 }
 
 impl Inbox {
@@ -46,8 +47,8 @@ impl Inbox {
             output_read: 0,
             messages_read: 0,
             output_shown: 0,
-            lines: Lines::default(),
-            reports: Lines::default(),
+            lines: LineSplitter::default(),
+            reports: LineSplitter::default(),
         })
     }
 
@@ -56,7 +57,7 @@ impl Inbox {
         [self.output.as_raw_fd(), self.messages.as_raw_fd()]
     }
 
-    /// Reads what is new, where all messages so far have so many bytes. A line comes when its end has.
+    /// Reads the new items. `message_bytes` is the total size of all messages so far. Incomplete lines are held back.
     pub(super) fn read(&mut self, message_bytes: usize) -> io::Result<Vec<InboxItem>> {
         let (mut output, mut buffer) = (Vec::new(), [0; 16_384]);
         while let count @ 1.. = self.output.read_at(&mut buffer, self.output_read + output.len() as u64)? {
@@ -76,17 +77,18 @@ impl Inbox {
                 message_bytes as u64,
             );
         }
-        let (mut messages, mut taken, mut items) = (&messages[..], 0, Vec::new());
+        let (mut messages, mut consumed, mut items) = (&messages[..], 0, Vec::new());
         while !messages.is_empty() {
             let damaged = || io::Error::other("a program has overwritten the simulator's messages");
             let (offset, message) = Message::<Vec<u8>>::decode(&mut messages).ok_or_else(damaged)?;
-            let before = (offset.saturating_sub(self.output_read) as usize).clamp(taken, output.len());
-            items.extend(self.lines.add(&output[taken..before]).map(InboxItem::Line));
-            taken = before;
+            // Each message carries the length of the output at the time when it was written.
+            let before = (offset.saturating_sub(self.output_read) as usize).clamp(consumed, output.len());
+            items.extend(self.lines.add(&output[consumed..before]).map(InboxItem::Line));
+            consumed = before;
             match message {
                 Message::Reported(bytes) => {
                     items.extend(self.reports.add(&bytes).map(InboxItem::Report));
-                    // The end of its line may never come.
+                    // A complete JSON value counts as a report at once, because its newline may never come.
                     if bytes.ends_with(b"}") && serde_json::from_slice::<IgnoredAny>(&self.reports.0).is_ok() {
                         items.push(InboxItem::Report(self.reports.take()));
                     }
@@ -94,13 +96,13 @@ impl Inbox {
                 other => items.push(InboxItem::Message(other)),
             }
         }
-        items.extend(self.lines.add(&output[taken..]).map(InboxItem::Line));
+        items.extend(self.lines.add(&output[consumed..]).map(InboxItem::Line));
         (self.output_read, self.messages_read) = (self.output_read + output.len() as u64, message_bytes);
         Ok(items)
     }
 
-    /// Returns the output since this was last asked, for a person. It is still [read](Self::read) as usual.
-    pub(super) fn unshown(&mut self) -> io::Result<String> {
+    /// Returns the output since the previous call, to show to a person. It is still [read](Self::read) as usual.
+    pub(super) fn take_unshown(&mut self) -> io::Result<String> {
         /// More than a terminal keeps.
         const SHOWN_BYTES_MAX: u64 = 1 << 20;
         let end = self.output.metadata()?.len();
@@ -110,17 +112,17 @@ impl Inbox {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Takes what was written without an end of line.
-    pub(super) fn rest(&mut self) -> [InboxItem; 2] {
+    /// Takes the last, unterminated line of the output and of the reports.
+    pub(super) fn take_remainder(&mut self) -> [InboxItem; 2] {
         [InboxItem::Line(self.lines.take()), InboxItem::Report(self.reports.take())]
     }
 }
 
-/// Cuts bytes into lines. It holds the begin of a line whose end has not come.
+/// Splits bytes into lines. It buffers the start of a line whose end has not arrived.
 #[derive(Default)]
-struct Lines(Vec<u8>);
+struct LineSplitter(Vec<u8>);
 
-impl Lines {
+impl LineSplitter {
     fn add(&mut self, bytes: &[u8]) -> impl Iterator<Item = String> {
         bytes.split_inclusive(|byte| *byte == b'\n').filter_map(|piece| {
             self.0.extend_from_slice(piece);

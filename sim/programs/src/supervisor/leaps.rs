@@ -1,13 +1,13 @@
-//! Lets hours pass at the cost of seconds. While the programs are idle, the time of the whole run *leaps*.
+//! Simulates hours of waiting in seconds. While the programs are idle, the time of the whole run jumps ahead: it *leaps*.
 //!
 //! * All clocks move, so leases, logins and idle connections expire. A timer that is due within a leap fires once, at its end.
 //! * A leap is half as long as the wait so far, and half an hour at most. So timers of different lengths keep their order.
 //! * Some schedulers drop a run that is late. So a leap ends when a sleeping thread is due, or else at a round time of day.
 //! * Servers wake before their clients, which would time out. Children wake before their parents, which watch their heartbeats.
 //! * Time does not leap while messages flow, a provider is awaited, a step is held, or a new kind of work has just begun.
-//!   All that is bounded, so the cost of a wait does not depend on how often programs poll.
-//! * A leap can still break what heartbeats keep alive. If a program fails, it is started again and is not accused. That, or a
-//!   server that closes a connection which was in use, marks the wait as *disturbed*.
+//!   These delays are bounded, so the cost of a wait does not depend on how often programs poll.
+//! * A leap can still break what heartbeats keep alive. A program that fails then is restarted, and is not blamed. Such a
+//!   failure marks the wait as *disturbed*, and so does a server that closes a connection which was in use.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ use dacapo_harness::engine::phases::simulator;
 
 use super::{Run, SECOND_NS, US_NS, process::End};
 use crate::{
-    observe::footprint::EventId,
+    observe::access_set::EventId,
     run_request::Packet,
     script::{WaitReport, in_words},
 };
@@ -30,34 +30,34 @@ const MINUTE_NS: u64 = 60 * SECOND_NS;
 const LEAP_MIN_NS: u64 = 10 * SECOND_NS;
 const LEAP_MAX_NS: u64 = 30 * MINUTE_NS;
 
-/// After so many leaps, rare timers may be late too.
+/// After this many leaps, rare timers may fire late too.
 const EXACT_LEAPS_MAX: u32 = 60;
 
 /// The times of day at which schedules are usually due, the roundest first.
 const ROUND_NS: [u64; 4] = [30 * MINUTE_NS, 5 * MINUTE_NS, MINUTE_NS, 10 * SECOND_NS];
 
-/// Time passes as usual for so long at both ends of a wait, and after a new kind of write.
+/// Time passes normally for this long at both ends of a wait, and after a new kind of write.
 const MARGIN_NS: u64 = 3 * SECOND_NS;
 
 /// How long after a leap the processes of an application wake: those without children, parents, and grandparents.
 /// A worker may need a second of its own ticks to give its heartbeat.
-const WAKING_NS: [u64; 3] = [20 * MS_NS, 1_150 * MS_NS, 1_200 * MS_NS];
+const WAKE_DELAYS_NS: [u64; 3] = [20 * MS_NS, 1_150 * MS_NS, 1_200 * MS_NS];
 
-/// The time between two leaps. After one leap of so many, it is long enough for parents.
+/// The time between two leaps. After one leap in `PARENTS_EVERY`, it is extended so that parents wake too.
 const AWAKE_NS: u64 = 150 * MS_NS;
 const PARENTS_EVERY: u32 = 4;
 
-/// The programs are idle after so long without a message.
+/// The programs count as idle after this long without a message.
 const QUIET_NS: u64 = 40 * MS_NS;
 
-/// For so long the response of a provider is awaited.
-const CALL_NS: u64 = 15 * SECOND_NS;
+/// How long leaps are postponed for a provider's response.
+const CALL_TIMEOUT_NS: u64 = 15 * SECOND_NS;
 
-/// A write is of a new kind so many times.
-const NEW_TIMES: u32 = 3;
+/// A write counts as a new kind of write the first this many times that its shape occurs.
+const NEW_WRITE_COUNT: u32 = 3;
 
-/// For so long in all, busy programs can put the leaps of a wait off.
-const PUT_OFF_MAX_NS: u64 = 45 * SECOND_NS;
+/// Busy programs can postpone the leaps of one wait by at most this long in total.
+const POSTPONE_MAX_NS: u64 = 45 * SECOND_NS;
 
 /// The long waits of a run.
 #[derive(Default)]
@@ -75,16 +75,16 @@ struct Wait {
     leaps: u32,
     /// The timers that were once further away than a whole leap.
     rare_timers: BTreeSet<u64>,
-    put_off_ns: u64,
+    postponed_ns: u64,
     busy_until_ns: u64,
-    /// The first event of the journal that was not looked at.
+    /// The first event of the journal that has not been scanned.
     next_event: EventId,
-    /// The shapes of the queries that have found something. The first time, a job may have found its work.
-    finds: BTreeSet<u64>,
-    /// The connections on which a provider is awaited, each with until when.
+    /// The shapes of the queries that have found something. The first such result may mean that a job has found work.
+    found_shapes: BTreeSet<u64>,
+    /// The connections that await a provider's response, each with its deadline.
     calls: BTreeMap<u64, u64>,
     /// The open connections to servers that were used since the first leap.
-    used: BTreeSet<u64>,
+    used_connections: BTreeSet<u64>,
 }
 
 impl Leaps {
@@ -93,7 +93,7 @@ impl Leaps {
         self.wait.as_ref().map_or(u64::MAX, |wait| wait.next_ns)
     }
 
-    /// A request is sent.
+    /// Ends the current wait, because a request is sent.
     pub(super) fn end(&mut self) {
         self.wait = None;
     }
@@ -104,7 +104,7 @@ impl Leaps {
 }
 
 impl Run<'_> {
-    /// The player sends nothing for so long. That time does not count against the limit of the run.
+    /// Begins a wait of `us` in which the player sends nothing. That time does not count against the run's time limit.
     pub(super) fn begin_long_wait(&mut self, us: u64) -> io::Result<()> {
         let (began_ns, next_event) = (self.now_ns, self.probe.as_ref().map_or(0, |it| it.journal.next_event()));
         let (next_ns, ends_ns) = (began_ns + MARGIN_NS, began_ns + us * US_NS);
@@ -113,27 +113,28 @@ impl Run<'_> {
         self.record(&simulator(), What::Said { text: format!("lets up to {} pass in leaps", in_words(us)) })
     }
 
-    pub(super) fn note_packet_of_wait(&mut self, packet: &Packet) {
+    pub(super) fn track_packet_in_wait(&mut self, packet: &Packet) {
         let (Some(wait), Some(probe)) = (&mut self.leaps.wait, &self.probe) else { return };
         let Some(listener) = probe.journal.programs.get(packet.hosts[1]) else { return };
         wait.busy_until_ns = wait.busy_until_ns.max(self.now_ns + QUIET_NS);
         wait.calls.remove(&packet.connection);
+        // An empty packet closes the connection. Direction 0 is from the client, and 1 is from the server.
         if packet.bytes.is_empty() {
-            self.leaps.waited.is_disturbed |= wait.used.remove(&packet.connection) && packet.way == 1;
+            self.leaps.waited.is_disturbed |= wait.used_connections.remove(&packet.connection) && packet.way == 1;
         } else if packet.way == 0 && listener.is_provider {
-            wait.calls.insert(packet.connection, self.now_ns + CALL_NS);
+            wait.calls.insert(packet.connection, self.now_ns + CALL_TIMEOUT_NS);
         } else if packet.way == 0 && wait.leaps > 0 {
-            wait.used.insert(packet.connection);
+            wait.used_connections.insert(packet.connection);
         }
     }
 
-    /// Returns whether a leap may have caused this end of a program, which then starts again.
+    /// Returns whether a leap may have caused this exit of a program. If so, schedules its restart.
     pub(super) fn excuse_end_by_leap(&mut self, n: usize, end: &End) -> bool {
         let is_excused = self.leaps.has_leapt() && matches!(end, End::Code(1..) | End::Signal(_));
         if is_excused {
             self.leaps.waited.is_disturbed = true;
             self.hosts[n].starts_ns = self.now_ns + SECOND_NS;
-            self.starts[n].is_stopped();
+            self.starts[n].on_stop();
         }
         is_excused
     }
@@ -150,7 +151,7 @@ impl Run<'_> {
     pub(super) fn leap_if_due(&mut self) {
         let now_ns = self.now_ns;
         let Some(mut wait) = self.leaps.wait.take_if(|wait| wait.next_ns <= now_ns) else { return };
-        self.look_for_work(&mut wait);
+        self.scan_for_work(&mut wait);
         if now_ns >= wait.ends_ns {
             return;
         }
@@ -159,30 +160,31 @@ impl Run<'_> {
         if is_holding || latest_ns <= now_ns {
             wait.next_ns = wait.ends_ns.min(now_ns + MARGIN_NS);
         } else if wait.is_busy(now_ns) {
-            wait.put_off_ns += QUIET_NS;
+            wait.postponed_ns += QUIET_NS;
             wait.next_ns = now_ns + QUIET_NS;
         } else {
-            self.now_ns = wait.landing_ns(now_ns, self.wall_ns(), &self.far_timers()).min(latest_ns);
+            self.now_ns = wait.leap_target_ns(now_ns, self.wall_ns(), &self.far_timers()).min(latest_ns);
             self.wake_in_order();
-            // The 5xx of a request that meets a closed connection is for the judge.
+            // A request that meets a closed connection may get a 5xx. Whether that is acceptable is left to the judge.
             self.has_had_fault = true;
             wait.leaps += 1;
-            let parents_ns = if wait.leaps.is_multiple_of(PARENTS_EVERY) { WAKING_NS[2] } else { 0 };
+            let parents_ns = if wait.leaps.is_multiple_of(PARENTS_EVERY) { WAKE_DELAYS_NS[2] } else { 0 };
             wait.next_ns = self.now_ns + parents_ns + AWAKE_NS;
         }
         self.leaps.wait = Some(wait);
     }
 
-    fn look_for_work(&mut self, wait: &mut Wait) {
+    /// Scans new journal events for writes and query results, and extends the time for which the programs count as busy.
+    fn scan_for_work(&mut self, wait: &mut Wait) {
         let Some(probe) = &self.probe else { return };
         for (shape, at_ns) in probe.journal.writes_since(wait.next_event) {
             let times = self.leaps.waited.writes.entry(shape).or_default();
             *times += 1;
-            let pause_ns = if *times <= NEW_TIMES { MARGIN_NS } else { QUIET_NS };
+            let pause_ns = if *times <= NEW_WRITE_COUNT { MARGIN_NS } else { QUIET_NS };
             wait.busy_until_ns = wait.busy_until_ns.max(at_ns + pause_ns);
         }
         for (shape, at_ns) in probe.journal.finds_since(wait.next_event) {
-            if wait.finds.insert(shape) {
+            if wait.found_shapes.insert(shape) {
                 wait.busy_until_ns = wait.busy_until_ns.max(at_ns + MARGIN_NS);
             }
         }
@@ -214,7 +216,7 @@ impl Run<'_> {
 
     fn wake_in_order(&self) {
         for process in self.applications() {
-            process.page.life().delay_timers(WAKING_NS.map(|ns| self.now_ns + ns));
+            process.page.life().delay_timers(WAKE_DELAYS_NS.map(|ns| self.now_ns + ns));
         }
     }
 }
@@ -222,11 +224,12 @@ impl Run<'_> {
 impl Wait {
     fn is_busy(&self, now_ns: u64) -> bool {
         let mut ends = self.calls.values().chain([&self.busy_until_ns]);
-        self.put_off_ns < PUT_OFF_MAX_NS && ends.any(|until_ns| *until_ns > now_ns)
+        self.postponed_ns < POSTPONE_MAX_NS && ends.any(|until_ns| *until_ns > now_ns)
     }
 
-    /// Where a leap from now ends. It passes no rare timer. Only one in three may be cut very short for a frequent one.
-    fn landing_ns(&mut self, now_ns: u64, wall_ns: u64, timers: &[u64]) -> u64 {
+    /// Chooses the time at which a leap from now ends. A leap never skips a rare timer.
+    /// Only one leap in three may be cut very short for a frequent timer.
+    fn leap_target_ns(&mut self, now_ns: u64, wall_ns: u64, timers: &[u64]) -> u64 {
         let longest_ns = ((now_ns - self.began_ns) / 2).clamp(LEAP_MIN_NS, LEAP_MAX_NS);
         self.rare_timers.retain(|ns| *ns > now_ns && timers.contains(ns));
         self.rare_timers.extend(timers.iter().filter(|ns| **ns > now_ns + longest_ns));
@@ -247,7 +250,7 @@ mod tests {
     fn landings(period_ns: u64) -> Vec<u64> {
         let (mut wait, mut now_ns, mut all) = (Wait::default(), MARGIN_NS, Vec::new());
         while now_ns < HOURS_US * US_NS {
-            let landing_ns = wait.landing_ns(now_ns, now_ns, &[now_ns.next_multiple_of(period_ns)]);
+            let landing_ns = wait.leap_target_ns(now_ns, now_ns, &[now_ns.next_multiple_of(period_ns)]);
             all.push(landing_ns);
             (now_ns, wait.leaps) = (landing_ns + AWAKE_NS, wait.leaps + 1);
         }

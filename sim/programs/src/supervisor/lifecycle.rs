@@ -1,4 +1,4 @@
-//! Starts and stops hosts as the faults want it, and gives each life its clocks, names and disk.
+//! Starts and stops hosts as the faults require, and gives each incarnation its clocks, names and disk.
 
 use std::{io, sync::atomic::Ordering::Relaxed};
 
@@ -16,45 +16,45 @@ use crate::{
     run_request::{Audit, Task},
 };
 
-/// Why a process stopped whose machine lost its power.
+/// The stop reason of a process whose machine lost power.
 const POWER_LOST: &str = "its machine lost its power";
 
 impl Run<'_> {
-    /// Lets the running programs draw other random numbers from now on.
+    /// Makes the running programs draw different random numbers from now on.
     pub(super) fn reseed(&self, offset: u64) {
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
             process.page.seed.fetch_add(offset, Relaxed);
         }
     }
 
-    /// Lives begin and end as the faults want it.
-    pub(super) fn move_hosts(&mut self) -> io::Result<()> {
+    /// Starts and stops hosts as the active faults require, and updates their clocks and impairments.
+    pub(super) fn update_hosts(&mut self) -> io::Result<()> {
         let now_us = self.plan_us();
         let has_changed = std::mem::replace(&mut self.changes, self.faults.changes()) != self.changes;
         for n in 0..self.specs.len() {
-            // The fault that has asked it to end may be over by now.
-            if self.hosts[n].patience_ends_ns().is_some_and(|ends_ns| ends_ns <= self.now_ns) {
+            // Checked first, because the fault that requested the stop may be over by now.
+            if self.hosts[n].kill_deadline_ns().is_some_and(|ends_ns| ends_ns <= self.now_ns) {
                 self.kill(n, false, "killed")?;
             }
             match self.down(n, now_us) {
-                // Its process has ended before, and its machine had power until now.
+                // The process had already ended, and the machine loses power only now.
                 Some(Down::Silent)
                     if self.hosts[n].process.is_none() && !self.silent[n] && self.behaviour.idle_power_cuts =>
                 {
                     self.silent[n] = true;
-                    self.network.died(n, true);
+                    self.network.host_died(n, true);
                     self.cut_power(n)?;
                 }
                 Some(down) => {
                     let now_ns = self.now_ns;
-                    if self.hosts[n].ends(down, now_ns) {
+                    if self.hosts[n].request_stop(down, now_ns) {
                         let silent = down == Down::Silent;
                         self.kill(n, silent, if silent { POWER_LOST } else { "killed" })?;
                     }
                 }
-                // Its program has ended for good, and its machine refuses connections again.
+                // The program has ended permanently. With power back, its machine refuses connections again.
                 None if self.hosts[n].starts_ns == u64::MAX && self.behaviour.idle_power_cuts => {
-                    self.has_power_again(n);
+                    self.restore_power(n);
                 }
                 None if self.hosts[n].process.is_some() || self.hosts[n].starts_ns > self.now_ns => {}
                 None if self.may_start(n) => self.start(n)?,
@@ -76,7 +76,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// How a host is to be down, if it is. A machine without power has no host that is up.
+    /// How host `n` must be down, or `None` if it may run. A power cut takes down all hosts of its machine.
     pub(super) fn down(&self, n: usize, now_us: u64) -> Option<Down> {
         let neighbours = self.specs.iter().filter(|other| other.shares_power(&self.specs[n]));
         let mut downs = neighbours.map(|other| (self.faults.down(&other.name, now_us), other));
@@ -88,7 +88,7 @@ impl Run<'_> {
         }
     }
 
-    /// What the faults do to the disk of a host, and to the names that it looks up.
+    /// Applies the active faults to the disk of host `n` and to its DNS lookups.
     pub(super) fn set_impairment(&mut self, n: usize) -> io::Result<()> {
         if let Some(process) = &self.hosts[n].process {
             let (extra_us, fails) = self.faults.lookup(&self.names[n]);
@@ -102,7 +102,7 @@ impl Run<'_> {
         let is_left_out =
             |it: &Fault| !is_planned(it) && neighbours.clone().any(|host| host.without.contains(&it.family));
         let mut faults = DiskFaults::default();
-        // The disk of containers has the impairments of each of them.
+        // A disk that containers share has the impairments of all of them.
         let hosts = neighbours.clone().filter(|host| host.name == spec.name || host.root.is_some());
         for host in hosts.filter(|host| !host.is_spared && !host.is_client) {
             for (fault, _) in self.faults.active().filter(|(fault, _)| !is_left_out(fault)) {
@@ -113,29 +113,30 @@ impl Run<'_> {
         self.machines.disk(machine)?.set_impairment(&impairment)
     }
 
-    pub(super) fn kill(&mut self, n: usize, silent: bool, why: &str) -> io::Result<()> {
-        self.read(n)?;
-        self.receive(n)?;
+    /// Kills the process of host `n`. `silent` means a power cut: peers are not notified, and unsynced data may be lost.
+    pub(super) fn kill(&mut self, n: usize, silent: bool, reason: &str) -> io::Result<()> {
+        self.read_inbox(n)?;
+        self.handle_pending_items(n)?;
         let Some(process) = self.hosts[n].process.take() else { return Ok(()) };
         process.kill();
         self.hosts[n].wakes_ns = u64::MAX;
         self.silent[n] = silent;
-        self.network.died(n, silent);
+        self.network.host_died(n, silent);
         self.wake_neighbours(n);
-        self.network.exchanges.dies(n, self.now_ns);
+        self.network.exchanges.on_death(n, self.now_ns);
         if self.behaviour.linux_network {
-            // Its peers hear at once that the system has closed its sockets.
+            // Its peers learn at once that the system has closed its sockets.
             let (network, world) = self.network();
             network.collect(&world);
         }
-        self.starts[n].is_stopped();
-        self.look_at_history(n);
+        self.starts[n].on_stop();
+        self.check_history(n);
         let name = self.names[n].clone();
-        self.record(&name, What::Stopped { reason: why.to_owned() })?;
+        self.record(&name, What::Stopped { reason: reason.to_owned() })?;
         if silent { self.cut_power(n) } else { Ok(()) }
     }
 
-    /// What the machine of a host had not synced is kept, lost or torn, as soon as none of its hosts is left.
+    /// Once no host of the machine is running, decides which of its unsynced writes are kept, lost or torn.
     fn cut_power(&mut self, n: usize) -> io::Result<()> {
         let machine = &self.specs[n].machine;
         let mut neighbours = self.specs.iter().zip(&self.hosts);
@@ -156,7 +157,7 @@ impl Run<'_> {
         let losses = disk.cut(cut)?;
         drop(disk);
         for (file, change) in losses {
-            // Servers come before clients.
+            // Report the loss for the first host that has a name for the file. Servers come before clients.
             let mut hosts = self.specs.iter().filter(|other| other.machine == *machine).map(|other| &other.name);
             let mounted = hosts.find_map(|host| Some((host, self.machines.name_of(host, &file)?)));
             let (host, file) = mounted.unwrap_or((&name, file));
@@ -167,7 +168,7 @@ impl Run<'_> {
 
     pub(super) fn start(&mut self, n: usize) -> io::Result<()> {
         let mut spec = self.specs[n].program.clone();
-        let mut variables = self.instruct(n);
+        let mut variables = self.client_variables(n);
         variables.extend(
             assertions::VARIABLES.iter().filter(|_| self.behaviour.assertions).map(|it| (it.0.into(), it.1.into())),
         );
@@ -180,25 +181,25 @@ impl Run<'_> {
         self.add_bus_settings(&mut spec);
         self.name_terminal(&mut spec);
         self.choose_release(n, &mut spec)?;
-        let mut code = host::code(&spec.code, &spec.variables, self.behaviour);
+        let mut code = host::build_code(&spec.code, &spec.variables, self.behaviour);
         if spec.is_bus {
             code = self.restores.apply_to(code, self.hosts[n].incarnation + 1);
         }
         self.launch(n, code)?;
         self.set_first_process(n);
         self.plan_health_check(n, &spec);
-        self.starts[n].begins(self.now_ns);
-        self.network.exchanges.begins(n);
+        self.starts[n].on_start(self.now_ns);
+        self.network.exchanges.on_start(n);
         self.set_impairment(n)?;
-        self.has_power_again(n);
+        self.restore_power(n);
         let (name, incarnation) = (self.names[n].clone(), self.hosts[n].incarnation);
         self.record(&name, What::Started { incarnation })
     }
 
-    fn has_power_again(&mut self, n: usize) {
+    fn restore_power(&mut self, n: usize) {
         if std::mem::take(&mut self.silent[n]) {
             let (network, world) = self.network();
-            network.is_back(n, &world);
+            network.power_restored(n, &world);
         }
     }
 
@@ -226,7 +227,7 @@ impl Run<'_> {
                 host::write_directory(page, spec);
                 page.life().set_groups(&spec.groups);
                 if spec.is_test {
-                    // That shows which files of SQLite it uses.
+                    // This shows which SQLite files the test uses.
                     page.life().tell_steps(Telling::Files);
                     page.life().tell_actors();
                 }

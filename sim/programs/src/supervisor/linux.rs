@@ -1,4 +1,5 @@
-//! What the library in a program is told of the system under it, and the faults that wait for its calls.
+//! Tells the library that is preloaded into a program how the simulated Linux behaves. Also triggers the faults that wait
+//! for particular system calls of the program.
 
 use std::io;
 
@@ -15,7 +16,7 @@ use dacapo_preload::{
 use super::{Run, SECOND_NS, US_NS};
 use crate::swarm::POINTS;
 
-/// What the monotonic clock shows when a machine that has lost its power starts its programs, at the least.
+/// The least that the monotonic clock shows when a machine starts its programs after a power cut.
 const BOOT_NS: i64 = 5 * SECOND_NS as i64;
 
 /// The reboots of a host's machine.
@@ -26,7 +27,7 @@ pub(super) struct Reboots {
 }
 
 impl Run<'_> {
-    /// The rules for a life of a host.
+    /// The rules for the next incarnation of host `n`.
     pub(super) fn rules(&self, n: usize) -> Rules {
         let mut rules = Rules::default();
         let Some(spec) = self.specs.get(n) else { return rules };
@@ -56,7 +57,7 @@ impl Run<'_> {
         rules
     }
 
-    /// The machine of a host has lost its power: its monotonic clock begins anew.
+    /// Records that a machine has lost power, which resets its monotonic clock.
     pub(super) fn reboot(&mut self, machine: &str) {
         let now_us = self.plan_us();
         for (host, _) in self.hosts.iter_mut().zip(self.specs).filter(|(_, spec)| spec.machine == machine) {
@@ -66,26 +67,26 @@ impl Run<'_> {
         }
     }
 
-    /// Tells a host before its turn after which calls a fault waits for it.
-    pub(super) fn aim(&self, n: usize) {
-        let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.is_aiming()) else { return };
+    /// Before a host's turn, tells it after how many calls of each kind it must stop, because a fault waits there.
+    pub(super) fn set_stop_points(&self, n: usize) {
+        let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.watches_calls()) else { return };
         for (point, reached) in Point::ALL.into_iter().zip(self.hosts[n].reached) {
-            let left = self.request.plan.faults.iter().filter_map(|fault| match &fault.trigger {
+            let remaining = self.request.plan.faults.iter().filter_map(|fault| match &fault.trigger {
                 Trigger::On { host, point: name, nth, .. }
                     if *host == self.names[n] && name == POINTS[point as usize] =>
                 {
-                    nth.checked_sub(reached).filter(|left| *left > 0)
+                    nth.checked_sub(reached).filter(|remaining| *remaining > 0)
                 }
                 _ => None,
             });
             let is_reported = self.stops_at_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
-            process.page.life().stops_at(point, if is_reported { 1 } else { left.min().unwrap_or(0) });
+            process.page.life().stops_at(point, if is_reported { 1 } else { remaining.min().unwrap_or(0) });
         }
     }
 
-    /// After its turn, the faults begin whose calls it has made.
+    /// After a host's turn, begins the faults that waited for the calls that it has made.
     pub(super) fn trigger_at_calls(&mut self, n: usize) -> io::Result<()> {
-        let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.is_aiming()) else { return Ok(()) };
+        let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.watches_calls()) else { return Ok(()) };
         let (life, now_us, mut begun) = (process.page.life(), self.plan_us(), Vec::new());
         let reached = Point::ALL.map(|point| {
             life.stops_at(point, 0);
@@ -103,8 +104,8 @@ impl Run<'_> {
         self.begin_aimed(begun)
     }
 
-    fn is_aiming(&self) -> bool {
-        if self.request.is_of_test() {
+    fn watches_calls(&self) -> bool {
+        if self.request.is_test_run() {
             return self.is_trying();
         }
         self.origin_ns.is_some() && self.faults.waits_for_points()

@@ -19,7 +19,7 @@ use crate::{
     system::{HostSpec, Presence},
 };
 
-/// The disks of a run, by the names of their machines, in a folder that is gone with them.
+/// The disks of a run, by machine name. They are stored in a temporary folder that is removed with them.
 pub(super) struct Machines {
     folder: RunFolder,
     disks: BTreeMap<String, SharedDisk>,
@@ -29,7 +29,6 @@ pub(super) struct Machines {
 }
 
 impl Machines {
-    /// No disk yet.
     pub(super) fn new(seed: u64, can_lose_power: bool) -> io::Result<Self> {
         Ok(Self { folder: RunFolder::new()?, disks: BTreeMap::new(), views: BTreeMap::new(), seed, can_lose_power })
     }
@@ -39,7 +38,7 @@ impl Machines {
         &self.folder.path
     }
 
-    /// The disk of a machine, which is empty before its first life.
+    /// The disk of a machine. An empty one is created on first use.
     pub(super) fn disk(&mut self, machine: &str) -> io::Result<RefMut<'_, Disk>> {
         if !self.disks.contains_key(machine) {
             let seed = dacapo_core::digest::digest_of(self.seed, machine);
@@ -49,16 +48,16 @@ impl Machines {
         self.disks.get(machine).map(|disk| disk.borrow_mut()).ok_or_else(|| io::Error::other("no disk"))
     }
 
-    /// Puts on each disk what its programs begin with.
-    pub(super) fn furnish(&mut self, request: &RunRequest) -> io::Result<()> {
+    /// Fills each disk with the files that its programs start with.
+    pub(super) fn populate(&mut self, request: &RunRequest) -> io::Result<()> {
         let (prepared, behaviour) = (prepared_hosts(&request.system.hosts), request.plan.behaviour());
         let hosts = if request.prepares() { prepared } else { &request.system.hosts };
         // The disks are laid out as they were prepared, without an added replica.
-        let usual = request.system.hosts.iter().take_while(|host| host.presence != Presence::Added).count();
+        let regular = request.system.hosts.iter().take_while(|host| host.presence != Presence::Added).count();
         for (n, host) in hosts.iter().enumerate().filter(|(_, host)| host.presence != Presence::Absent) {
             let is_first = !self.disks.contains_key(&host.machine);
             let mut disk = self.disk(&host.machine)?;
-            // One preparation serves plans of any age.
+            // One preparation is shared by plans of all versions, so it uses the newest behaviour.
             disk.keeps_times = behaviour.kept_times || request.prepares();
             disk.has_pending_folders = behaviour.pending_folders || request.prepares();
             let saved = match &request.preparation {
@@ -70,7 +69,7 @@ impl Machines {
                     io::Error::new(error.kind(), format!("cannot give {} to {}: {error}", saved.display(), host.name))
                 })?;
             }
-            let setup = Setup::new(&mut disk, host, &request.system.hosts[..usual], saved.is_some());
+            let setup = Setup::new(&mut disk, host, &request.system.hosts[..regular], saved.is_some());
             let view = setup.finish(behaviour.own_tmp && !request.prepares())?;
             if let Bytecode::Given(folder) = &request.bytecode
                 && host.is_precompiled(&request.plan.details().precompiled)
@@ -83,22 +82,22 @@ impl Machines {
         Ok(())
     }
 
-    /// A life of a host is about to begin.
+    /// Renews the in-memory files of a host, before a new incarnation starts.
     pub(super) fn renew(&mut self, machine: &str, host: &NodeName, incarnation: u64) -> io::Result<()> {
         self.disk(machine)?;
         let both = self.views.get_mut(host).zip(self.disks.get(machine));
         both.map_or(Ok(()), |(view, disk)| view.renew_memory(&mut disk.borrow_mut(), incarnation))
     }
 
-    /// Returns the path by which a host knows a file of its disk, if it has mounted that.
+    /// The path under which a host sees a file of its disk, or `None` if the host has not mounted it.
     pub(super) fn name_of(&self, host: &NodeName, path: &str) -> Option<String> {
         Some(self.views.get(host)?.name_of(path.as_ref())?.display().to_string())
     }
 
     /// The files of each machine.
     pub(super) fn files<'a>(&self, hosts: &'a [HostSpec]) -> Vec<MachineFiles<'a>> {
-        let viewer = |(place, spec): (usize, &'a HostSpec)| {
-            Some(Viewer { place, spec, view: self.views.get(&spec.name)?.clone() })
+        let viewer = |(index, spec): (usize, &'a HostSpec)| {
+            Some(Viewer { index, spec, view: self.views.get(&spec.name)?.clone() })
         };
         let mut all = Vec::new();
         for (machine, disk) in &self.disks {
@@ -114,7 +113,7 @@ impl Machines {
         both.map_or(Ok(()), |(view, disk)| disk.borrow().export(view, to))
     }
 
-    /// The library has met this `errno` in the real folder of a host; 0 stands for a short write.
+    /// The error for an `errno` that the preloaded library got in the real folder of a host. 0 stands for a short write.
     pub(super) fn failure(&self, host: &str, errno: u32) -> io::Error {
         if errno == libc::EPERM as u32 {
             let parent = self.folder.parent().display();
@@ -127,9 +126,9 @@ impl Machines {
         io::Error::new(error.kind(), format!("cannot keep what {host} writes: {error}"))
     }
 
-    /// The text of an error that has ended the run, with what to do if room was lacking.
+    /// The text of an error that has ended the run, with advice if the real disk is full.
     pub(super) fn explain(&self, error: &io::Error) -> String {
-        if !is_lack_of_room(error) {
+        if !is_out_of_space(error) {
             return error.to_string();
         }
         format!(
@@ -139,9 +138,9 @@ impl Machines {
         )
     }
 
-    /// Looks after the journals; while no process runs.
+    /// Does housekeeping on the journals of all disks. Call it only while no process runs.
     pub(super) fn tidy(&mut self, now_ns: u64) -> io::Result<()> {
-        self.disks.values().try_for_each(|disk| disk.borrow_mut().tidy(now_ns))
+        self.disks.values().try_for_each(|disk| disk.borrow_mut().maintain(now_ns))
     }
 
     /// Tells a new process of a machine where its files are, and returns its disk.
@@ -154,11 +153,11 @@ impl Machines {
 }
 
 /// Whether an error says that a real file system is full.
-pub(super) fn is_lack_of_room(error: &io::Error) -> bool {
+pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// What the active faults of a host do to its disk, where a sync takes so long by itself.
+/// Converts the active faults of a host to an impairment of its disk. `sync_us` is the duration of a sync without faults.
 pub(super) fn impairment(faults: &DiskFaults, sync_us: u64) -> Impairment {
     let harm = &faults.trouble;
     Impairment {

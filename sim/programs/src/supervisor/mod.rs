@@ -1,39 +1,39 @@
-//! The supervisor of a run: it has the time, the network, the faults and the disks, and lets one process run at a time.
+//! The supervisor of a run: it controls the time, the network, the faults and the disks, and lets one process run at a time.
 //!
 //! | module | content |
 //! |---|---|
-//! | `process` | one life of a host |
+//! | `process` | one incarnation of a host |
 //! | `effort` | how much real time a turn may take |
-//! | `host` | a host through all its lives |
-//! | `lifecycle` | hosts start and stop as the faults want it |
-//! | `container` | what a life in an image is told of its container |
+//! | `host` | a host across all its incarnations |
+//! | `lifecycle` | starts and stops hosts as the faults require |
+//! | `container` | what a program in an image learns about its container |
 //! | `horizon` | how far a host may be ahead of the run |
-//! | `leaps` | hours that pass at the cost of seconds |
+//! | `leaps` | time jumps, by which hours pass at the cost of seconds |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
-//! | `relapses` | servers that start again, and never work |
-//! | `runtimes`, `suspects` | how programs say that they have failed; what that means for the run |
+//! | `relapses` | servers that start again, but never work |
+//! | `runtimes`, `suspects` | how programs report that they have failed; what that means for the run |
 //! | `readiness`, `health`, `rest` | what a first start waits for; health checks; when a test may begin |
-//! | `clients` | what clients are told, and the histories that they print |
+//! | `clients` | the input of clients, and the histories that they print |
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `mocks`, `http_end` | the faults of calls to external services; the supervisor's own HTTP |
-//! | `updates`, `former_routes`, `restores` | a new release replaces a former one; a backup replaces the bus's store |
-//! | `phases` | from the start of the programs to the last look of the customers |
+//! | `updates`, `former_routes`, `restores` | a new release replaces the previous one; a backup replaces the bus's store |
+//! | `phases` | from the start of the programs to the final reads of the customers |
 //! | `waits` | requests that wait for the log |
-//! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
-//! | `deployment` | those with a restart, an outage or a second replica |
-//! | `tables` | the rows of their databases |
-//! | `probing`, `aim_state` | what their requests use and call; the step that a trial holds or fails |
-//! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
+//! | `trial`, `builds` | the runs of a recorded test; whether its services run the current code |
+//! | `deployment` | trials with a restart, an outage or a second replica |
+//! | `tables` | the rows of databases in trials |
+//! | `probing`, `aim_state` | what a trial's requests access and call; the step that a trial holds or fails |
+//! | `branching`, `snapshot` | runs that begin alike; a frozen run that is continued many times |
 //! | `preparation` | the steps that run once, before all runs |
-//! | `first_starts`, `second_start` | the starts among those; what it changes if a service starts again |
+//! | `first_starts`, `second_start` | the starts among those steps; what changes if a service starts again |
 //! | `bytecode` | the run that compiles Python for all others |
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
-//! | `hold`, `exec` | a run that waits for a person; their command inside a host |
+//! | `hold`, `exec` | a run that is paused for a user; the user's command inside a host |
 //! | `machines`, `neighbours` | the disks; Unix sockets and pipes between their hosts |
 //! | `recovery` | the time for recovery; restarts during an outage |
 //! | `aims` | faults that wait for a message |
-//! | `linux` | the rules of the system under a program; faults that wait for a call |
+//! | `linux` | the rules of the operating system under a program; faults that wait for a call |
 //! | `network` | TCP and UDP between processes |
 
 mod aim_state;
@@ -132,16 +132,16 @@ use crate::{
 const US_NS: u64 = 1_000;
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// How often the journals of disks are looked after.
+/// How often the journals of the disks are tidied.
 const TIDY_EVERY_NS: u64 = 5_000_000_000;
 
-/// After so many moments the supervisor looks whether anybody still waits for the run.
-const LOOK_UP_EVERY: u64 = 32;
+/// Once in this many steps, the supervisor flushes its output and checks whether anybody still waits for the run.
+const CHECK_EVERY: u64 = 32;
 
 /// Carries out the run that is requested over this socket.
 pub(crate) fn supervise(socket: UnixStream) {
-    if let Err(error) = carry_out(socket) {
-        // Whoever has closed the socket has seen enough. Everything else is for people.
+    if let Err(error) = serve_request(socket) {
+        // If the engine has closed the socket, it needs nothing more. Any other error is printed for the user.
         if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
             let _ = writeln!(io::stderr(), "the simulation cannot go on: {error}");
         }
@@ -153,20 +153,20 @@ fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
     socket.read_exact(&mut length)?;
     let mut text = vec![0; u64::from_le_bytes(length) as usize];
     socket.read_exact(&mut text)?;
-    Ok(serde_json::from_slice::<RunRequest>(&text)?.with_volumes_of_plan())
+    Ok(serde_json::from_slice::<RunRequest>(&text)?.with_plan_volumes())
 }
 
-fn carry_out(socket: UnixStream) -> io::Result<()> {
+fn serve_request(socket: UnixStream) -> io::Result<()> {
     let request = read_request(&socket)?;
     let (trunk, request) = (crate::script::trunk::start(&request), request.with_allowed_exits());
     let mut run = Run::new(trunk.as_ref().unwrap_or(&request), socket)?;
     if trunk.is_some() {
         run.branching.follow(&request);
     }
-    let ending = match (run.machines.furnish(&request), &request.preparation) {
+    let ending = match (run.machines.populate(&request), &request.preparation) {
         (Ok(()), Preparation::Make(result)) => run.prepare(result),
-        (Ok(()), _) => run.go().and_then(|ending| run.end_probe(ending)).and_then(|ending| run.hold_at_end(ending)),
-        (Err(error), _) if machines::is_lack_of_room(&error) => Err(error),
+        (Ok(()), _) => run.drive().and_then(|ending| run.end_probe(ending)).and_then(|ending| run.hold_at_end(ending)),
+        (Err(error), _) if machines::is_out_of_space(&error) => Err(error),
         (Err(error), _) => Ok(Ending::Unusable(error.to_string())),
     };
     let ending = ending.and_then(|ending| run.collect_bytecode(ending));
@@ -188,32 +188,34 @@ struct Run<'a> {
     chance: Chance,
     faults: FaultTable,
     aims: Vec<aims::Aim>,
-    /// What long outages add to the time for recovery.
+    /// The time that long outages add to the time for recovery.
     grace_ns: u64,
-    /// Programs, then customers, then the process that does what customers do.
+    /// The hosts of the programs, then the customers, then the one process that acts for all customers.
     hosts: Vec<Host>,
     names: Vec<NodeName>,
+    /// For each host, whether its machine is off.
     silent: Vec<bool>,
+    /// The hosts that have something to read, or room to write, since their last turn.
     mail: BTreeSet<usize>,
     network: Network,
     machines: Machines,
-    /// Those whose hosts talk over Unix sockets or pipes.
+    /// The machines whose hosts communicate over Unix sockets or pipes.
     linked_machines: BTreeSet<&'a str>,
-    looked_at: builds::LookedAt,
+    looked_at: builds::AccessedPaths,
     tidied_ns: u64,
     /// The time since the programs were first started.
     now_ns: u64,
     /// When the time of the plan began, once it has.
     origin_ns: Option<u64>,
     phase: Phase,
-    /// When the phase is over at the latest.
+    /// The deadline of the current phase.
     until_ns: u64,
-    /// Of each program's host.
+    /// The start-up state of each program's host.
     starts: Vec<Start>,
     granted: health::GrantedTime,
     rest: rest::Rest,
     second_start: Option<second_start::Watch>,
-    /// By the places of their hosts.
+    /// The clients, by host index.
     clients: BTreeMap<usize, Client>,
     bus: Option<Bus>,
     mocks: mocks::Mocks,
@@ -227,14 +229,14 @@ struct Run<'a> {
     suspects: Suspects,
     tables: tables::TableReader,
     branching: branching::Branching<'a>,
-    holding: hold::Holding,
+    holding: hold::HoldControl,
     tried: trial::TrialProgress,
-    probe: Option<crate::observe::footprint::Probe>,
+    probe: Option<crate::observe::access_set::Probe>,
     aim_state: Option<aim_state::AimState>,
     leaps: leaps::Leaps,
-    /// Records so far.
+    /// The number of records so far.
     step: u64,
-    /// The fault table's changes that were carried out.
+    /// How many changes of the fault table have been applied.
     changes: u64,
     ending: Option<Ending>,
     preparing: Preparing,
@@ -263,11 +265,11 @@ impl<'a> Run<'a> {
             out: BufWriter::new(socket),
             faults: FaultTable::of_plan(
                 chance.clone(),
-                &updates::without_turns(&request.plan),
+                &updates::without_updates(&request.plan),
                 request.plan.details().epoch_us(),
             ),
-            mocks: mocks::Mocks::of(&request.plan),
-            updates: updates::Updates::of(&request.plan, &names),
+            mocks: mocks::Mocks::new(&request.plan),
+            updates: updates::Updates::new(&request.plan, &names),
             restores: restores::Restores::default(),
             pausing: bus::Pausing::default(),
             aims: aims::Aim::all(&request.plan, &names),
@@ -282,7 +284,7 @@ impl<'a> Run<'a> {
             origin_ns: None,
             phase: Phase::Starting,
             until_ns: 0,
-            starts: request.system.hosts.iter().map(|spec| Start::of(request, spec)).collect(),
+            starts: request.system.hosts.iter().map(|spec| Start::new(request, spec)).collect(),
             granted: health::GrantedTime::default(),
             rest: rest::Rest::default(),
             second_start: None,
@@ -295,7 +297,7 @@ impl<'a> Run<'a> {
             suspects: Suspects::default(),
             tables: tables::TableReader::default(),
             branching: branching::Branching::default(),
-            holding: hold::Holding::of(request),
+            holding: hold::HoldControl::new(request),
             tried: trial::TrialProgress::default(),
             probe: None,
             aim_state: None,
@@ -307,7 +309,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// The time of the plan: that of its faults, its operations and all records. It stands at 0 until it begins.
+    /// Returns the time of the plan, which its faults, its operations and all records use. It is 0 until the plan begins.
     fn plan_us(&self) -> u64 {
         self.origin_ns.map_or(0, |origin_ns| (self.now_ns - origin_ns) / US_NS)
     }
@@ -333,25 +335,25 @@ impl<'a> Run<'a> {
         self.report(&Line::Record(record))
     }
 
-    /// The process of all customers.
+    /// Returns the index of the host whose process acts for all customers.
     fn customers(&self) -> usize {
         self.hosts.len() - 1
     }
 
-    fn go(&mut self) -> io::Result<Ending> {
+    fn drive(&mut self) -> io::Result<Ending> {
         match &self.request.task {
             Task::ReadFixtures(query) => return self.read_fixtures(query),
-            Task::StartAgain => return self.start_again(),
+            Task::StartAgain => return self.run_second_start(),
             _ => self.begin()?,
         }
-        let mut moments = 0_u64;
+        let mut steps = 0_u64;
         loop {
-            moments += 1;
-            if moments.is_multiple_of(LOOK_UP_EVERY) && self.is_abandoned() {
+            steps += 1;
+            if steps.is_multiple_of(CHECK_EVERY) && self.is_abandoned() {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
-            // A run with few records would keep its violation and its progress in the buffer until its end.
-            if moments.is_multiple_of(LOOK_UP_EVERY) {
+            // Otherwise a run with few records would keep its violation and its progress in the buffer until its end.
+            if steps.is_multiple_of(CHECK_EVERY) {
                 self.out.flush()?;
             }
             if let Some(ending) = self.step()? {
@@ -361,7 +363,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Does all that is due now, and moves the clock to what is due next. No process runs between two steps.
+    /// Does everything that is due now, and advances the clock to the next due time. No process runs between two steps.
     fn step(&mut self) -> io::Result<Option<Ending>> {
         self.leap_if_due();
         self.hold_at_time()?;
@@ -369,7 +371,7 @@ impl<'a> Run<'a> {
         self.make_backups()?;
         self.roll_update()?;
         self.administer()?;
-        self.move_hosts()?;
+        self.update_hosts()?;
         self.release_if_due()?;
         self.end_round_if_due();
         self.deliver()?;
@@ -380,13 +382,13 @@ impl<'a> Run<'a> {
         self.read_tables()?;
         self.load_fixture()?;
         self.excuse_panics_by_leap();
-        self.look_at_starts();
-        self.note_milestones();
+        self.check_starts();
+        self.record_milestones();
         let phase = self.phase;
         if self.ending.is_none() {
             self.change_phase()?;
         }
-        // Hosts that the healing brings back start before any time passes.
+        // Hosts that the end of the faults brings back must start before any time passes.
         if self.ending.is_none() && self.phase == phase {
             self.now_ns = self.now_ns.max(self.next_ns());
         }
@@ -403,11 +405,11 @@ impl<'a> Run<'a> {
         poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
     }
 
-    /// When something next happens.
+    /// Returns the time at which something next happens.
     fn next_ns(&self) -> u64 {
         let (now_us, origin_ns) = (self.plan_us(), self.origin_ns.unwrap_or_default());
         let is_paused = |host: &Host| self.faults.paused_until(&host.name).is_some_and(|until| until.0 > now_us);
-        // Something to read, or room to write, came up since these had their turn.
+        // Some host has got something to read, or room to write, since its turn.
         if self.mail.iter().any(|n| self.hosts[*n].process.is_some() && !is_paused(&self.hosts[*n])) {
             return self.now_ns + US_NS;
         }
@@ -416,7 +418,7 @@ impl<'a> Run<'a> {
             return self.now_ns;
         }
         let mut next = self.until_ns.min(self.leaps.next_ns()).min(self.network.next_due_ns().unwrap_or(u64::MAX));
-        next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX)).min(self.release_ns().unwrap_or(u64::MAX));
+        next = next.min(self.server_wait_ns().unwrap_or(u64::MAX)).min(self.release_ns().unwrap_or(u64::MAX));
         next = next.min(self.mocks.next_ns(self.now_ns)).min(self.updates.next_ns());
         next = next.min(self.round_ends_ns().unwrap_or(u64::MAX));
         if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
@@ -433,12 +435,12 @@ impl<'a> Run<'a> {
                 } else {
                     u64::MAX
                 };
-            next = next.min(wakes).min(starts).min(host.patience_ends_ns().unwrap_or(u64::MAX));
+            next = next.min(wakes).min(starts).min(host.kill_deadline_ns().unwrap_or(u64::MAX));
         }
         next
     }
 
-    /// Faults begin and end.
+    /// Begins and ends the faults that are due.
     fn change_faults(&mut self) -> io::Result<()> {
         if self.now_ns >= self.tidied_ns + TIDY_EVERY_NS {
             self.tidied_ns = self.now_ns;
@@ -490,7 +492,7 @@ impl<'a> Run<'a> {
 
     fn deliver(&mut self) -> io::Result<()> {
         let (network, world) = self.network();
-        network.arrive(&world);
+        network.process_due_events(&world);
         self.mail.append(&mut self.network.touched);
         self.record_arrived_frames()?;
         self.report_news()
@@ -501,13 +503,13 @@ impl<'a> Run<'a> {
         for news in std::mem::take(&mut self.network.news) {
             match news {
                 News::Message { from, to, line } => {
-                    let is_answer = line.starts_with("HTTP/") || line.starts_with(char::is_numeric);
-                    self.starts.get_mut(from).into_iter().for_each(|start| start.has_spoken_http |= is_answer);
+                    let is_response = line.starts_with("HTTP/") || line.starts_with(char::is_numeric);
+                    self.starts.get_mut(from).into_iter().for_each(|start| start.has_spoken_http |= is_response);
                     self.record(
                         &self.names[from].clone(),
                         What::Message { to: self.names[to].clone(), text: line.clone() },
                     )?;
-                    self.look_at_http(from, to, &line)?;
+                    self.check_http_line(from, to, &line)?;
                 }
                 News::Piece { id, from, to, bytes, of } => {
                     let (bytes, of, to) = (grouped(bytes as u64), grouped(of as u64), self.names[to].clone());
@@ -515,9 +517,11 @@ impl<'a> Run<'a> {
                         format!("the read returned {bytes} of {of} bytes that {} had sent at once", self.names[from]);
                     self.record(&to, What::Program(InProgram::Variation { id, text }))?;
                 }
-                News::Remark { from, text } => self.say(from, text)?,
+                News::Remark { from, text } => self.log_line(from, text)?,
                 News::Seen(observation) => self.report_observation(observation)?,
-                News::UnknownHost { from, name } => self.take_message(from, Message::UnknownHost(name.into_bytes()))?,
+                News::UnknownHost { from, name } => {
+                    self.handle_message(from, Message::UnknownHost(name.into_bytes()))?;
+                }
                 News::Outside { from, address, port } => {
                     let [a, b, c, d] = address.to_be_bytes();
                     let text = format!("calls {a}.{b}.{c}.{d}:{port}, which no host has");
@@ -529,7 +533,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Every process that can go on does.
+    /// Gives a turn to every process that can continue, in an order that the seed decides.
     fn take_turns(&mut self) -> io::Result<()> {
         let now_us = self.plan_us();
         let is_paused = |host: &Host| self.faults.paused_until(&host.name).is_some_and(|until| until.0 > now_us);
@@ -549,50 +553,50 @@ impl<'a> Run<'a> {
 
     fn take_turn(&mut self, n: usize) -> io::Result<()> {
         let has_mail = self.mail.remove(&n);
-        self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::receives);
+        self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::on_arrival);
         self.check_health(n)?;
-        self.aim(n);
-        self.ask_for_steps(n);
-        self.ask_for_stacks(n);
+        self.set_stop_points(n);
+        self.set_step_reporting(n);
+        self.set_stack_capture(n);
         let horizon_ns = self.horizon_ns(n);
-        let Some(turn) = self.turn(n, horizon_ns, has_mail)? else { return Ok(()) };
-        self.take_asides(n)?;
-        self.pass_on_touch(n);
+        let Some(turn) = self.run_turn(n, horizon_ns, has_mail)? else { return Ok(()) };
+        self.collect_audit(n)?;
+        self.notify_neighbours(n);
         let was_active = self.hosts[n].process.as_ref().is_some_and(process::Process::was_active);
         let has_news = was_active || matches!(turn, Turn::Ended(_));
         if has_news {
-            self.read(n)?;
+            self.read_inbox(n)?;
         }
         if self.hosts[n].process.as_ref().is_some_and(|process| process.page.life().has_synced()) {
-            self.note_sign(n, rest::Sign::Sync);
+            self.record_sign(n, rest::Sign::Sync);
         }
         if let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) {
-            self.machines.disk(&spec.machine)?.follow(process.page.life())?;
+            self.machines.disk(&spec.machine)?.after_turn(process.page.life())?;
         }
         if has_news {
-            self.carry(n)?;
-            self.receive(n)?;
-            self.note_sent_frames(n);
+            self.pass_notices(n)?;
+            self.handle_pending_items(n)?;
+            self.mark_sent_frames(n);
         }
         if let Turn::Ended(end) = turn {
-            self.ended(n, &end)?;
+            self.on_process_end(n, &end)?;
         }
         self.trigger_at_calls(n)?;
         self.trigger_at_messages()?;
         self.trigger_in_trial()
     }
 
-    /// Takes what a process has given to the network.
-    fn carry(&mut self, n: usize) -> io::Result<()> {
+    /// Passes to the network the notices that a process has written during its turn.
+    fn pass_notices(&mut self, n: usize) -> io::Result<()> {
         let mut all = self.hosts[n].process.as_ref().map(process::Process::notices).unwrap_or_default();
         all.iter_mut()
             .filter(|(notice, _)| notice.what == Tell::Connect as u32)
-            .for_each(|(notice, _)| self.forward(n, notice));
+            .for_each(|(notice, _)| self.forward_localhost(n, notice));
         let (network, world) = self.network();
         let hosts = world.hosts;
         for (mut notice, fd) in all {
             if notice.what == Tell::Connect as u32 && notice.port == 0 {
-                // Customers take the port that the host's spec names, or the first.
+                // Customers connect to the port that the host's spec names, or else to its first port.
                 let to = host::addresses(world.specs, hosts.len()).find(|it| it.0 == notice.address).map(|it| it.1);
                 let port = to.and_then(|to| match &hosts[to].role {
                     Role::Program(spec) => spec.port.map(u32::from).or_else(|| network.first_port(to)),
@@ -600,10 +604,10 @@ impl<'a> Run<'a> {
                 });
                 notice.port = port.unwrap_or(1);
             }
-            network.receive(n, notice, fd, &world);
+            network.handle_notice(n, notice, fd, &world);
         }
-        network.has_run(n, &world);
-        // Whoever has sent a lot may wait for the room that there is now.
+        network.after_turn(n, &world);
+        // A process that has filled its buffer may be waiting for the room that is free again.
         if hosts[n].process.as_ref().is_some_and(|process| process.page.is_full.swap(0, Relaxed) != 0) {
             network.touched.insert(n);
         }
@@ -611,13 +615,13 @@ impl<'a> Run<'a> {
         self.report_news()
     }
 
-    /// A process has ended by itself, or since it was asked to.
-    fn ended(&mut self, n: usize, end: &End) -> io::Result<()> {
-        self.receive_last(n)?;
+    /// Handles a process that has ended, by itself or because it was asked to.
+    fn on_process_end(&mut self, n: usize, end: &End) -> io::Result<()> {
+        self.handle_last_lines(n)?;
         (self.hosts[n].process, self.hosts[n].wakes_ns) = (None, u64::MAX);
-        self.network.died(n, false);
+        self.network.host_died(n, false);
         self.wake_neighbours(n);
-        self.network.exchanges.dies(n, self.now_ns);
+        self.network.exchanges.on_death(n, self.now_ns);
         if n == self.customers() {
             return match end {
                 End::Code(0) => Ok(()),
@@ -625,7 +629,7 @@ impl<'a> Run<'a> {
             };
         }
         if self.request.prepares() {
-            self.ended_in_preparation(n, end);
+            self.handle_preparation_exit(n, end);
             return Ok(());
         }
         if self.specs[n].is_test {
@@ -634,9 +638,9 @@ impl<'a> Run<'a> {
             self.end(if matches!(end, End::Code(0)) { Ending::Done } else { Ending::TestFailed(host::describe(end)) });
             return Ok(());
         }
-        self.look_at_history(n);
+        self.check_history(n);
         if !self.excuse_end_by_leap(n, end) {
-            self.program_ended(n, end)?;
+            self.handle_exit(n, end)?;
         }
         let name = self.names[n].clone();
         self.record(&name, What::Stopped { reason: host::describe(end) })

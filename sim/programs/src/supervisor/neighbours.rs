@@ -1,15 +1,15 @@
 //! Wakes hosts that talk over a Unix socket or a named pipe on their common disk.
 //!
 //! Those bytes pass through the kernel, and not through the simulated network. So once two hosts of a machine are linked in this way,
-//! each looks at its descriptors again whenever another has used one of its own, or has died. Other machines get no further turns.
+//! each polls its descriptors again whenever another has used one of its own, or has died. Other machines get no extra turns.
 
 use dacapo_preload::life::Life;
 
 use super::{Run, US_NS};
 
 impl Run<'_> {
-    /// A host has had its turn.
-    pub(super) fn pass_on_touch(&mut self, n: usize) {
+    /// After the turn of host `n`, wakes its linked neighbours if it has used one of its descriptors.
+    pub(super) fn notify_neighbours(&mut self, n: usize) {
         let Some((spec, life)) = self.specs.get(n).zip(self.life(n)) else { return };
         if !life.take_touch() {
             return;
@@ -30,7 +30,7 @@ impl Run<'_> {
         self.wake_neighbours(n);
     }
 
-    /// Gives a turn to the hosts that may have the other end of one of its descriptors.
+    /// Gives a turn to the hosts that may have the other end of a descriptor of host `n`.
     pub(super) fn wake_neighbours(&mut self, n: usize) {
         if self.specs.get(n).is_none_or(|spec| !self.linked_machines.contains(spec.machine.as_str())) {
             return;

@@ -1,4 +1,5 @@
-//! Tells the engine what the detail of a report is made from, if it has asked for that, and passes on the stacks of calls.
+//! Sends the engine the observations from which the details of a report are built, if it has requested them.
+//! Also forwards the stack traces of the programs' calls.
 
 use std::io;
 
@@ -8,8 +9,8 @@ use super::{Run, US_NS};
 use crate::run_request::{Audit, Ending, Line, Observation};
 
 impl Run<'_> {
-    /// Tells a host before its turn whether its stacks are read. Those of its first start are not, since migrations make many.
-    pub(super) fn ask_for_stacks(&self, n: usize) {
+    /// Before a host's turn, sets whether its stacks are captured. They are not at its first start, where migrations make many.
+    pub(super) fn set_stack_capture(&self, n: usize) {
         let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
         let is_asked = self.request.audit == Audit::Detail
             || self.probe.as_ref().is_some_and(|probe| probe.journal.wants_stacks_of(n));
@@ -17,7 +18,7 @@ impl Run<'_> {
         process.page.life().read_stacks(is_asked && is_application && self.origin_ns.is_some());
     }
 
-    fn pass_on_stack(&mut self, n: usize, call: &[u8]) -> io::Result<()> {
+    fn forward_stack(&mut self, n: usize, call: &[u8]) -> io::Result<()> {
         let Some((call, process)) = Call::decode(call).zip(self.hosts[n].process.as_mut()) else { return Ok(()) };
         let reader = process.stacks.get_mut();
         let (stack, new) = (reader.stack(call.stack), reader.take_new());
@@ -32,12 +33,12 @@ impl Run<'_> {
 
     pub(super) fn report_observation(&mut self, observation: Observation) -> io::Result<()> {
         if let Observation::Call(n, call) = &observation {
-            self.pass_on_stack(*n, call)?;
+            self.forward_stack(*n, call)?;
         }
         if self.request.audit == Audit::Detail { self.report(&Line::Seen(self.plan_us(), observation)) } else { Ok(()) }
     }
 
-    /// Tells in which calls the threads of programs are blocked, if the run is stuck.
+    /// Reports the calls in which the threads of programs are blocked, if the run is stuck.
     pub(super) fn report_waits(&mut self) -> io::Result<()> {
         if !matches!(self.ending, Some(Ending::Stuck(_))) {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The lines that programs write.
+//! Handles the lines that programs write: records them in the trace, parses assertions, and keeps the last ones for errors.
 
 use std::{collections::VecDeque, io};
 
@@ -7,16 +7,16 @@ use dacapo_core::trace::{InProgram, What};
 use super::Run;
 use crate::{assertions, run_request::Ending, warning::Warning};
 
-/// Lines that are kept of what a life wrote last.
+/// How many of an incarnation's last lines are kept.
 const LINES_MAX: usize = 40;
 
-/// Lines of them that an error shows.
+/// How many of those lines an error message shows.
 const SHOWN_MAX: usize = 12;
 
-/// Of the line that says most.
+/// A line that is quoted in a message is cut to this length.
 const LINE_CHARS_MAX: usize = 160;
 
-/// What a life wrote last, each line with its time.
+/// The last lines that an incarnation wrote, each with its time.
 #[derive(Debug, Default)]
 pub(super) struct LastOutput(VecDeque<(u64, String)>);
 
@@ -28,17 +28,17 @@ impl LastOutput {
         self.0.push_back((now_ns, line.to_owned()));
     }
 
-    /// The line that most likely says why the program ended. An error stands last in a traceback of Python, and before
-    /// the frames in those of Node and Java.
+    /// The line that most likely says why the program ended. The error comes last in a Python traceback, and before the
+    /// frames in those of Node and Java.
     pub(super) fn likely_cause(&self) -> String {
         let moment = self.0.back().map(|(at_ns, _)| *at_ns);
         let last = self.0.iter().rev().take_while(|(at_ns, _)| Some(*at_ns) == moment).map(|(_, line)| line.trim());
         let last = last.filter(|line| !line.starts_with("at ") && !line.starts_with("note: run with `RUST_BACKTRACE"));
-        let with =
+        let find_marked =
             |marks: &[&str]| last.clone().find(|line| marks.iter().any(|mark| line.to_lowercase().contains(mark)));
-        let line = with(&["error:", "error [", "exception:", "panic: "])
-            .or_else(|| with(&["error", "fatal"]))
-            .or_else(|| with(&[""]));
+        let line = find_marked(&["error:", "error [", "exception:", "panic: "])
+            .or_else(|| find_marked(&["error", "fatal"]))
+            .or_else(|| find_marked(&[""]));
         line.unwrap_or_default().chars().take(LINE_CHARS_MAX).collect()
     }
 
@@ -51,7 +51,7 @@ impl LastOutput {
     }
 
     /// The last lines below a heading, for an error.
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn excerpt(&self) -> String {
         if self.0.is_empty() {
             return "  It wrote nothing.".to_owned();
         }
@@ -61,25 +61,25 @@ impl LastOutput {
 }
 
 impl Run<'_> {
-    /// Takes a line that a host has written.
-    pub(super) fn take_line(&mut self, n: usize, line: &str) -> io::Result<()> {
+    /// Handles a line that a host has written.
+    pub(super) fn handle_line(&mut self, n: usize, line: &str) -> io::Result<()> {
         let line = without_colours(line);
-        if line.trim().is_empty() || self.take_assertion(n, &line)? || self.take_history(n, &line)? {
+        if line.trim().is_empty() || self.handle_assertion(n, &line)? || self.take_history(n, &line)? {
             return Ok(());
         }
-        self.note_sign(n, super::rest::Sign::Line { words: line.split_whitespace().count() });
-        let failure = self.hosts[n].signs.see(self.now_ns, &line);
-        self.say(n, line)?;
+        self.record_sign(n, super::rest::Sign::Line { words: line.split_whitespace().count() });
+        let failure = self.hosts[n].failures.scan_line(self.now_ns, &line);
+        self.log_line(n, line)?;
         failure.filter(|_| n < self.specs.len()).map_or(Ok(()), |(kind, line)| self.judge_failure(n, kind, line))
     }
 
-    /// Takes a line in the file of assertions. Any JSON may stand there, such as the events of an SDK.
-    pub(super) fn take_report(&mut self, n: usize, line: &str) -> io::Result<()> {
+    /// Handles a line in the file of assertions. It may hold any JSON, such as the events of an SDK.
+    pub(super) fn handle_report(&mut self, n: usize, line: &str) -> io::Result<()> {
         let mut values = serde_json::Deserializer::from_str(line).into_iter::<serde::de::IgnoredAny>();
-        if values.any(|value| value.is_err()) && assertions::read(line).is_empty() {
+        if values.any(|value| value.is_err()) && assertions::parse(line).is_empty() {
             self.warn_of_unreadable(n, line)?;
         }
-        self.take_line(n, line)
+        self.handle_line(n, line)
     }
 
     fn warn_of_unreadable(&mut self, n: usize, line: &str) -> io::Result<()> {
@@ -87,17 +87,17 @@ impl Run<'_> {
         self.warn(n, Warning::UnreadableAssertion, format!("wrote an assertion that is no JSON in one line: {shown}"))
     }
 
-    /// Puts a text into the trace, and among the last output of a host.
-    pub(super) fn say(&mut self, n: usize, text: String) -> io::Result<()> {
+    /// Adds a text to the trace, and to the last output of host `n`.
+    pub(super) fn log_line(&mut self, n: usize, text: String) -> io::Result<()> {
         self.hosts[n].output.push(self.now_ns, &text);
         self.record(&self.names[n].clone(), What::Said { text })
     }
 
-    /// Takes a line of an SDK for assertions, and says whether that is all there is to do with it. A program that was told
-    /// where to write them may have been told so in order that invariants see the lines.
-    fn take_assertion(&mut self, n: usize, line: &str) -> io::Result<bool> {
+    /// Records the SDK assertions in a line. Returns whether the line needs no further handling. If the user has set where the
+    /// program writes assertions, the line is also kept as output, because invariants may be meant to see it.
+    fn handle_assertion(&mut self, n: usize, line: &str) -> io::Result<bool> {
         let Some(spec) = self.specs.get(n).filter(|_| self.behaviour.assertions) else { return Ok(false) };
-        let (all, shown) = (assertions::read(line), || line.chars().take(LINE_CHARS_MAX).collect::<String>());
+        let (all, shown) = (assertions::parse(line), || line.chars().take(LINE_CHARS_MAX).collect::<String>());
         let is_whole = !all.is_empty() && !all.contains(&assertions::Line::Damaged);
         for one in all {
             match one {
@@ -119,7 +119,7 @@ impl Run<'_> {
     }
 }
 
-/// The text of a line without what tells a terminal how to show it.
+/// The text of a line without ANSI escape sequences.
 fn without_colours(line: &str) -> String {
     let mut text = String::with_capacity(line.len());
     let mut rest = line;

@@ -13,11 +13,11 @@ use crate::{
     tables::copying::activity::Activity,
 };
 
-/// An attempt that takes so long is slow, and the run waits for it beyond its bound.
+/// An attempt that takes this long is slow, and the run waits for it beyond the liveness bound.
 const SLOW_NS: u64 = SECOND_NS;
 
-/// How often a run that could end looks whether services have handled everything.
-const LOOK_AT_BUS_NS: u64 = SECOND_NS / 100;
+/// How often a run that could end checks whether services have handled everything on the bus.
+const BUS_POLL_NS: u64 = SECOND_NS / 100;
 
 /// Where a run is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,22 +26,22 @@ pub(super) enum Phase {
     Starting,
     /// Faults are on.
     Faults,
-    /// All is healed, and customers and clients finish their operations.
+    /// All faults have ended, and customers and clients finish their operations.
     Healed,
-    /// What programs do by themselves goes on.
+    /// The programs get time to finish their background work.
     Settling,
-    /// Customers look at everything.
+    /// Customers send the final reads.
     Inspecting,
 }
 
-/// How the customers are getting on.
+/// The progress of the customers' requests.
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
-    /// When each attempt that is under way began.
-    under_way: BTreeMap<u64, u64>,
+    /// The start time of each attempt in flight, by operation.
+    in_flight: BTreeMap<u64, u64>,
     /// When a slow attempt was last given up.
     slow_ns: Option<u64>,
-    /// When something was last achieved.
+    /// When the run last made progress.
     progress_ns: u64,
 }
 
@@ -64,7 +64,7 @@ impl Run<'_> {
         let n = self.customers();
         if let Some(probes) = self.hosts[n].process.take() {
             probes.kill();
-            self.network.died(n, false);
+            self.network.host_died(n, false);
         }
         self.starts.iter_mut().for_each(|start| start.awaits_probe = false);
         self.origin_ns = Some(self.now_ns);
@@ -83,11 +83,11 @@ impl Run<'_> {
         self.launch(self.customers(), Code::Function(Vec::new(), Box::new(move || work.run())))
     }
 
-    fn enter(&mut self, phase: Phase, lasting_ns: u64) {
-        (self.phase, self.until_ns, self.attempts.progress_ns) = (phase, self.now_ns + lasting_ns, self.now_ns);
+    fn enter(&mut self, phase: Phase, duration_ns: u64) {
+        (self.phase, self.until_ns, self.attempts.progress_ns) = (phase, self.now_ns + duration_ns, self.now_ns);
     }
 
-    /// How long the customers may go on without any answer, once all is healed.
+    /// How long the customers may go without any response once all faults have ended.
     fn bound_ns(&self) -> u64 {
         let bound_ns =
             liveness::bound_us(&self.request.plan.settings, self.request.plan.operations.len() as u64) * US_NS;
@@ -95,7 +95,7 @@ impl Run<'_> {
             + self.delays_us() * US_NS
     }
 
-    /// Customers have requests to send after the faults.
+    /// Enters the `Healed` phase, in which customers send their remaining requests.
     pub(super) fn resume_requests(&mut self) {
         // A request may be planned for a time after the faults.
         let last_us = self.request.plan.operations.iter().map(|operation| operation.at_us).max();
@@ -103,47 +103,47 @@ impl Run<'_> {
         self.enter(Phase::Healed, self.bound_ns() + rest_us * US_NS);
     }
 
-    /// Takes a record of a customer.
-    pub(super) fn follow(&mut self, what: &What) {
+    /// Updates the attempts in flight from a customer's record.
+    pub(super) fn track_attempts(&mut self, what: &What) {
         match what {
-            What::OperationSent { operation, .. } => drop(self.attempts.under_way.insert(*operation, self.now_ns)),
+            What::OperationSent { operation, .. } => drop(self.attempts.in_flight.insert(*operation, self.now_ns)),
             What::OperationUnknown { operation, .. } => {
-                let began_ns = self.attempts.under_way.remove(operation);
+                let began_ns = self.attempts.in_flight.remove(operation);
                 if began_ns.is_some_and(|began_ns| began_ns + SLOW_NS <= self.now_ns) {
                     self.attempts.slow_ns = Some(self.now_ns);
                 }
             }
             What::OperationAnswered { operation, .. } | What::OperationSkipped { operation, .. } => {
-                self.attempts.under_way.remove(operation);
-                self.starts.iter_mut().for_each(Start::bears_fruit);
-                self.progress();
+                self.attempts.in_flight.remove(operation);
+                self.starts.iter_mut().for_each(Start::on_response);
+                self.record_progress();
             }
             _ => {}
         }
     }
 
-    /// Something was achieved: a service that is only slow has its bound anew.
-    pub(super) fn progress(&mut self) {
+    /// Restarts the liveness bound, so that a service that is slow but makes progress does not count as stuck.
+    pub(super) fn record_progress(&mut self) {
         if matches!(self.phase, Phase::Healed | Phase::Inspecting) {
             (self.until_ns, self.attempts.progress_ns) =
                 (self.until_ns.max(self.now_ns + self.bound_ns()), self.now_ns);
         }
     }
 
-    /// Whether a slow answer may still come: a customer waits for long, and then for twice as long.
+    /// Whether a slow response may still come. A customer waits for its long timeout, and then for twice as long.
     fn may_be_slow(&self) -> bool {
-        let Attempts { under_way, slow_ns, progress_ns } = &self.attempts;
-        let is_slow = under_way.values().any(|began_ns| began_ns + SLOW_NS <= self.now_ns)
+        let Attempts { in_flight, slow_ns, progress_ns } = &self.attempts;
+        let is_slow = in_flight.values().any(|began_ns| began_ns + SLOW_NS <= self.now_ns)
             || slow_ns.is_some_and(|slow_ns| self.now_ns < slow_ns + 3 * SLOW_NS);
         is_slow && self.now_ns < progress_ns + self.bound_ns() + 3 * Patience::of(&self.request.plan).long_us() * US_NS
     }
 
-    /// Goes on in another way, or ends the run, if the time for that has come.
+    /// Moves to the next phase, extends the current one, or ends the run, if it is time for that.
     pub(super) fn change_phase(&mut self) -> io::Result<()> {
-        let are_done = self.hosts[self.customers()].process.is_none()
+        let customers_done = self.hosts[self.customers()].process.is_none()
             || (self.phase != Phase::Faults && self.customers_only_wait());
         let is_late = self.now_ns >= self.until_ns;
-        // Whether such a program can start is decided first.
+        // The run does not end while a program keeps failing. Whether that program can start at all is decided first.
         let is_failing = self.starts.iter().any(Start::is_failing);
         if let Some(why) = self.endless_client() {
             self.end(self.relapsed().unwrap_or(Ending::Unusable(why)));
@@ -151,14 +151,14 @@ impl Run<'_> {
         if matches!(self.phase, Phase::Healed | Phase::Settling | Phase::Inspecting) {
             self.judge_read_models();
         }
-        let could_go_on = match self.phase {
-            Phase::Healed | Phase::Inspecting => are_done && self.are_clients_done(),
+        let could_advance = match self.phase {
+            Phase::Healed | Phase::Inspecting => customers_done && self.are_clients_done(),
             Phase::Settling => is_late,
             _ => false,
         };
-        let awaits_services = could_go_on
+        let awaits_services = could_advance
             && (self.has_work_on_bus()
-                || self.updates.has_turns_left()
+                || self.updates.has_hosts_left()
                 || self.mocks.is_working(self.now_ns)
                 || self.await_next_timer()?);
         match self.phase {
@@ -166,7 +166,7 @@ impl Run<'_> {
                 self.until_ns += if is_late { SECOND_NS } else { 0 };
             }
             Phase::Starting
-                if is_late || !(self.starts.iter().any(Start::is_awaited) || self.awaits_servers_ns().is_some()) =>
+                if is_late || !(self.starts.iter().any(Start::is_awaited) || self.server_wait_ns().is_some()) =>
             {
                 self.never_started().filter(|_| is_late).into_iter().for_each(|ending| self.end(ending));
                 let late = self.starts.iter().zip(&self.names).filter(|(start, _)| start.is_awaited());
@@ -179,7 +179,7 @@ impl Run<'_> {
                 }
                 self.begin_plan()?;
             }
-            Phase::Faults if self.request.is_of_test() => self.look_at_task(),
+            Phase::Faults if self.request.is_test_run() => self.end_if_finished_or_late(),
             Phase::Faults if is_late => {
                 let (ended, never) = self.faults.heal(self.plan_us());
                 self.note_due_timers();
@@ -190,9 +190,9 @@ impl Run<'_> {
                 self.record(&simulator(), What::Healed { bound_us: self.bound_ns() / US_NS })?;
                 self.resume_requests();
             }
-            Phase::Settling if awaits_services => self.until_ns = self.now_ns + LOOK_AT_BUS_NS,
+            Phase::Settling if awaits_services => self.until_ns = self.now_ns + BUS_POLL_NS,
             _ if awaits_services => self.until_ns = self.until_ns.max(self.now_ns + SECOND_NS),
-            Phase::Healed if are_done && self.are_clients_done() => {
+            Phase::Healed if customers_done && self.are_clients_done() => {
                 if self.have_clients_reached_nobody() {
                     self.record(&simulator(), What::Program(InProgram::NoServerReached))?;
                 }
@@ -200,10 +200,11 @@ impl Run<'_> {
                 self.warn_of_unsplit_peers()?;
                 self.enter(Phase::Settling, self.request.system.settle_us * US_NS);
             }
-            Phase::Inspecting if are_done => self.end(Ending::Done),
+            Phase::Inspecting if customers_done => self.end(Ending::Done),
+            // All arms below apply only after the phase's deadline.
             _ if !is_late => {}
             _ if is_failing || self.may_be_slow() => self.until_ns = self.now_ns + SECOND_NS,
-            Phase::Healed if are_done && self.stuck_client().is_none() && self.never_started().is_none() => {
+            Phase::Healed if customers_done && self.stuck_client().is_none() && self.never_started().is_none() => {
                 self.until_ns = self.now_ns + SECOND_NS;
             }
             Phase::Settling if self.has_requests_left() => self.end_waits()?,
@@ -215,15 +216,15 @@ impl Run<'_> {
             _ if self.may_recover() => self.until_ns = self.now_ns + SECOND_NS,
             _ => {
                 let origin_ns = self.origin_ns.unwrap_or_default();
-                (0..self.starts.len()).for_each(|n| self.look_at_history(n));
+                (0..self.starts.len()).for_each(|n| self.check_history(n));
                 let dead = self.starts.iter().zip(&self.hosts).filter(|(start, _)| start.is_dead);
                 let dead = dead.map(|(_, Host { name, output, .. })| {
                     format!("{name} has ended with an error, and has `restart: no` ({:?})", output.likely_cause())
                 });
-                let locks = self.hosts.iter().filter_map(|host| host.lock(origin_ns));
-                let known: Vec<String> = self.stuck_client().into_iter().chain(dead).chain(locks).collect();
+                let locks = self.hosts.iter().filter_map(|host| host.describe_lock_wait(origin_ns));
+                let causes: Vec<String> = self.stuck_client().into_iter().chain(dead).chain(locks).collect();
                 let unusable = self.listens_elsewhere().map(Ending::Unusable).or_else(|| self.never_started());
-                self.end(unusable.or_else(|| self.relapsed()).unwrap_or_else(|| Ending::Stuck(known.join("; "))));
+                self.end(unusable.or_else(|| self.relapsed()).unwrap_or_else(|| Ending::Stuck(causes.join("; "))));
             }
         }
         Ok(())

@@ -12,8 +12,8 @@ use std::{
 use dacapo_harness::engine::faults::Down;
 
 use super::{
-    LOOK_UP_EVERY, Run, SECOND_NS,
-    host::{self, END_WITHIN_NS},
+    CHECK_EVERY, Run, SECOND_NS,
+    host::{self, STOP_TIMEOUT_NS},
     process::End,
 };
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
     system::{CodeSpec, HostSpec, Stage},
 };
 
-/// By so much the wall clock of a preparation is behind that of runs, so that they find nothing from their future.
+/// The wall clock of a preparation is this far behind that of runs, so that runs find no timestamps from their future.
 const EARLIER_US: i64 = 3_600_000_000;
 
 /// The longest that a step may take.
@@ -31,33 +31,35 @@ const STEP_MAX_MINUTES: u64 = 10;
 /// The longest wait for a program to listen. It need not listen at all.
 const LISTENS_WITHIN_NS: u64 = 10 * SECOND_NS;
 
-/// The wait after that: a database listens a moment before it takes clients.
-const WARMS_UP_NS: u64 = SECOND_NS;
+/// The extra wait once a program listens, because a database listens a moment before it accepts clients.
+const WARM_UP_NS: u64 = SECOND_NS;
 
-/// What is known during a preparation.
+/// The state of a preparation in progress.
 #[derive(Debug, Default)]
 pub(super) struct Preparing {
     pub(super) inputs: Inputs,
     /// The hosts whose programs are to be running.
     pub(super) running: BTreeSet<usize>,
-    /// Those whose first start is still awaited, and those that have done their work in it.
+    /// The hosts whose first start is still awaited.
     pub(super) starting: BTreeSet<usize>,
+    /// The hosts that have finished their work in their first start.
     pub(super) completed: BTreeSet<usize>,
-    /// How a first start has failed that must not.
-    pub(super) spoiled: Option<String>,
+    /// The error message, if a first start has failed that must succeed.
+    pub(super) failure: Option<String>,
     pub(super) is_compiling: bool,
     /// A line for each host whose first start had to be repeated.
     pub(super) warnings: BTreeMap<usize, String>,
-    /// How the last life of each host has ended by itself.
+    /// How the last incarnation of each host ended, if it ended by itself.
     pub(super) ends: BTreeMap<usize, End>,
 }
 
-/// Returns by how much the wall clock is behind. A database that is prepared alone is behind the other preparation, too.
+/// How far the wall clock is behind that of runs. A database that is prepared alone is also behind the main preparation.
 pub(super) fn earlier_us(hosts: &[HostSpec]) -> i64 {
-    if alone(hosts).is_some() { 2 * EARLIER_US } else { EARLIER_US }
+    if solo_host(hosts).is_some() { 2 * EARLIER_US } else { EARLIER_US }
 }
 
-fn alone(hosts: &[HostSpec]) -> Option<usize> {
+/// The index of the host that is prepared alone, if there is one.
+fn solo_host(hosts: &[HostSpec]) -> Option<usize> {
     hosts.iter().position(|host| host.first_start.stage == Stage::Alone)
 }
 
@@ -82,7 +84,7 @@ impl Run<'_> {
             for n in program.clone().filter(|n| *n == first || hosts[*n].machine != hosts[first].machine) {
                 for step in &hosts[n].steps {
                     if let Some(how) = self.run_step(n, step)? {
-                        return Ok(Ending::Unusable(self.failure(n, step, &how)));
+                        return Ok(Ending::Unusable(self.describe_failure(n, step, &how)));
                     }
                 }
             }
@@ -93,15 +95,15 @@ impl Run<'_> {
             }
             started.push(program);
         }
-        let spoiled = self.await_first_starts()?;
-        // These ends are judged by real time, so no later campaign may build on them.
+        let failure = self.await_first_starts()?;
+        // These two ends depend on real time, so their result must not be saved for later campaigns.
         let has_stalled =
-            spoiled.is_some() && self.preparing.ends.values().any(|end| matches!(end, End::Hung(_) | End::Strayed));
-        if !has_stalled && alone(hosts).is_some_and(|n| !self.has_started_by_itself(n)) {
-            // A result without a disk says so. The preparation of the whole system tells of what is wrong.
+            failure.is_some() && self.preparing.ends.values().any(|end| matches!(end, End::Hung(_) | End::Strayed));
+        if !has_stalled && solo_host(hosts).is_some_and(|n| !self.has_started_by_itself(n)) {
+            // A result without a disk marks this case. The preparation of the whole system then reports what is wrong.
             return self.preparing.inputs.save(result).map(|()| Ending::Done);
         }
-        if let Some(why) = spoiled {
+        if let Some(why) = failure {
             return Ok(Ending::Unusable(why));
         }
         started.retain(|program| program.clone().any(|n| self.preparing.running.contains(&n)));
@@ -112,8 +114,8 @@ impl Run<'_> {
         Ok(saved.map_or_else(|error| Ending::Unusable(failed(error)), |()| Ending::Done))
     }
 
-    /// A process of the preparation has ended. A program is started again, later each time.
-    pub(super) fn ended_in_preparation(&mut self, n: usize, end: &End) {
+    /// Handles the end of a process during preparation. A program is restarted with exponential backoff.
+    pub(super) fn handle_preparation_exit(&mut self, n: usize, end: &End) {
         if self.preparing.running.contains(&n) {
             self.hosts[n].starts_ns = self.now_ns + (SECOND_NS << self.hosts[n].incarnation.min(10)) / 2;
             if self.specs[n].first_start.is_prepared {
@@ -125,9 +127,9 @@ impl Run<'_> {
 
     /// Runs a step to its end. Returns how it has failed, if it has.
     fn run_step(&mut self, n: usize, step: &CodeSpec) -> io::Result<Option<String>> {
-        self.launch(n, host::code(step, &self.specs[n].variables, self.behaviour))?;
+        self.launch(n, host::build_code(step, &self.specs[n].variables, self.behaviour))?;
         self.set_impairment(n)?;
-        self.go_on(STEP_MAX_MINUTES * 60 * SECOND_NS, |run| run.hosts[n].process.is_none())?;
+        self.run_until(STEP_MAX_MINUTES * 60 * SECOND_NS, |run| run.hosts[n].process.is_none())?;
         self.kill(n, false, "killed")?;
         Ok(match self.preparing.ends.remove(&n) {
             Some(End::Code(0)) => None,
@@ -136,13 +138,13 @@ impl Run<'_> {
         })
     }
 
-    /// Whether other hosts can reach it, at its port if it names one.
+    /// Whether other hosts can reach host `n`, at its configured port if it has one.
     pub(super) fn listens_outside(&self, n: usize) -> bool {
         let wanted = self.specs[n].port.map(u32::from);
         self.network.ports(n).any(|(port, is_open)| is_open && wanted.is_none_or(|wanted| wanted == port))
     }
 
-    /// Whether it has got ready in its first life, and has missed no other host.
+    /// Whether host `n` became ready in its first incarnation, without trying to reach any other host.
     fn has_started_by_itself(&self, n: usize) -> bool {
         let is_ready = !self.starts[n].awaits_health && self.listens_outside(n);
         let has_called = (0..self.specs.len()).any(|other| other != n && self.network.has_called(n, other));
@@ -151,26 +153,26 @@ impl Run<'_> {
 
     fn start_program(&mut self, program: Range<usize>) -> io::Result<()> {
         self.preparing.running.extend(program.clone());
-        self.go_on(LISTENS_WITHIN_NS, |run| program.clone().all(|n| run.listens_outside(n)))?;
-        self.go_on(WARMS_UP_NS, |_| false)
+        self.run_until(LISTENS_WITHIN_NS, |run| program.clone().all(|n| run.listens_outside(n)))?;
+        self.run_until(WARM_UP_NS, |_| false)
     }
 
     pub(super) fn stop_program(&mut self, mut program: Range<usize>) -> io::Result<()> {
         self.preparing.running.retain(|n| !program.contains(n));
         for n in program.clone() {
-            if self.hosts[n].ends(Down::Leaving, self.now_ns) {
+            if self.hosts[n].request_stop(Down::Leaving, self.now_ns) {
                 self.kill(n, false, "killed")?;
             }
         }
-        self.go_on(END_WITHIN_NS, |run| program.clone().all(|n| run.hosts[n].process.is_none()))?;
+        self.run_until(STOP_TIMEOUT_NS, |run| program.clone().all(|n| run.hosts[n].process.is_none()))?;
         program.try_for_each(|n| self.kill(n, false, "killed"))
     }
 
-    /// Lets processes run until something is so, or for so long.
-    pub(super) fn go_on(&mut self, within_ns: u64, is_done: impl Fn(&Self) -> bool) -> io::Result<()> {
+    /// Runs the processes until `is_done` holds, or for at most `within_ns`.
+    pub(super) fn run_until(&mut self, within_ns: u64, is_done: impl Fn(&Self) -> bool) -> io::Result<()> {
         self.until_ns = self.now_ns + within_ns;
-        for moments in 1_u64.. {
-            if moments.is_multiple_of(LOOK_UP_EVERY) && self.is_abandoned() {
+        for iteration in 1_u64.. {
+            if iteration.is_multiple_of(CHECK_EVERY) && self.is_abandoned() {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
             for n in self.preparing.running.clone() {
@@ -199,17 +201,17 @@ impl Run<'_> {
         self.preparing.inputs.save(result)
     }
 
-    /// Tells of a step that has failed, and of the programs that it may have missed.
-    fn failure(&self, n: usize, step: &CodeSpec, how: &str) -> String {
+    /// Describes a failed step, and the programs that ended meanwhile, which the step may have needed.
+    fn describe_failure(&self, n: usize, step: &CodeSpec, how: &str) -> String {
         let directory = self.specs[n].directory.as_deref().unwrap_or("/".as_ref()).display();
         let own = format!(
             "the preparation of {} failed: {how}\n  Its command: {step}\n{}\n  It starts in {directory}, sees only the \
              variables of its program, and reaches only the programs that are named before that.",
             self.names[n],
-            self.hosts[n].output.shown(),
+            self.hosts[n].output.excerpt(),
         );
         let others = self.preparing.ends.iter().map(|(other, end)| {
-            let (name, output) = (&self.names[*other], self.hosts[*other].output.shown());
+            let (name, output) = (&self.names[*other], self.hosts[*other].output.excerpt());
             format!("{name} did not keep running meanwhile: {}\n{output}", host::describe(end))
         });
         [own].into_iter().chain(others).collect::<Vec<_>>().join("\n")

@@ -1,4 +1,5 @@
-//! Feeds the [`Probe`] of a trial's run, and tells the engine at the end what it has found.
+//! Feeds packets and calls to the [`Probe`] of a trial's run, and reports its results to the engine at the end.
+//! The probe works out which data each request accesses, and at which moments a trial could interrupt the request.
 
 use std::io;
 
@@ -8,7 +9,7 @@ use dacapo_preload::observed::steps::{StepCall, StepKind, Telling};
 use super::{Run, trial::MOMENTS_MAX};
 use crate::{
     observe::{
-        footprint::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
+        access_set::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
         protocols::conversation::Pipelines,
     },
     run_request::{Ending, Line, Packet, ProbeReport, Task},
@@ -37,12 +38,12 @@ impl Run<'_> {
         self.network.sent.get_or_insert_default();
         // A trunk reads everything, since any of its branches may need that.
         if self.branching.whole.is_none() {
-            self.aim_probe();
+            self.configure_probe();
         }
     }
 
-    /// Tells the probe what the script needs of it.
-    pub(super) fn aim_probe(&mut self) {
+    /// Configures the probe for what the script needs.
+    pub(super) fn configure_probe(&mut self) {
         let (Task::Play(script), Some(probe)) = (&self.request.task, &mut self.probe) else { return };
         self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
         self.aim_state = super::aim_state::AimState::of(script);
@@ -50,7 +51,7 @@ impl Run<'_> {
         let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 2);
         probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
         let leaps = script.0.iter().any(|step| matches!(step, Move::Pass(_)));
-        probe.journal.keeps_habits = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
+        probe.journal.keeps_periodic = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
         probe.journal.keeps_stacks = script.0.iter().any(|step| matches!(step, Move::ReadStacks));
         probe.reads_all = leaps || self.tried.is_traced || self.aim_state.is_some();
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
@@ -58,7 +59,7 @@ impl Run<'_> {
         }
     }
 
-    /// The probe, which knows the time.
+    /// The probe, with its clock set to the current time.
     pub(super) fn probe(&mut self) -> Option<&mut Probe> {
         let probe = self.probe.as_mut()?;
         probe.journal.now_ns = self.now_ns;
@@ -69,17 +70,18 @@ impl Run<'_> {
         self.probe.as_mut()?.race.as_mut()
     }
 
+    /// Tells the race that one of its two requests is sent, and makes all hosts but providers report their requests.
     fn racer_is_sent(&mut self) {
         let Some(Probe { race: Some(race), journal, .. }) = &mut self.probe else { return };
-        race.racer_is_sent();
+        race.on_racer_sent();
         let own = self.hosts.iter().zip(&journal.programs).filter(|(_, program)| !program.is_provider);
         for process in own.filter_map(|(host, _)| host.process.as_ref()) {
             process.page.life().tell_requests();
         }
     }
 
-    /// Tells a host before its turn which of its calls the probe wants.
-    pub(super) fn ask_for_steps(&self, n: usize) {
+    /// Before a host's turn, sets which of its calls it must report to the probe.
+    pub(super) fn set_step_reporting(&self, n: usize) {
         let Some(Probe { journal, reads_all: true, .. }) = &self.probe else { return };
         let Some((program, process)) = journal.programs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
         process.page.life().tell_steps(if program.is_provider || (program.is_server && !journal.fronts.contains(&n)) {
@@ -94,30 +96,30 @@ impl Run<'_> {
     pub(super) fn probe_call(&mut self, n: usize, bytes: &[u8]) -> io::Result<()> {
         let Some(call) = StepCall::decode(bytes) else { return Ok(()) };
         if let Some(watch) = &mut self.second_start {
-            watch.take_call(n, &call);
+            watch.observe_call(n, &call);
         }
         let Some(probe) = self.probe() else { return Ok(()) };
         if call.kind == StepKind::Held {
-            return self.thread_is_held(n, call.thread);
+            return self.on_thread_held(n, call.thread);
         }
         if let Some(race) = &mut probe.race {
-            race.take_call(n, &call);
+            race.on_call(n, &call);
         }
         if !call.kind.is_of_request() {
-            probe.take_file_call(n, &call);
+            probe.on_file_call(n, &call);
         }
         Ok(())
     }
 
     /// Returns the event that the packet belongs to.
     pub(super) fn probe_packet(&mut self, packet: &Packet) -> io::Result<Option<EventId>> {
-        let event = self.probe().and_then(|probe| probe.take_packet(packet));
-        self.note_packet_of_wait(packet);
+        let event = self.probe().and_then(|probe| probe.on_packet(packet));
+        self.track_packet_in_wait(packet);
         self.aim_at_packet(packet, event)?;
         Ok(event)
     }
 
-    pub(super) fn request_begins(&mut self, part: Part, id: u32) {
+    pub(super) fn on_request_sent(&mut self, part: Part, id: u32) {
         if let Some(probe) = self.probe() {
             probe.journal.begin_request(part, id);
         }
@@ -129,30 +131,30 @@ impl Run<'_> {
         self.switch_lockstep(part);
     }
 
-    pub(super) fn request_ends(&mut self, part: Part, id: u32) {
+    pub(super) fn on_request_answered(&mut self, part: Part, id: u32) {
         if let Some(probe) = self.probe() {
             probe.journal.end_request(part);
         }
         if let (Some(race), Part::Tried(place)) = (self.race(), part) {
-            race.racer_is_answered(place == 1);
+            race.on_racer_answered(place == 1);
             self.hand_over_locks(false);
         }
         if part == Part::Tried(1) {
-            self.rival_is_answered(id);
+            self.on_rival_answered(id);
         }
     }
 
-    /// A fault begins, and may leave calls in doubt.
+    /// Tells the probe that a fault begins, which may leave the outcome of calls unknown.
     pub(super) fn probe_fault(&mut self, fault: u32) {
         let Some((probe, fault)) = self.probe.as_mut().zip(self.faults.fault(fault)) else { return };
         if probe.journal.counts_steps() {
             let targets = fault.what.hosts();
             let hosts: Vec<usize> = (0..self.specs.len()).filter(|n| targets.contains(&&self.names[*n])).collect();
-            probe.calls.note_fault(&hosts, !matches!(fault.what, Harm::Reset { .. }));
+            probe.calls.record_fault(&hosts, !matches!(fault.what, Harm::Reset { .. }));
         }
     }
 
-    /// The script is played. Returns whether the run goes on, to show what the programs do when idle.
+    /// Called once the script has ended. Returns whether the run continues, to observe what the programs do when idle.
     pub(super) fn watches_idle_programs(&mut self) -> bool {
         let Some(Probe { journal, .. }) = self.probe.as_mut().filter(|_| self.tried.is_traced) else { return false };
         if journal.ended_ns.is_none() {
@@ -162,12 +164,12 @@ impl Run<'_> {
         self.now_ns < self.until_ns
     }
 
-    /// Tells what the probe has found. Whatever has happened after the script is no part of the run's ending.
+    /// Reports the probe's results. What has happened after the end of the script does not affect the run's ending.
     pub(super) fn end_probe(&mut self, ending: Ending) -> io::Result<Ending> {
         let Some(mut probe) = self.probe.take() else { return Ok(ending) };
-        // Their traffic may be encrypted from its first byte, or go through a Unix socket.
+        // Mark the databases explicitly: their traffic may be encrypted from its first byte, or use a Unix socket.
         if self.tried.is_traced {
-            for host in self.hosts_of_databases() {
+            for host in self.database_hosts() {
                 probe.journal.programs[host].is_server = true;
                 probe.journal.sql_servers.insert(host);
             }
@@ -175,7 +177,7 @@ impl Run<'_> {
         self.report_hosts(&probe)?;
         let sieve = Sieve::of(&probe.journal);
         let hit = self.aim_state.as_ref().and_then(|it| it.hit(&sieve));
-        let moments_max = if probe.journal.keeps_habits { usize::MAX } else { MOMENTS_MAX };
+        let moments_max = if probe.journal.keeps_periodic { usize::MAX } else { MOMENTS_MAX };
         let waited = std::mem::take(&mut self.leaps.waited);
         let (accesses, moments) = if self.tried.is_traced { sieve.finish(moments_max) } else { Default::default() };
         let frames = sieve.frames();

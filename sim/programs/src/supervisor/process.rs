@@ -1,5 +1,5 @@
-//! One life of a host: a process and those that it starts, which run only while the supervisor waits for them. All are the
-//! supervisor's children.
+//! One incarnation of a host: a process and its descendants. They run only while the supervisor waits for them, and all
+//! of them are children of the supervisor. The two sides pass the *turn* to each other through shared memory.
 
 use std::{
     cell::{Cell, RefCell},
@@ -34,12 +34,12 @@ use rustix::{
 };
 
 use super::{
-    effort::{Effort, Look, Pace, SUSPECT_AFTER, WAIT_MAX, WORK_MAX},
+    effort::{Effort, Pace, SUSPECT_AFTER, Sample, WAIT_MAX, WORK_MAX},
     inbox::{Inbox, InboxItem},
 };
 use crate::{disk::SharedDisk, hold::wire, observe::stacks::reader::Reader};
 
-/// What a life runs.
+/// What an incarnation runs.
 pub(crate) enum Code {
     /// A function of this very program, with its variables.
     Function(Vec<(String, String)>, Box<dyn FnOnce() -> i32 + Send>),
@@ -61,7 +61,7 @@ impl Code {
     }
 }
 
-/// A finished program, as `execve` takes it.
+/// An existing program, in the form that `execve` takes.
 #[derive(Clone)]
 pub(crate) struct Executable {
     pub(super) path: CString,
@@ -78,7 +78,7 @@ enum Stdout {
     Dropped,
 }
 
-/// How a process came back.
+/// How a turn ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Turn {
     /// It waits, at most until this time.
@@ -94,13 +94,13 @@ pub(crate) enum End {
     Code(i32),
     /// By this signal.
     Signal(i32),
-    /// It computed for ever, and was ended; at this place of a file, if it made no calls.
+    /// It never stopped computing, and was killed. Holds the file and offset of the code, if it made no calls.
     Hung(Option<String>),
     /// It waited for something outside of the simulation, and was ended.
     Strayed,
 }
 
-/// Memory that both sides see.
+/// The memory that the supervisor shares with the processes of a host.
 pub(crate) struct Shared(ptr::NonNull<Life>);
 
 impl Shared {
@@ -108,8 +108,8 @@ impl Shared {
         let flags = ProtFlags::READ | ProtFlags::WRITE;
         // SAFETY: the kernel chooses the address, so no mapping is replaced. The only caller, `Process::start`, has
         // made the file as large as a `Life`.
-        let place = unsafe { mmap(ptr::null_mut(), size_of::<Life>(), flags, MapFlags::SHARED, file, 0)? };
-        ptr::NonNull::new(place.cast()).map(Self).ok_or_else(|| io::Error::other("no memory"))
+        let address = unsafe { mmap(ptr::null_mut(), size_of::<Life>(), flags, MapFlags::SHARED, file, 0)? };
+        ptr::NonNull::new(address.cast()).map(Self).ok_or_else(|| io::Error::other("no memory"))
     }
 
     pub(crate) fn life(&self) -> &Life {
@@ -136,27 +136,27 @@ impl Drop for Shared {
     }
 }
 
-/// See the module.
+/// The supervisor's handle on the processes of one incarnation.
 pub(crate) struct Process {
     pub(crate) page: Shared,
     disk: Option<SharedDisk>,
     control_socket: OwnedFd,
-    /// What each process that the supervisor starts inherits: the file of the life, and its end of the control socket.
+    /// What each process that the supervisor starts inherits: the shared memory file, and its end of the control socket.
     inherited: [OwnedFd; 2],
     pub(super) inbox: Inbox,
     pub(super) stacks: RefCell<Reader>,
-    /// It ended before its first turn, or while it was ahead of the run.
-    untold_end: Option<End>,
-    /// How often it was asked where it is.
-    questions: Cell<u32>,
-    /// The run has held, so a debugger may be attached.
+    /// An end that is not reported yet: the process ended before its first turn, or while it was ahead of the run.
+    pending_end: Option<End>,
+    /// How often the process was signalled to report which code it is executing.
+    location_queries: Cell<u32>,
+    /// The run has been held, so a debugger may be attached.
     pub(super) may_be_traced: bool,
-    /// Once it runs a person's command, no time is too long for it, unless an order waits in this socket.
+    /// Set once it runs a person's command. There is then no time limit, unless a console order waits in this socket.
     pub(super) console: Option<UnixStream>,
 }
 
 impl Process {
-    /// Starts a life. It does nothing before its first turn. `prepare` returns the disk that fills its pending files.
+    /// Starts an incarnation, which does nothing before its first turn. `prepare` returns the disk that fills its pending files.
     pub(crate) fn start(code: Code, prepare: impl FnOnce(&Shared) -> Option<SharedDisk>) -> io::Result<Self> {
         let memory = memfd_create("shared page", MemfdFlags::CLOEXEC)?;
         rustix::fs::ftruncate(&memory, size_of::<Life>() as u64)?;
@@ -173,8 +173,8 @@ impl Process {
             inherited: [memory, theirs],
             inbox: Inbox::new()?,
             stacks: RefCell::default(),
-            untold_end: None,
-            questions: Cell::new(0),
+            pending_end: None,
+            location_queries: Cell::new(0),
             may_be_traced: false,
             console: None,
         };
@@ -182,14 +182,14 @@ impl Process {
         Ok(process)
     }
 
-    /// Starts a further process in the running host, unless it has no room. Its end comes as a message, and only its errors
-    /// are heard. The host must not be ahead of the run.
+    /// Starts another process in the running host. Returns `false` if there is no room for it. Its exit arrives as a message,
+    /// and only its standard error is captured. The host must not be ahead of the run.
     pub(super) fn add(&mut self, program: Executable) -> io::Result<bool> {
         self.add_code(Code::Program(program))
     }
 
     pub(super) fn add_code(&mut self, code: Code) -> io::Result<bool> {
-        let has_room = self.untold_end.is_none() && self.page.life().add_process(code.path());
+        let has_room = self.pending_end.is_none() && self.page.life().add_process(code.path());
         if has_room {
             self.fork(code, Stdout::Dropped)?;
         }
@@ -200,76 +200,77 @@ impl Process {
         if code.executable().is_some_and(|executable| executable.searches_path) {
             self.page.life().searches_path();
         }
-        let ([memory, control_socket], [said, messages]) = (&self.inherited, self.inbox.descriptors());
-        let fds = [memory.as_raw_fd(), control_socket.as_raw_fd(), said, messages];
+        let ([memory, control_socket], [output, messages]) = (&self.inherited, self.inbox.descriptors());
+        let fds = [memory.as_raw_fd(), control_socket.as_raw_fd(), output, messages];
         // SAFETY: the supervisor is a fork of the fork server and starts no thread, so no other thread holds a lock
-        // that the child needs. The child does not return from `live`.
+        // that the child needs. The child does not return from `run_child`.
         let pid = match unsafe { libc::fork() } {
             -1 => return Err(io::Error::last_os_error()),
             0 => {
                 // A panic must not unwind into the child's copy of the supervisor.
-                let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| live(code, fds, stdout)));
+                let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run_child(code, fds, stdout)));
                 std::process::abort()
             }
             pid => pid,
         };
         self.page.life().has_begun(pid as u32);
-        // Until it is ready it has copies of what the supervisor has open.
-        self.untold_end = self.wait(&mut Effort::default());
+        // Wait until the child is ready. Before that, it has copies of the supervisor's open descriptors.
+        self.pending_end = self.wait_for_turn(&mut Effort::default());
         Ok(())
     }
 
     /// Lets the processes run until all their threads wait. Nothing reaches them before `horizon_ns`.
     pub(crate) fn run(&mut self, now_ns: u64, horizon_ns: u64) -> Turn {
-        if let Some(end) = &self.untold_end {
+        if let Some(end) = &self.pending_end {
             return Turn::Ended(end.clone());
         }
         let (life, mut effort) = (self.page.life(), Effort::default());
-        let mut runs = life.begin_turn(now_ns, horizon_ns);
-        while runs {
-            if let Some(end) = self.wait(&mut effort) {
+        let mut is_running = life.begin_turn(now_ns, horizon_ns);
+        while is_running {
+            if let Some(end) = self.wait_for_turn(&mut effort) {
                 let until_ns = self.page.now_ns.load(Relaxed);
-                self.untold_end = Some(end.clone());
+                self.pending_end = Some(end.clone());
                 return if until_ns > now_ns { Turn::Rests { until_ns } } else { Turn::Ended(end) };
             }
             let Some(leaving) = life.take_leaving() else { break };
             reap(leaving, WaitOptions::empty());
-            if let how @ 1.. = self.page.ended.load(SeqCst) {
+            if let status @ 1.. = self.page.ended.load(SeqCst) {
                 self.kill();
-                let number = (how & 0xff) as i32;
-                return Turn::Ended(if how & ABORTED == 0 { End::Code(number) } else { End::Signal(number) });
+                let number = (status & 0xff) as i32;
+                return Turn::Ended(if status & ABORTED == 0 { End::Code(number) } else { End::Signal(number) });
             }
-            runs = life.pass_turn();
+            is_running = life.pass_turn();
         }
         Turn::Rests { until_ns: self.page.wake_ns.load(Relaxed) }
     }
 
-    /// Waits until it has the turn again; how the life has ended, if it did so without a word.
-    fn wait(&self, effort: &mut Effort) -> Option<End> {
+    /// Waits until the supervisor has the turn again, and serves requests for stacks and pending files meanwhile.
+    /// Returns how the incarnation ended, if it ended without passing the turn back.
+    fn wait_for_turn(&self, effort: &mut Effort) -> Option<End> {
         let fill =
             |path: &[u8]| self.disk.as_ref().is_some_and(|it| it.borrow_mut().fill(OsStr::from_bytes(path).as_ref()));
         loop {
-            if let Some(end) = self.wait_for_word(effort) {
+            if let Some(end) = self.wait_for_wakeup(effort) {
                 return Some(end);
             }
             let life = self.page.life();
-            if life.serve_stack(|stop| self.stacks.borrow_mut().answer(life.progress().0, stop)) {
+            if life.serve_stack(|stop| self.stacks.borrow_mut().handle_stop(life.progress().0, stop)) {
                 continue;
             }
             if !life.serve_pending(fill)? {
-                // The disk's error ends the run before this end is told.
+                // The disk's error ends the run before this end is reported.
                 self.kill();
                 return Some(End::Strayed);
             }
         }
     }
 
-    fn wait_for_word(&self, effort: &mut Effort) -> Option<End> {
+    fn wait_for_wakeup(&self, effort: &mut Effort) -> Option<End> {
         while self.page.rests.swap(0, SeqCst) == 0 {
-            let pace = Pace::of(self.page.life().has_spun(), self.questions.get());
-            let short = rustix::time::Timespec { tv_sec: 0, tv_nsec: pace.look_every.as_nanos() as i64 };
-            if futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&short)) == Err(Errno::TIMEDOUT)
-                && let Some(end) = self.look(effort, pace)
+            let pace = Pace::of(self.page.life().has_spun(), self.location_queries.get());
+            let timeout = rustix::time::Timespec { tv_sec: 0, tv_nsec: pace.poll_every.as_nanos() as i64 };
+            if futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&timeout)) == Err(Errno::TIMEDOUT)
+                && let Some(end) = self.check_runner(effort, pace)
             {
                 self.kill();
                 return Some(end);
@@ -278,12 +279,12 @@ impl Process {
         None
     }
 
-    /// Looks after the process that has the turn. Returns how the life is to end, if it is.
-    fn look(&self, effort: &mut Effort, pace: Pace) -> Option<End> {
+    /// Checks whether the process that has the turn has died, hangs or is blocked. If so, returns how the incarnation ends.
+    fn check_runner(&self, effort: &mut Effort, pace: Pace) -> Option<End> {
         let life = self.page.life();
         let (runner, calls) = life.progress();
         if let Some(end) = reap(runner, WaitOptions::NOHANG) {
-            // It may have ended in good order since it was named.
+            // It may have exited normally since its id was read.
             return life.is_gone(runner).then_some(end);
         }
         // A debugger may stop it for any time, and steps through it with the same means as the search for loops.
@@ -292,9 +293,9 @@ impl Process {
             return None;
         }
         let now_ns = self.page.now_ns.load(Relaxed);
-        effort.add(Look { now_ns, runner: (runner, processor_time(runner)), calls }, pace);
+        effort.add(Sample { now_ns, runner: (runner, processor_time(runner)), calls }, pace);
         if let Some(console) = &self.console {
-            if effort.asks(pace) {
+            if effort.should_inspect(pace) {
                 signal(runner, ASKS_FOR_PLACE);
             }
             // Ctrl-C cannot reach a process that never waits.
@@ -303,10 +304,10 @@ impl Process {
         }
         let is_stuck = life.is_stuck(effort.worked > SUSPECT_AFTER);
         if is_stuck || effort.worked > WORK_MAX {
-            return Some(End::Hung(place_in_file(runner, life.place()).filter(|_| effort.has_asked())));
+            return Some(End::Hung(code_location(runner, life.place()).filter(|_| effort.was_inspected())));
         }
-        if effort.asks(pace) {
-            self.questions.set(self.questions.get().saturating_add(1));
+        if effort.should_inspect(pace) {
+            self.location_queries.set(self.location_queries.get().saturating_add(1));
             signal(runner, ASKS_FOR_PLACE);
         }
         (effort.waited > WAIT_MAX).then_some(End::Strayed)
@@ -327,12 +328,12 @@ impl Process {
         [&self.control_socket, &self.inherited[1]]
     }
 
-    /// What it has written and sent since this was last asked.
+    /// Reads what the processes have written and sent since the previous call.
     pub(crate) fn receive(&mut self) -> io::Result<Vec<InboxItem>> {
         self.inbox.read(self.page.life().message_bytes())
     }
 
-    /// From now on its calls are hashed; with `lists`, each is also said.
+    /// From now on, system calls are hashed. With `lists`, each one is also reported.
     pub(crate) fn audit(&self, lists: bool) {
         self.page.life().audit(lists);
     }
@@ -342,30 +343,30 @@ impl Process {
         self.page.life().audited()
     }
 
-    /// From now on it says each path of the real machine that it looks at.
+    /// From now on, the processes report each path of the real machine that they access.
     pub(crate) fn note_inputs(&self) {
         self.page.life().note_inputs();
     }
 
-    /// Whether the process has done anything that others could see since this was last asked.
+    /// Whether the process has done anything that others could see since the previous call.
     pub(crate) fn was_active(&self) -> bool {
         self.page.active.swap(0, Relaxed) != 0
     }
 
-    /// What the process has told since its last turn, each with the other end of a socket where there is one.
+    /// The notices that the process has sent on the control socket since its last turn, each with its socket, if it has one.
     pub(crate) fn notices(&self) -> Vec<(Told, Option<OwnedFd>)> {
         let mut all = Vec::new();
         loop {
             let mut notice = Told::default();
             let mut space = [std::mem::MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-            let mut beside = RecvAncillaryBuffer::new(&mut space);
+            let mut ancillary = RecvAncillaryBuffer::new(&mut space);
             let mut parts = [io::IoSliceMut::new(notice.as_bytes_mut())];
             let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
-            match recvmsg(&self.control_socket, &mut parts, &mut beside, flags) {
+            match recvmsg(&self.control_socket, &mut parts, &mut ancillary, flags) {
                 Ok(message) if message.bytes == size_of::<Told>() => {}
                 _ => return all,
             }
-            let fd = beside.drain().find_map(|message| match message {
+            let fd = ancillary.drain().find_map(|message| match message {
                 RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
                 _ => None,
             });
@@ -385,7 +386,7 @@ fn processor_time(process: u32) -> Duration {
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-/// Only the supervisor waits for its children, so the number of one that it has not waited for is still theirs.
+/// Sends a signal to a child. Only the supervisor reaps its children, so the pid of an unreaped one cannot have been reused.
 pub(super) fn signal(process: u32, signal: i32) {
     if let Some((process, signal)) = Pid::from_raw(process as i32).zip(Signal::from_named_raw(signal)) {
         // It may have ended by itself just now.
@@ -402,33 +403,33 @@ pub(super) fn reap(process: u32, options: WaitOptions) -> Option<End> {
 }
 
 /// An address of a process as a file and an offset in it, such as `/usr/bin/shop+0x1f40`.
-fn place_in_file(process: u32, place: usize) -> Option<String> {
+fn code_location(process: u32, address: usize) -> Option<String> {
     let mappings = std::fs::read_to_string(format!("/proc/{process}/maps")).ok()?;
     mappings.lines().find_map(|line| {
         let mut numbers = line.split(['-', ' ']).filter_map(|word| usize::from_str_radix(word, 16).ok());
         let (start, end, offset) = (numbers.next()?, numbers.next()?, numbers.next()?);
         let file = line.find('/').map(|at| &line[at..]);
-        let named = |file| format!("{file}+{:#x}", place - start + offset);
-        (start..end).contains(&place).then(|| file.map_or_else(|| "code that it has compiled".to_owned(), named))
+        let named = |file| format!("{file}+{:#x}", address - start + offset);
+        (start..end).contains(&address).then(|| file.map_or_else(|| "code that it has compiled".to_owned(), named))
     })
 }
 
-/// The child: what it needs is where the library looks for it, and nothing else is open.
-fn live(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
+/// The forked child. Moves the descriptors to where the preloaded library expects them, closes all others, and runs `code`.
+fn run_child(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
     // SAFETY: the only pointer is a C string literal. The file descriptors that are replaced or closed belong to the
     // supervisor's values, which this child neither uses nor drops.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        // One of them may lie where another is to go.
-        let [memory, control_socket, said, messages] = fds.map(|fd| libc::fcntl(fd, libc::F_DUPFD, MESSAGES_FD + 1));
+        // Move them out of the way first, since one may have the number that another is to get.
+        let [memory, control_socket, output, messages] = fds.map(|fd| libc::fcntl(fd, libc::F_DUPFD, MESSAGES_FD + 1));
         libc::dup2(memory, shared_page::SHARED_PAGE_FD);
         libc::dup2(control_socket, shared_page::CONTROL_SOCKET_FD);
-        libc::dup2(said, SAID_FD);
+        libc::dup2(output, SAID_FD);
         libc::dup2(messages, MESSAGES_FD);
-        libc::dup2(said, 2);
-        let nothing = libc::open(c"/dev/null".as_ptr(), libc::O_RDWR);
-        libc::dup2(nothing, 0);
-        libc::dup2(if stdout == Stdout::Captured { said } else { nothing }, 1);
+        libc::dup2(output, 2);
+        let dev_null = libc::open(c"/dev/null".as_ptr(), libc::O_RDWR);
+        libc::dup2(dev_null, 0);
+        libc::dup2(if stdout == Stdout::Captured { output } else { dev_null }, 1);
         if let Code::Command(_, stdio) = &code {
             for (to, from) in (0..).zip(stdio) {
                 libc::dup2(from.as_raw_fd(), to);
@@ -447,18 +448,18 @@ fn live(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
                 // SAFETY: this child of `fork` still has one thread, so nothing else reads or writes the environment.
                 unsafe { std::env::set_var(name, value) };
             }
-            begin();
+            enter_simulation();
             // SAFETY: `SIG_IGN` is no handler. Rust's start-up, which did not run here, would ignore `SIGPIPE` too, so that
             // writing to a closed socket fails.
             unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
-            // A thread of its own, so that nothing that the supervisor's has drawn is left in it.
+            // Use a new thread, so that no random state of the supervisor's thread is inherited.
             let main = std::thread::Builder::new().name("main".to_owned()).spawn(main);
             let code = main.ok().and_then(|main| main.join().ok()).unwrap_or(101);
             // SAFETY: this is the process's only call of `exit`, unless a thread of the program makes one too, as it
             // could after any `main`. The exit handlers are the program's own, since the supervisor registers none.
             unsafe { libc::exit(code) }
         }
-        // The library loads the program that the life names.
+        // The library loads the program that is named in the shared memory.
         Code::Program(Executable { arguments, variables, .. })
         | Code::Command(Executable { arguments, variables, .. }, _) => {
             let list = |texts: &[CString]| -> Vec<*const libc::c_char> {
@@ -475,7 +476,7 @@ fn live(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
 }
 
 /// Calls the loaded library: from here on this process is simulated.
-fn begin() {
+fn enter_simulation() {
     // SAFETY: the name is a C string literal. The symbol is checked not to be null, and is the preload library's
     // `dacapo_begin`, an `extern "C" fn()`.
     unsafe {
@@ -489,10 +490,10 @@ fn begin() {
 pub(crate) fn hand_over(listener: &OwnedFd, caller: &Caller, connection: &OwnedFd) -> io::Result<()> {
     let fds = [connection.as_fd()];
     let mut space = [std::mem::MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-    let mut beside = SendAncillaryBuffer::new(&mut space);
-    beside.push(SendAncillaryMessage::ScmRights(&fds));
+    let mut ancillary = SendAncillaryBuffer::new(&mut space);
+    ancillary.push(SendAncillaryMessage::ScmRights(&fds));
     let parts = [io::IoSlice::new(caller.as_bytes())];
-    sendmsg(listener, &parts, &mut beside, SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?;
+    sendmsg(listener, &parts, &mut ancillary, SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?;
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The read models of programs on a bus, which report how far they have come.
+//! Checks that the read models of programs on a bus keep up with the log. Each read model reports its own position.
 //!
 //! While faults last, a read model may fail or lag. After them it has a limited time to reach each end of the log, and the
 //! run waits for it, so that inspections see current rows. Only the read models of running hosts count.
@@ -14,15 +14,15 @@ use serde::Deserialize;
 use super::{Run, US_NS};
 use crate::run_request::{Ending, Line};
 
-/// How a line with such a report begins.
+/// The prefix of a line that holds a read model's report.
 pub(super) const BEGIN: &str = "{\"dacapo_read_model\"";
 
 /// A handler's database has 20 seconds to recover. A read model gets these, and two of its longest pauses between attempts.
-const REACHES_WITHIN_US: u64 = 30_000_000;
+const CATCH_UP_US: u64 = 30_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct ReadModels {
-    /// By the place of their host, their service and their name.
+    /// By host index, service and name.
     running: BTreeMap<(usize, ServiceName, String), ReadModel>,
     /// A rolling update may be the fix for these.
     failed_before_update: BTreeSet<(ServiceName, String)>,
@@ -30,7 +30,7 @@ pub(super) struct ReadModels {
 
 #[derive(Debug)]
 struct ReadModel {
-    /// The life of its host.
+    /// The incarnation of its host.
     incarnation: u64,
     report: Report,
     goal: Option<Goal>,
@@ -62,7 +62,7 @@ struct ReportLine {
 
 impl ReadModels {
     /// Whether a read model of this host fails that had not failed before the rolling update.
-    pub(super) fn fail_since_update(&self, host: usize) -> bool {
+    pub(super) fn has_new_failure(&self, host: usize) -> bool {
         let mut failing = self.running.iter().filter(|((n, ..), model)| *n == host && model.report.failure.is_some());
         failing.any(|((_, service, name), _)| !self.failed_before_update.contains(&(service.clone(), name.clone())))
     }
@@ -74,8 +74,8 @@ impl ReadModels {
 }
 
 impl ReadModel {
-    /// Sets the next goal if the last is reached. A position beyond the end is of the log before a restore.
-    fn aim_at(&mut self, end: Position, now_us: u64) {
+    /// Sets the next goal if the last one is reached. A position beyond `end` belongs to the log as it was before a restore.
+    fn update_goal(&mut self, end: Position, now_us: u64) {
         let reached = self.report.position;
         if self.report.failure.is_none() && reached <= end {
             self.goal.take_if(|goal| reached >= goal.position.min(end));
@@ -96,23 +96,23 @@ impl ReadModel {
 }
 
 impl Run<'_> {
-    /// Takes a report of a host.
-    pub(super) fn take_read_model(&mut self, n: usize, line: &str) -> io::Result<()> {
+    /// Handles a read model's report from host `n`.
+    pub(super) fn handle_read_model(&mut self, n: usize, line: &str) -> io::Result<()> {
         let Ok(ReportLine { dacapo_read_model: report }) = serde_json::from_str(line) else {
-            return self.take_report(n, line);
+            return self.handle_report(n, line);
         };
         let Some(bus) = &mut self.bus else { return Ok(()) };
         let (id, incarnation) = ((n, report.service.clone(), report.name.clone()), self.hosts[n].incarnation);
-        let former = bus.read_models.running.remove(&id).filter(|former| former.incarnation == incarnation);
+        let previous = bus.read_models.running.remove(&id).filter(|previous| previous.incarnation == incarnation);
         if report.stopped {
             return Ok(());
         }
         if report.failure.is_some() && !self.updates.has_begun() {
             bus.read_models.failed_before_update.insert((report.service.clone(), report.name.clone()));
         }
-        let goal = former.as_ref().and_then(|former| former.goal);
+        let goal = previous.as_ref().and_then(|previous| previous.goal);
         bus.read_models.running.insert(id, ReadModel { incarnation, report, goal });
-        if former.is_none() { self.report(&Line::ReadModelBegun) } else { Ok(()) }
+        if previous.is_none() { self.report(&Line::ReadModelBegun) } else { Ok(()) }
     }
 
     /// Ends the run if a read model is late. It is called once the faults are over.
@@ -120,7 +120,7 @@ impl Run<'_> {
         if self.bus.as_ref().is_none_or(|bus| bus.read_models.running.is_empty()) {
             return;
         }
-        let (now_us, within_us) = (self.plan_us(), self.allowed_ns(REACHES_WITHIN_US * US_NS) / US_NS);
+        let (now_us, within_us) = (self.plan_us(), self.allowed_ns(CATCH_UP_US * US_NS) / US_NS);
         let Some(bus) = &mut self.bus else { return };
         let (end, hosts) = (bus.end_of_log(), &self.hosts);
         bus.read_models
@@ -128,7 +128,7 @@ impl Run<'_> {
             .retain(|(n, ..), model| hosts[*n].incarnation == model.incarnation && hosts[*n].process.is_some());
         let mut late = None;
         for ((n, _, name), model) in &mut bus.read_models.running {
-            model.aim_at(end, now_us);
+            model.update_goal(end, now_us);
             if model.goal.is_some_and(|goal| now_us > goal.since_us + within_us) {
                 let release = if self.updates.runs_former_release(*n) { "the former release at " } else { "" };
                 late = Some(format!(

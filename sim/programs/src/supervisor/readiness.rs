@@ -9,7 +9,7 @@ use crate::{
     system::Condition,
 };
 
-/// Clients wait for so long for a program that does not listen. It may never do so.
+/// Clients wait at most this long for a program to listen. It may never do so.
 const LISTENS_WITHIN_NS: u64 = 5 * SECOND_NS;
 
 impl Run<'_> {
@@ -26,11 +26,11 @@ impl Run<'_> {
             || self.awaits_bus(n)
             || self.awaits_first_replica(n))
             && self.origin_ns.is_none();
-        self.hosts[n].incarnation > 0 || !(is_early || self.starts[n].is_done || self.waits_for(n).is_some())
+        self.hosts[n].incarnation > 0 || !(is_early || self.starts[n].is_done || self.unmet_need(n).is_some())
     }
 
-    /// A host that the first start of this one still waits for, and what for.
-    fn waits_for(&self, n: usize) -> Option<(usize, Condition)> {
+    /// A dependency that still blocks the first start of host `n`: the other host, and the condition that it must meet.
+    fn unmet_need(&self, n: usize) -> Option<(usize, Condition)> {
         self.specs[n].needs.iter().find_map(|(service, condition)| {
             let is_met = |other: usize| match condition {
                 Condition::Started => self.hosts[other].incarnation > 0 || self.starts[other].is_done,
@@ -46,15 +46,15 @@ impl Run<'_> {
         !self.clients.contains_key(&n) && !self.specs[n].is_test
     }
 
-    /// Until when clients wait for programs that do not listen or rest yet, if they do.
-    pub(super) fn awaits_servers_ns(&self) -> Option<u64> {
+    /// The time until which clients wait for servers that are not listening or idle yet. `None` if they do not wait.
+    pub(super) fn server_wait_ns(&self) -> Option<u64> {
         let servers = (0..self.starts.len()).filter(|n| self.is_server(*n));
-        let has_clients = !self.clients.is_empty() || self.request.is_of_test();
+        let has_clients = !self.clients.is_empty() || self.request.is_test_run();
         let ends = servers.filter(|n| !self.starts[*n].is_settled()).map(|n| match self.hosts[n].process {
             Some(_) => self.starts[n].began_ns + LISTENS_WITHIN_NS,
             None => u64::MAX,
         });
-        ends.chain(self.rests_ns())
+        ends.chain(self.rest_time_ns())
             .max()
             .filter(|ends_ns| self.phase == Phase::Starting && has_clients && *ends_ns > self.now_ns)
     }
@@ -70,7 +70,7 @@ impl Run<'_> {
             && needs.any(|(service, condition)| *condition == Condition::Completed && is_running(service))
     }
 
-    /// Whether such a job may go on beyond the limit of the start. It also has the time of a run and its recovery.
+    /// Whether an awaited job may continue beyond the start-up limit. It also gets the time of a run and of its recovery.
     pub(super) fn has_job_time_left(&self) -> bool {
         let plan = &self.request.plan;
         let start_ns = plan.ready_within().as_nanos() as u64 + self.granted.sum_ns;
@@ -80,7 +80,7 @@ impl Run<'_> {
     /// Why a host has never started, if one has not.
     pub(super) fn never_started(&self) -> Option<Ending> {
         let waiting = (0..self.starts.len()).filter(|n| self.hosts[*n].incarnation == 0 && !self.starts[*n].is_done);
-        let mut waiting = waiting.filter_map(|n| Some((n, self.waits_for(n)?)));
+        let mut waiting = waiting.filter_map(|n| Some((n, self.unmet_need(n)?)));
         let (n, (other, condition)) = waiting.find(|(_, (other, _))| self.hosts[*other].incarnation > 0)?;
         let why = match &self.specs[other].health {
             Some(check) if condition == Condition::Healthy => {
@@ -95,7 +95,7 @@ impl Run<'_> {
             "{} never started: it depends on {}, which {why}\n{}\n  If it only needs more time, raise --ready-within.",
             self.names[n],
             self.names[other],
-            self.hosts[other].output.shown()
+            self.hosts[other].output.excerpt()
         )))
     }
 }

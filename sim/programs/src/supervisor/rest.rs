@@ -1,5 +1,5 @@
-//! A test begins when the programs have come to rest. An open port does not show that: a database refuses queries while it
-//! recovers, and an application may load its data while it listens.
+//! Decides when the programs have come to rest, so that a test can begin. An open port does not show that: a database refuses
+//! queries while it recovers, and an application may load its data while it listens.
 //!
 //! * A *sign* of work is a line of output, a message between programs, or a sync. Programs rest when they give none for a while.
 //! * Polls and heartbeats never end. So signs that look like earlier ones hold the test back only for a little longer.
@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 use super::{Run, SECOND_NS, phases::Phase};
 use crate::run_request::Task;
 
-/// The waits after the last sign, after the last new one, and after the last milestone. The first to end counts.
+/// Rest begins this long after the last sign, the last new sign, or the last milestone, whichever comes first.
 const QUIET_NS: u64 = 3 * SECOND_NS;
 const REPEATING_NS: u64 = 8 * SECOND_NS;
-const RESTLESS_NS: u64 = 30 * SECOND_NS;
+const MILESTONE_WAIT_NS: u64 = 30 * SECOND_NS;
 
 /// What a host has done, without what differs from one poll to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,27 +35,27 @@ pub(super) struct Rest {
 }
 
 impl Run<'_> {
-    pub(super) fn note_sign(&mut self, n: usize, sign: Sign) {
+    pub(super) fn record_sign(&mut self, n: usize, sign: Sign) {
         if self.awaits_rest() && n < self.specs.len() {
-            self.rest.note_sign(n, sign, self.now_ns);
+            self.rest.record_sign(n, sign, self.now_ns);
         }
     }
 
-    pub(super) fn note_milestones(&mut self) {
+    pub(super) fn record_milestones(&mut self) {
         if self.awaits_rest() {
             let started = self.hosts.iter().filter(|host| host.incarnation > 0).count();
             let further: usize = self.starts.iter().map(super::Start::milestones).sum();
-            self.rest.note_milestones(started + further, self.now_ns);
+            self.rest.record_milestones(started + further, self.now_ns);
         }
     }
 
-    /// When the programs are at rest if they do nothing more. None if the run does not wait for that.
-    pub(super) fn rests_ns(&self) -> Option<u64> {
+    /// When the programs will be at rest if they do nothing more. `None` if the run does not wait for rest.
+    pub(super) fn rest_time_ns(&self) -> Option<u64> {
         if !self.awaits_rest() {
             return None;
         }
-        let is_one_missing = (0..self.specs.len()).any(|n| self.may_start_in_silence(n));
-        Some(if is_one_missing { self.rest.latest_ns() } else { self.rest.begins_ns() })
+        let is_one_missing = (0..self.specs.len()).any(|n| self.may_be_starting_silently(n));
+        Some(if is_one_missing { self.rest.latest_ns() } else { self.rest.earliest_ns() })
     }
 
     fn awaits_rest(&self) -> bool {
@@ -64,7 +64,7 @@ impl Run<'_> {
             && matches!(self.request.task, Task::Record | Task::Play(_))
     }
 
-    fn may_start_in_silence(&self, n: usize) -> bool {
+    fn may_be_starting_silently(&self, n: usize) -> bool {
         let spec = &self.specs[n];
         let mut needs = self.specs.iter().filter(|other| !other.is_test).flat_map(|other| &other.needs);
         !self.starts[n].is_settled() && spec.health.is_none() && needs.any(|(service, _)| *service == spec.service)
@@ -72,26 +72,26 @@ impl Run<'_> {
 }
 
 impl Rest {
-    fn note_sign(&mut self, host: usize, sign: Sign, now_ns: u64) {
+    fn record_sign(&mut self, host: usize, sign: Sign, now_ns: u64) {
         self.last_sign_ns = now_ns;
         if self.seen.insert((host, sign)) {
             self.last_new_sign_ns = now_ns;
         }
     }
 
-    fn note_milestones(&mut self, count: usize, now_ns: u64) {
+    fn record_milestones(&mut self, count: usize, now_ns: u64) {
         if count > self.milestones {
             self.milestones = count;
             (self.last_sign_ns, self.last_new_sign_ns, self.last_milestone_ns) = (now_ns, now_ns, now_ns);
         }
     }
 
-    fn begins_ns(&self) -> u64 {
+    fn earliest_ns(&self) -> u64 {
         (self.last_sign_ns + QUIET_NS).min(self.last_new_sign_ns + REPEATING_NS).min(self.latest_ns())
     }
 
     const fn latest_ns(&self) -> u64 {
-        self.last_milestone_ns + RESTLESS_NS
+        self.last_milestone_ns + MILESTONE_WAIT_NS
     }
 }
 
@@ -102,9 +102,9 @@ mod tests {
     /// The second at which a host rests that may give a sign in each.
     fn rests_at(sign_at: fn(usize) -> Option<Sign>) -> usize {
         let (mut rest, mut second) = (Rest::default(), 0);
-        while (second as u64 * SECOND_NS) < rest.begins_ns() {
+        while (second as u64 * SECOND_NS) < rest.earliest_ns() {
             if let Some(sign) = sign_at(second) {
-                rest.note_sign(0, sign, second as u64 * SECOND_NS);
+                rest.record_sign(0, sign, second as u64 * SECOND_NS);
             }
             second += 1;
         }

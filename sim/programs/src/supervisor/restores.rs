@@ -1,8 +1,8 @@
-//! A backup replaces the store of the bus, while the other programs keep running.
+//! Simulates a restore: a backup replaces the store of the bus, while the other programs keep running.
 //!
 //! * The backup is a copy of the store's files between two commits. It is made when the fault begins, or as soon as a bus works.
-//! * When the fault ends, the bus is killed. Its next life writes the copy into a new directory, so a crash meanwhile does no harm.
-//! * Customers repeat all that was answered after the backup, with the same idempotency keys. Mocks forget nothing.
+//! * When the fault ends, the bus is killed. On restart it writes the copy to a new directory, so a crash meanwhile is harmless.
+//! * Customers repeat each request that was answered after the backup, with the same idempotency key. Mocks forget nothing.
 //! * Real customers may not repeat. So a call whose request is lost gives the warning `no_orphaned_call`.
 
 use std::{
@@ -35,13 +35,13 @@ type Files = Arc<BTreeMap<OsString, Vec<u8>>>;
 
 #[derive(Default)]
 pub(super) struct Restores {
-    /// By the faults that will restore them.
+    /// By the id of the fault that will restore each.
     backups: BTreeMap<u32, Backup>,
     /// The restored files, until a bus has recovered from them.
     pending: Option<Files>,
     /// The directory of the store, once it has been replaced.
     folder: Option<String>,
-    /// The last life of the bus that has recovered, and its term.
+    /// The last incarnation of the bus that has recovered, and its term.
     recovered: Option<(u64, Term)>,
 }
 
@@ -55,11 +55,11 @@ struct Backup {
 }
 
 impl Restores {
-    pub(super) fn note_recovery(&mut self, incarnation: u64, term: Term) {
+    pub(super) fn record_recovery(&mut self, incarnation: u64, term: Term) {
         (self.pending, self.recovered) = (None, Some((incarnation, term)));
     }
 
-    /// Makes the code of a life of the bus use the restored store.
+    /// Changes the code of an incarnation of the bus so that it uses the restored store.
     pub(super) fn apply_to(&mut self, code: Code, incarnation: u64) -> Code {
         let Code::Function(mut variables, main) = code else { return code };
         let Some(files) = &self.pending else {
@@ -71,7 +71,7 @@ impl Restores {
         variables.extend(self.recovered.map(|(_, term)| (TERM_VARIABLE.into(), term.0.to_string())));
         let restored = (folder.clone(), Arc::clone(files));
         let restoring = move || {
-            // A host frees nothing of the supervisor's heap, which depends on the real machine.
+            // A host must not free memory of the supervisor's heap, whose state depends on the real machine.
             let restored = ManuallyDrop::new(restored);
             if write_durably(Path::new(&restored.0), &restored.1).is_ok() { main() } else { 1 }
         };
@@ -85,7 +85,7 @@ impl Run<'_> {
         let Some(bus) = &self.bus else { return Ok(()) };
         let host = &self.hosts[bus.host];
         let has_recovered = self.restores.recovered.is_some_and(|(incarnation, _)| incarnation == host.incarnation);
-        if !has_recovered || host.process.is_none() || host.was_asked() || bus.doubtful.is_some() {
+        if !has_recovered || host.process.is_none() || host.is_stop_requested() || bus.doubtful.is_some() {
             return Ok(());
         }
         for fault in self.faults.will_restore() {
@@ -105,7 +105,7 @@ impl Run<'_> {
     }
 
     fn copy_store(&self, bus: usize) -> io::Result<Files> {
-        // No machine has a space in its name.
+        // This name cannot clash with a disk, because no machine has a space in its name.
         let copy = self.machines.folder().join("the backup");
         self.machines.export(&self.specs[bus], &copy)?;
         let folder = self.restores.folder.as_deref().unwrap_or(STORE_FOLDER);
@@ -126,7 +126,7 @@ impl Run<'_> {
         let Some(Backup { files, step, position, timers, memory }) = self.restores.backups.remove(&fault) else {
             return Ok(());
         };
-        // The others are of a log that is gone now.
+        // The other backups are of a log that no longer exists.
         self.restores.backups.clear();
         let n = self.bus.as_ref().expect("it was backed up").host;
         self.warn_of_orphaned_call(position)?;
@@ -143,9 +143,9 @@ impl Run<'_> {
         if self.faults.is_healed() {
             self.note_due_timers();
         }
-        for (customer, operation, attempt) in self.memory.go_back_to(memory) {
+        for (customer, operation, attempt) in self.memory.roll_back_to(memory) {
             let unknown = What::OperationUnknown { operation, attempt, error: TOLD_OF_FORMER_LOG.to_owned() };
-            self.follow(&unknown);
+            self.track_attempts(&unknown);
             self.record(&cast::customer(customer), unknown)?;
         }
         self.restore_waits(position)?;
@@ -156,12 +156,12 @@ impl Run<'_> {
 
     fn stop_customers(&mut self) -> io::Result<()> {
         let n = self.customers();
-        self.read(n)?;
-        self.receive(n)?;
+        self.read_inbox(n)?;
+        self.handle_pending_items(n)?;
         if let Some(process) = self.hosts[n].process.take() {
             process.kill();
         }
-        self.network.died(n, false);
+        self.network.host_died(n, false);
         let (network, world) = self.network();
         network.collect(&world);
         Ok(())

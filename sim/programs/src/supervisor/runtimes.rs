@@ -1,19 +1,19 @@
-//! How the runtimes of languages say that a program has failed. Most of their lines count only if the program then ends with
-//! an error, since any program may log such words.
+//! Recognises the lines with which language runtimes report that a program has failed. Most of these lines count only if the
+//! program then exits with an error, since any program may log such words.
 
 use dacapo_picture::words::clipped;
 
 use super::SECOND_NS;
 
-/// A line tells why a program has ended if that follows within this time.
+/// A line explains the exit of a program only if the exit follows within this time.
 const EXITS_WITHIN_NS: u64 = 5 * SECOND_NS;
 
-/// The stack of a goroutine follows its error within so many lines.
+/// The stack of a goroutine follows its error within this many lines.
 const STACK_WITHIN_LINES: u32 = 8;
 
 const LINE_CHARS_MAX: usize = 200;
 
-/// The errors that Go's runtime raises itself. A `panic` of the program's own is an exception.
+/// The errors that Go's runtime raises itself. A `panic` of the program's own counts as `Failure::Exception`.
 const GO_ERRORS: [&str; 7] = [
     "runtime error: ",
     "assignment to entry in nil map",
@@ -24,7 +24,7 @@ const GO_ERRORS: [&str; 7] = [
     "fatal error: ",
 ];
 
-/// Of the JVM, Node, Python, Ruby, Erlang, PHP and the sanitizers.
+/// Fatal errors of the JVM, Node, Python, Ruby, Erlang, PHP and the sanitizers.
 const FATAL: [&str; 10] = [
     "# A fatal error has been detected by the Java Runtime",
     "java.lang.OutOfMemoryError",
@@ -38,7 +38,7 @@ const FATAL: [&str; 10] = [
     "ERROR: AddressSanitizer: ",
 ];
 
-/// Of Python, Node, the JVM, Ruby, Go, Rust, Lua, C, and their usual test libraries.
+/// Failed assertions of Python, Node, the JVM, Ruby, Go, Rust, Lua, C, and their usual test libraries.
 const ASSERTIONS: [&str; 12] = [
     "AssertionError",
     "AssertionFailedError",
@@ -54,10 +54,10 @@ const ASSERTIONS: [&str; 12] = [
     "Xunit.Sdk.",
 ];
 
-/// Other indented lines are source code in a traceback.
+/// Assertions that count even in an indented line. Other indented lines are source code in a traceback.
 const INDENTED_ASSERTIONS: [&str; 3] = ["AssertionError", "expect(received)", "code: 'ERR_ASSERTION'"];
 
-/// How lines of test runners begin. They report a failure when later tests have run.
+/// Prefixes of the lines of test runners, which report a failure only after later tests have run.
 const RUNNERS: [&str; 10] = [
     "FAILED ",
     "FAIL: ",
@@ -71,7 +71,7 @@ const RUNNERS: [&str; 10] = [
     "1) Failure:",
 ];
 
-/// How the report of an uncaught exception begins, or for Node and Bun ends.
+/// Prefixes of the first line in the report of an uncaught exception, or for Node and Bun of its last line.
 const EXCEPTIONS: [&str; 9] = [
     "Traceback (most recent call last):",
     "Exception in thread ",
@@ -84,7 +84,7 @@ const EXCEPTIONS: [&str; 9] = [
     "\tfrom ",
 ];
 
-/// Why a program has failed. A later kind says more than an earlier one.
+/// Why a program has failed. A later variant is more informative than an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Failure {
     Exception,
@@ -95,21 +95,21 @@ pub(super) enum Failure {
     Panic,
 }
 
-/// What the output of a life says of failures.
+/// Scans the output of one incarnation for failures.
 #[derive(Debug, Default)]
-pub(super) struct Signs {
-    /// The latest, with its time and its line.
+pub(super) struct FailureScanner {
+    /// The latest failure, with its time and its line.
     last: Option<(Failure, u64, String)>,
-    /// An error of Go, and in how many more lines its stack may come.
+    /// An error of Go, and the number of lines within which its stack may still follow.
     go_error: Option<(String, u32)>,
-    /// The report of a thread's uncaught exception has begun, and the exception has not come.
-    is_of_thread: bool,
+    /// The report of a thread's uncaught exception has begun, and the line with the exception has not come yet.
+    in_thread_report: bool,
     pub(super) is_test_runner: bool,
 }
 
-impl Signs {
-    /// Takes a line. Returns a failure that counts although the program may go on: it has ended a thread, or a request.
-    pub(super) fn see(&mut self, now_ns: u64, line: &str) -> Option<(Failure, String)> {
+impl FailureScanner {
+    /// Scans a line. Returns a failure that counts even if the program continues, because it has ended a thread or a request.
+    pub(super) fn scan_line(&mut self, now_ns: u64, line: &str) -> Option<(Failure, String)> {
         let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
         let begins = |words: &[&str]| words.iter().any(|word| line.trim_start().starts_with(word));
         self.is_test_runner |= begins(&RUNNERS) || has(&["= FAILURES =", "= ERRORS =", " passing ("]);
@@ -134,16 +134,16 @@ impl Signs {
         } else {
             EXCEPTIONS.iter().any(|begin| line.starts_with(begin)).then_some(Failure::Exception)
         };
-        let is_of_thread = self.is_of_thread || line.starts_with("Exception in thread ");
-        self.is_of_thread = is_of_thread && (line.starts_with("  ") || line.ends_with(':'));
+        let in_thread_report = self.in_thread_report || line.starts_with("Exception in thread ");
+        self.in_thread_report = in_thread_report && (line.starts_with("  ") || line.ends_with(':'));
         let failure = failure?;
         if self.cause(now_ns).is_none_or(|(known, _)| known <= failure) {
             self.last = Some((failure, now_ns, shown()));
         }
-        (is_of_thread && failure == Failure::Assertion).then(|| (failure, shown()))
+        (in_thread_report && failure == Failure::Assertion).then(|| (failure, shown()))
     }
 
-    /// Why the program has failed, if it ends with an error now.
+    /// Why the program has failed, if it exits with an error at `now_ns`.
     pub(super) fn cause(&self, now_ns: u64) -> Option<(Failure, String)> {
         self.last.clone().filter(|(_, at_ns, _)| now_ns <= at_ns + EXITS_WITHIN_NS).map(|(kind, _, line)| (kind, line))
     }
@@ -172,8 +172,8 @@ mod tests {
             (&format!("Exception in thread Thread-1:\n{python}AssertionError"), Some(Assertion), Some(Assertion)),
             (&format!("Exception in thread Thread-1:\n{python}OSError\nsaw an AssertionError"), None, Some(Assertion)),
         ] {
-            let mut signs = Signs::default();
-            let seen = output.lines().find_map(|line| signs.see(0, line));
+            let mut signs = FailureScanner::default();
+            let seen = output.lines().find_map(|line| signs.scan_line(0, line));
             assert_eq!((seen.map(|it| it.0), signs.cause(0).map(|it| it.0)), (at_once, at_exit), "{output}");
             assert_eq!(signs.cause(60 * SECOND_NS), None);
         }

@@ -1,8 +1,8 @@
-//! When a program is ready, and what it means if it ends by itself.
+//! Decides when a program is ready, and what it means if the program exits by itself.
 //!
-//! A life is *up* when it listens. One that customers do not ask over HTTP need not listen, and is up after a second. An
-//! exit of a life that is up is told to the engine, which judges it. An earlier one is a *failed start*. It counts only
-//! if nothing else explains it: no fault is on, and no other program is still starting. Three that count end the run.
+//! An incarnation is *up* when it listens. One that customers do not call over HTTP need not listen, and is up after a second.
+//! The exit of an incarnation that is up is reported to the engine, which judges it. An earlier exit is a *failed start*. It
+//! counts only if nothing else explains it: no fault is active, and no other program is starting. Three that count end the run.
 
 use std::{collections::BTreeSet, io};
 
@@ -20,35 +20,36 @@ use crate::{
     system::{HostSpec, Presence, Restart},
 };
 
-/// A process that ended by itself is started again after this.
+/// A process that has exited by itself is restarted after this delay.
 pub(super) const RESTART_NS: u64 = SECOND_NS / 10;
 
-/// The waits after failed starts that count; one more is the last. A lock of the former life may have to expire.
+/// The delays after failed starts that count. One more failure is final. A lock of the previous process may have to expire.
 const RETRIES_NS: [u64; 2] = [SECOND_NS, 15 * SECOND_NS];
 
-/// The longest wait after one that does not.
+/// The longest delay after a failed start that does not count.
 const RETRY_MAX_NS: u64 = 5 * SECOND_NS;
 
-/// So often a program ends with an error while no customer gets an answer, before each restart waits twice as long.
+/// After this many error exits during which no customer gets a response, the restart delay doubles each time.
 const QUICK_RESTARTS: u32 = 20;
 
-/// For so long a program that does not listen may still be starting.
+/// For this long, a program that does not listen may still be starting.
 const STARTING_NS: u64 = 60 * SECOND_NS;
 
-/// A program that has failed to start for so long without a fault cannot, whatever the others do.
+/// A program that has failed to start for this long without a fault is taken as unable to start, whatever the others do.
 const FAILING_MAX_NS: u64 = 2 * STARTING_NS;
 
-/// What is known of the starts of a host.
+/// What is known about the starts of a host.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct Start {
-    /// Customers ask it, or it has a probe: the time of the plan waits for it.
+    /// Customers call it, or it has a readiness probe, so the plan's clock does not start before it is up.
     is_awaited: bool,
-    /// It is asked over HTTP.
+    /// It is called over HTTP.
     must_listen: bool,
     pub(super) awaits_probe: bool,
-    /// Its health check has not succeeded yet, or it has not said that its set-up is complete.
+    /// Its health check has not succeeded yet.
     pub(super) awaits_health: bool,
+    /// It has not yet reported that its set-up is complete.
     pub(super) awaits_setup: bool,
     /// Its health check is granted no time beyond this.
     pub(super) grants_end_ns: Option<u64>,
@@ -56,24 +57,24 @@ pub(super) struct Start {
     pub(super) is_done: bool,
     /// It has ended with an error and is not started again.
     pub(super) is_dead: bool,
-    /// When its latest life began.
+    /// When its latest incarnation began.
     pub(super) began_ns: u64,
     is_up: bool,
     was_up: bool,
     has_listened: bool,
     pub(super) has_spoken_http: bool,
-    /// Some life has ended by itself.
+    /// Some incarnation has exited by itself.
     pub(super) has_exited: bool,
-    /// Lives that have ended with an error since a customer last got an answer.
-    fruitless: u32,
-    /// Those that have done so since a fault last ended, while one was on.
-    pub(super) troubled_exits: u32,
-    /// A customer has got an answer, from whomever.
-    has_borne_fruit: bool,
+    /// Error exits since a customer last got a response.
+    exits_since_response: u32,
+    /// Error exits while a fault was active, since a fault last ended.
+    pub(super) exits_in_fault: u32,
+    /// A customer has got a response, from any host.
+    has_seen_response: bool,
     /// A fault has stopped it before any start had failed.
     pub(super) was_stopped: bool,
     pub(super) relapses: Relapses,
-    /// A fault was on during its latest life.
+    /// A fault was active during its latest incarnation.
     is_excused: bool,
     /// Its first panic or abort.
     pub(super) panic: Option<String>,
@@ -85,49 +86,49 @@ pub(super) struct Start {
 struct Failing {
     /// How the last one ended.
     how: String,
-    /// The last one has not been looked at yet.
+    /// The last one has not been counted yet.
     is_new: bool,
-    /// Those without a fault.
+    /// The number of failed starts that no fault excuses.
     tries: u32,
-    /// Those that count.
+    /// The number of those during which no other program was starting.
     counted: usize,
     /// Since when no fault has excused them.
     since_ns: u64,
 }
 
 impl Start {
-    pub(super) fn of(request: &RunRequest, spec: &HostSpec) -> Self {
-        let is_asked = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
+    pub(super) fn new(request: &RunRequest, spec: &HostSpec) -> Self {
+        let is_called = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
         let is_tried =
             request.plan.trial().is_some_and(|trial| trial.requests.iter().any(|it| it.service == spec.service));
-        let is_asked = is_asked || is_tried || spec.is_bus || request.is_of_test() && !spec.published.is_empty();
+        let is_called = is_called || is_tried || spec.is_bus || request.is_test_run() && !spec.published.is_empty();
         Self {
             awaits_health: spec.health.is_some() && !spec.is_client,
             awaits_setup: spec.awaits_setup && !spec.is_client,
             is_done: spec.is_client && !request.plan.details().clients.contains_key(&spec.name)
                 || spec.presence == Presence::Absent
                 || crate::prepared::has_completed(request, spec),
-            is_awaited: is_asked || spec.probe.is_some(),
-            must_listen: (is_asked && request.system.client.is_none()) || spec.probe.is_some(),
+            is_awaited: is_called || spec.probe.is_some(),
+            must_listen: (is_called && request.system.client.is_none()) || spec.probe.is_some(),
             awaits_probe: spec.probe.is_some(),
             ..Self::default()
         }
     }
 
-    /// A life begins.
-    pub(super) fn begins(&mut self, now_ns: u64) {
+    /// Records that a new incarnation begins.
+    pub(super) fn on_start(&mut self, now_ns: u64) {
         (self.began_ns, self.is_up, self.is_excused) = (now_ns, false, false);
     }
 
-    /// A fault has stopped it.
-    pub(super) fn is_stopped(&mut self) {
+    /// Records that a fault has stopped the program.
+    pub(super) fn on_stop(&mut self) {
         self.was_stopped |= self.failing.is_none();
         (self.is_up, self.relapses) = (false, Relapses::default());
     }
 
-    /// A customer has got an answer.
-    pub(super) fn bears_fruit(&mut self) {
-        (self.fruitless, self.has_borne_fruit) = (0, true);
+    /// Records that a customer has got a response.
+    pub(super) fn on_response(&mut self) {
+        (self.exits_since_response, self.has_seen_response) = (0, true);
     }
 
     /// Whether its last start has failed, and no later one is up yet.
@@ -135,12 +136,12 @@ impl Start {
         self.failing.is_some()
     }
 
-    /// Whether the time of the plan still waits for it.
+    /// Whether the start of the plan's clock still waits for this host.
     pub(super) fn is_awaited(&self) -> bool {
         (self.is_awaited && !self.is_up) || (!self.is_done && (self.awaits_health || self.awaits_setup))
     }
 
-    /// How far it has come. The number never falls.
+    /// How many milestones of its start the host has reached. The number never falls.
     pub(super) fn milestones(&self) -> usize {
         [self.was_up, !self.awaits_health, !self.awaits_setup, self.is_done].into_iter().map(usize::from).sum()
     }
@@ -152,12 +153,12 @@ impl Start {
 }
 
 impl Run<'_> {
-    /// A program has ended by itself, or since it was asked to.
-    pub(super) fn program_ended(&mut self, n: usize, end: &End) -> io::Result<()> {
+    /// Handles the exit of a program, whether by itself or after its stop signal.
+    pub(super) fn handle_exit(&mut self, n: usize, end: &End) -> io::Result<()> {
         let (name, spec) = (self.names[n].clone(), &self.specs[n]);
         self.hosts[n].starts_ns = self.now_ns + RESTART_NS;
-        if self.hosts[n].was_asked() {
-            self.starts[n].is_stopped();
+        if self.hosts[n].is_stop_requested() {
+            self.starts[n].on_stop();
             return Ok(());
         }
         if self.is_daemon(n) {
@@ -165,7 +166,7 @@ impl Run<'_> {
                 "{name} goes to the background, but a host ends with its first process, as a container does; let it stay in \
                  the foreground\n  Its command: {}\n{}",
                 spec.code,
-                self.hosts[n].output.shown()
+                self.hosts[n].output.excerpt()
             )));
             return Ok(());
         }
@@ -176,9 +177,9 @@ impl Run<'_> {
         if is_excused || matches!(end, End::Code(1..)) {
             self.judge_exit(n)?;
         }
-        // Nothing may have happened since the second was over.
+        // The program may have been up for its second without any check since, if nothing else has happened.
         self.starts[n].is_up |= self.has_lived_long_enough(n);
-        let (said, start) = (self.hosts[n].output.likely_cause(), &mut self.starts[n]);
+        let (cause, start) = (self.hosts[n].output.likely_cause(), &mut self.starts[n]);
         let was_up = std::mem::take(&mut start.is_up);
         start.has_exited = true;
         start.was_up |= was_up;
@@ -195,13 +196,13 @@ impl Run<'_> {
             }
         };
         let restart = spec.restart;
-        // A program that customers ask, and that ends before it listens, is tried again so that the error can say so.
+        // A program that customers call, and that exits before it listens, is retried so that the error can say so.
         start.is_done =
             code == 0 && start.panic.is_none() && restart != Restart::Always && (was_up || !start.must_listen);
         start.is_dead = code != 0 && restart == Restart::Never;
         if start.is_done || start.is_dead {
             (start.failing, self.hosts[n].starts_ns) = (None, u64::MAX);
-            return self.ended_for_good(n, code, was_up, said);
+            return self.handle_final_exit(n, code, was_up, cause);
         }
         if was_up {
             start.failing = None;
@@ -214,19 +215,19 @@ impl Run<'_> {
             return Ok(());
         }
         if was_up {
-            start.fruitless += 1;
-            let wait_ns = RESTART_NS << start.fruitless.saturating_sub(QUICK_RESTARTS).min(8);
+            start.exits_since_response += 1;
+            let wait_ns = RESTART_NS << start.exits_since_response.saturating_sub(QUICK_RESTARTS).min(8);
             self.hosts[n].starts_ns = self.now_ns + wait_ns.min(RETRY_MAX_NS);
-            self.count_relapse(n, code, &said);
+            self.count_relapse(n, code, &cause);
         }
         self.back_off(n);
-        self.exited(n, code, was_up, said)
+        self.record_error_exit(n, code, was_up, cause)
     }
 
-    /// A program has ended by itself, and is not started again.
-    fn ended_for_good(&mut self, n: usize, code: i32, was_up: bool, said: String) -> io::Result<()> {
+    /// Handles the exit of a program that is not restarted.
+    fn handle_final_exit(&mut self, n: usize, code: i32, was_up: bool, cause: String) -> io::Result<()> {
         if code == 0 {
-            self.progress();
+            self.record_progress();
             return Ok(());
         }
         if !self.starts[n].was_up && !self.has_had_fault {
@@ -234,14 +235,14 @@ impl Run<'_> {
                 "{} cannot start: it ended with code {code} before it was ready, and has `restart: no`\n  Its command: {}\n{}",
                 self.names[n],
                 self.specs[n].code,
-                self.hosts[n].output.shown()
+                self.hosts[n].output.excerpt()
             )));
         }
-        self.exited(n, code, was_up, said)
+        self.record_error_exit(n, code, was_up, cause)
     }
 
-    /// A program has ended with an error. The engine judges that if it was up.
-    fn exited(&mut self, n: usize, code: i32, was_up: bool, said: String) -> io::Result<()> {
+    /// Records an error exit. The engine judges it if the program was up.
+    fn record_error_exit(&mut self, n: usize, code: i32, was_up: bool, said: String) -> io::Result<()> {
         let (name, spec) = (self.names[n].clone(), &self.specs[n]);
         self.record(&name, What::Program(InProgram::Exited { code, said: said.clone() }))?;
         if was_up && !spec.may_exit && self.starts[n].panic.is_none() && self.ending.is_none() {
@@ -251,29 +252,29 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Whether a server that has just ended has left its work to other processes, before any customer got an answer.
+    /// Whether a server that has just exited has left its work to background processes, before any customer got a response.
     fn is_daemon(&self, n: usize) -> bool {
         let start = &self.starts[n];
         self.hosts[n].has_left_orphans
-            // One that has stayed in the foreground before has failed behind its script.
+            // If it has stayed in the foreground before, it is not a daemon: something that its start script launched has failed.
             && !(start.was_up && start.was_stopped)
             && (start.is_awaited || start.has_listened)
-            && !(start.has_borne_fruit || self.specs[n].may_exit)
+            && !(start.has_seen_response || self.specs[n].may_exit)
     }
 
-    /// Looks at all programs when they have had their turns: who is up now, and who cannot start.
-    pub(super) fn look_at_starts(&mut self) {
+    /// Checks all programs after their turns: which are up now, and which cannot start.
+    pub(super) fn check_starts(&mut self) {
         let is_fault_on = self.faults.active().next().is_some();
         for n in 0..self.starts.len() {
             if self.hosts[n].process.is_some() && !self.starts[n].is_up {
                 self.starts[n].is_excused |= is_fault_on;
-                self.check_start(n);
+                self.check_if_up(n);
             }
             if self.starts[n].panic.is_some() && self.outlives_hosts() {
                 self.starts[n].panic = None;
             }
             let start = &self.starts[n];
-            // Who panics at each first start cannot start. Who gets further the next time has still panicked.
+            // A program that panics at every first start "cannot start". If a retry gets further, the panic is still reported.
             let may_never_start = start.must_listen && start.is_failing() && !start.was_up && !self.has_had_fault;
             if let Some(panic) = start.panic.clone().filter(|_| !may_never_start && !self.is_assertion_excused(n)) {
                 self.end(Ending::Panicked(self.names[n].clone(), panic));
@@ -299,7 +300,7 @@ impl Run<'_> {
         }
     }
 
-    fn check_start(&mut self, n: usize) {
+    fn check_if_up(&mut self, n: usize) {
         let listens = self.listens(n);
         if !listens && !self.has_lived_long_enough(n) {
             return;
@@ -308,7 +309,7 @@ impl Run<'_> {
         (start.is_up, start.was_up) = (true, true);
         start.has_listened |= listens;
         if start.failing.take().is_some() {
-            self.progress();
+            self.record_progress();
         }
         // Others may have waited for this one.
         for (host, start) in self.hosts.iter_mut().zip(&mut self.starts).filter(|_| listens) {
@@ -333,17 +334,17 @@ impl Run<'_> {
     }
 
     fn has_lived_long_enough(&self, n: usize) -> bool {
-        self.long_enough_ns(n).is_some_and(|enough_ns| self.now_ns >= enough_ns)
+        self.assumed_up_ns(n).is_some_and(|enough_ns| self.now_ns >= enough_ns)
     }
 
-    fn long_enough_ns(&self, n: usize) -> Option<u64> {
+    fn assumed_up_ns(&self, n: usize) -> Option<u64> {
         let start = &self.starts[n];
         self.origin_ns.filter(|_| !start.must_listen).map(|origin_ns| start.began_ns.max(origin_ns) + SECOND_NS)
     }
 
-    /// When a program that is not up yet will count as such, only because it has lived for so long.
+    /// When a program that is not up yet will count as up, only because it has run for long enough.
     pub(super) fn counts_as_up_ns(&self, n: usize) -> Option<u64> {
-        self.long_enough_ns(n).filter(|_| self.hosts[n].process.is_some() && !self.starts[n].is_up)
+        self.assumed_up_ns(n).filter(|_| self.hosts[n].process.is_some() && !self.starts[n].is_up)
     }
 
     fn count_failure(&mut self, n: usize, is_fault_on: bool) {
@@ -378,16 +379,16 @@ impl Run<'_> {
         self.hosts[n].starts_ns = self.now_ns + wait_ns;
     }
 
-    /// Tells of the programs that cannot start.
+    /// The ending that describes the programs that cannot start.
     fn cannot_start(&self) -> Ending {
         let failing = (0..self.starts.len()).filter_map(|n| Some((n, self.starts[n].failing.as_ref()?)));
         let (again, first): (Vec<_>, Vec<_>) =
             failing.partition(|(n, _)| self.starts[*n].was_up || self.starts[*n].was_stopped);
         if let (true, Some((n, Failing { how, tries, .. }))) = (first.is_empty(), again.first()) {
-            let said = Some(self.hosts[*n].output.likely_cause()).filter(|said| !said.is_empty());
-            let said = said.map(|said| format!(": {said}")).unwrap_or_default();
+            let cause = Some(self.hosts[*n].output.likely_cause()).filter(|cause| !cause.is_empty());
+            let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
             return Ending::DoesNotRestart(format!(
-                "{} does not start again; {tries} times {how}{said}",
+                "{} does not start again; {tries} times {how}{cause}",
                 self.names[*n]
             ));
         }
@@ -402,13 +403,13 @@ let again = if spec.first_start.is_prepared { " It has run on this disk before; 
                 "{} cannot start: {how} before it was ready, in {tries} tries\n  Its command: {command}\n{}\n  It starts in \
                  {directory}, and sees only the variables that it is given.{again}",
                 spec.name,
-                self.hosts[n].output.shown(),
+                self.hosts[n].output.excerpt(),
             )
         });
         Ending::Unusable(lines.collect::<Vec<_>>().join("\n"))
     }
 
-    /// Why customers cannot reach a program that listens elsewhere than they ask, if there is one.
+    /// The error message for a program that listens at another port or address than customers call, if there is one.
     pub(super) fn listens_elsewhere(&self) -> Option<String> {
         let never = (0..self.starts.len()).filter(|n| self.starts[*n].must_listen && !self.starts[*n].was_up);
         never.filter(|n| !self.listens(*n)).find_map(|n| {
@@ -425,10 +426,10 @@ let again = if spec.first_start.is_prepared { " It has run on this disk before; 
 
 fn beyond_limits(end: &End) -> String {
     let how = host::describe(end);
-    if let End::Hung(place) = end {
-        let place = place.as_ref().map(|place| format!(", in {place}")).unwrap_or_default();
+    if let End::Hung(location) = end {
+        let location = location.as_ref().map(|location| format!(", in {location}")).unwrap_or_default();
         format!(
-            "{how}{place}; that is an endless loop, a thread that counts while it spins for another, or more than the {} s \
+            "{how}{location}; that is an endless loop, a thread that counts while it spins for another, or more than the {} s \
              of work that the simulator allows between two waits",
             WORK_MAX.as_secs()
         )

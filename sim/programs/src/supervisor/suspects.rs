@@ -1,4 +1,4 @@
-//! What a program's own failures mean for a run: a violation, or a [`Warning`].
+//! Decides what a program's own failures mean for a run: a violation, or a [`Warning`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,18 +14,18 @@ use crate::{
     warning::Warning,
 };
 
-/// Records of one kind of warning that a host has in a run.
+/// A run records at most this many warnings of one kind for each host.
 const WARNINGS_MAX: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
     warned: BTreeMap<(usize, Warning), BTreeSet<String>>,
-    /// By caller and server: how many requests are under way, and which, unless different ones overlap.
+    /// By caller and server: how many requests are in flight, and their request line, unless different ones overlap.
     requests: BTreeMap<(usize, usize), (u32, Option<String>)>,
 }
 
 impl Run<'_> {
-    /// Records a warning about a host. The text is the rest of a sentence.
+    /// Records a warning about a host. `text` continues a sentence that begins with the host's name.
     pub(super) fn warn(&mut self, n: usize, warning: Warning, text: String) -> io::Result<()> {
         let warned = self.suspects.warned.entry((n, warning)).or_default();
         if !self.behaviour.warnings || warned.len() == WARNINGS_MAX || !warned.insert(text.clone()) {
@@ -55,9 +55,9 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Takes the first line of a message of HTTP. A 5xx is usual while programs start, and after a fault. Under a circumstance,
-    /// the trial judges it.
-    pub(super) fn look_at_http(&mut self, from: usize, to: usize, line: &str) -> io::Result<()> {
+    /// Checks the first line of an HTTP message, and warns of a 5xx. That status is normal while programs start and after a
+    /// fault. In a trial with a circumstance, the trial judges it.
+    pub(super) fn check_http_line(&mut self, from: usize, to: usize, line: &str) -> io::Result<()> {
         let has_circumstance = self.details.trial.as_ref().is_some_and(|trial| trial.circumstance().is_some());
         if self.has_had_fault || has_circumstance || self.origin_ns.is_none() || from == to {
             return Ok(());
@@ -80,7 +80,7 @@ impl Run<'_> {
         self.warn(from, Warning::ServerError, format!("answered {request} with {line}, before any fault"))
     }
 
-    /// Judges a failure that counts although its program may go on.
+    /// Judges a failure that counts even if its program continues.
     pub(super) fn judge_failure(&mut self, n: usize, failure: Failure, line: String) -> io::Result<()> {
         let spec = &self.specs[n];
         match failure {
@@ -96,10 +96,10 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Judges an end with an error by what the program has said. Before any fault, the rules for all exits do most of that.
+    /// Judges an error exit by the program's output. Before any fault, the general rules for exits do most of that.
     pub(super) fn judge_exit(&mut self, n: usize) -> io::Result<()> {
-        let (spec, said) = (&self.specs[n], self.hosts[n].output.likely_cause());
-        match self.hosts[n].signs.cause(self.now_ns) {
+        let (spec, cause) = (&self.specs[n], self.hosts[n].output.likely_cause());
+        match self.hosts[n].failures.cause(self.now_ns) {
             _ if self.starts[n].panic.is_some() => Ok(()),
             Some((Failure::Fatal, line)) => self.judge_failure(n, Failure::Fatal, line),
             Some((Failure::Assertion, line)) if spec.is_client && (self.has_had_fault || self.was_answered(n)) => {
@@ -107,34 +107,34 @@ impl Run<'_> {
             }
             _ if spec.may_exit || !self.has_had_fault => Ok(()),
             _ if spec.is_client && self.was_answered(n) => {
-                self.warn(n, Warning::ClientError, format!("ended with an error right after a good response: {said}"))
+                self.warn(n, Warning::ClientError, format!("ended with an error right after a good response: {cause}"))
             }
             Some(_) if !spec.is_client => self.warn(
                 n,
                 Warning::UncaughtException,
-                format!("ended by an uncaught exception after a fault: {said}"),
+                format!("ended by an uncaught exception after a fault: {cause}"),
             ),
             _ => Ok(()),
         }
     }
 
     /// Whether a client is failing an assertion because a fault has made its exchange fail. In Rust and C, that is a panic.
-    /// Of a test runner, any exchange may have been that of the assertion.
+    /// In a test runner, any earlier exchange may be the one that the assertion is about.
     pub(super) fn is_assertion_excused(&self, n: usize) -> bool {
-        let signs = &self.hosts[n].signs;
+        let failures = &self.hosts[n].failures;
         self.behaviour.runtime_failures
             && self.has_had_fault
-            && matches!(signs.cause(self.now_ns), Some((Failure::Assertion, _)))
+            && matches!(failures.cause(self.now_ns), Some((Failure::Assertion, _)))
             && self.specs[n].is_client
-            && (!self.was_answered(n) || signs.is_test_runner && self.network.exchanges.failed_ns(n).is_some())
+            && (!self.was_answered(n) || failures.is_test_runner && self.network.exchanges.failed_ns(n).is_some())
     }
 
-    /// Whether the last exchanges of a client may be those of a `finally`, after a fault has made its assertion fail. The exception
-    /// is printed only after that. On the network it looks like a client that bears the fault and then gets a wrong answer, so
-    /// only a history tells them apart.
+    /// Whether the last exchanges of a client may be clean-up in a `finally`, after a fault has made its assertion fail. The
+    /// exception is printed only after that. On the network, this looks like a client that survives the fault and then gets a
+    /// wrong response, so only a history tells them apart.
     fn may_have_cleaned_up(&self, n: usize) -> bool {
         self.has_had_fault
-            && self.network.exchanges.has_gone_on_after_failure(n)
+            && self.network.exchanges.has_sent_after_failure(n)
             && self.clients.get(&n).and_then(super::Client::was_answered) != Some(true)
     }
 

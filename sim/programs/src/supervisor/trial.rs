@@ -1,4 +1,5 @@
-//! The runs of a recorded test: its ports at `localhost`, and the moments of a tried request, at which a fault can strike.
+//! Runs a recorded test or one of its trials: forwards the test's `localhost` ports, and tracks the request under test
+//! (the *tried* request). A *moment* is a point in that request's handling at which a trial can inject a fault.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,26 +16,26 @@ use dacapo_preload::shared_page::{SHORT, Told};
 use super::{Run, host, process::Code};
 use crate::{
     customers::Player,
-    observe::footprint::EventId,
+    observe::access_set::EventId,
     run_request::{Ending, Line, Packet, Task},
     script::{ANSWER, IDLE, MESSAGE, Moment, Script, Stage},
 };
 
-/// So many moments of a request are told.
+/// At most this many moments of one request are reported.
 pub(super) const MOMENTS_MAX: usize = 2_000;
 
 /// What the tried request has done so far.
 #[derive(Debug, Default)]
 pub(super) struct TrialProgress {
     stage: Option<Stage>,
-    /// The hosts that it has reached, directly or through others.
+    /// The hosts that the request has reached, directly or through others.
     reached: BTreeSet<usize>,
-    /// How many messages each host has sent to each other since.
+    /// How many messages were sent since the request began, by `[sender, receiver]`.
     messages: BTreeMap<[usize; 2], u64>,
-    /// The points that hosts have reached in this turn, each with its count and its cause.
-    due: Vec<(usize, &'static str, u64, Option<EventId>)>,
+    /// The points that hosts have reached in this turn, as (host, name of the point, its occurrence number, causing event).
+    pending_points: Vec<(usize, &'static str, u64, Option<EventId>)>,
     reported: usize,
-    /// Its moments are told at the end, with the accesses.
+    /// The moments are reported at the end of the run, together with the accesses.
     pub(super) is_traced: bool,
 }
 
@@ -47,8 +48,8 @@ impl Run<'_> {
         self.launch(self.customers(), Code::Function(Vec::new(), Box::new(move || player.run(script))))
     }
 
-    /// Ends the run when its script is played, or its test takes too long.
-    pub(super) fn look_at_task(&mut self) {
+    /// Ends the run when its script has finished, or its test takes too long.
+    pub(super) fn end_if_finished_or_late(&mut self) {
         let is_late = self.now_ns >= self.until_ns;
         let is_played = self.hosts[self.customers()].process.is_none();
         if is_played && self.watches_idle_programs() {
@@ -66,8 +67,8 @@ impl Run<'_> {
         }
     }
 
-    /// Leads a call of the test for `localhost` to the service that publishes the port, or else to one that listens at it.
-    pub(super) fn forward(&self, n: usize, notice: &mut Told) {
+    /// Redirects the test's connection to `localhost` to the service that publishes the port, or else to one that listens on it.
+    pub(super) fn forward_localhost(&self, n: usize, notice: &mut Told) {
         let listens =
             |n: usize, is_own| self.network.ports(n).any(|(port, is_open)| port == notice.port && (is_open || is_own));
         if !self.specs.get(n).is_some_and(|it| it.is_test)
@@ -76,7 +77,7 @@ impl Run<'_> {
         {
             return;
         }
-        let published = |n: usize| Some((n, self.specs[n].published_as(notice.port as u16)?.into()));
+        let published = |n: usize| Some((n, self.specs[n].port_behind(notice.port as u16)?.into()));
         let listening = |n: usize| listens(n, false).then_some((n, notice.port));
         if let Some((to, port)) = (0..n).find_map(published).or_else(|| (0..n).find_map(listening)) {
             (notice.address, notice.port, notice.families) = (host::address(to), port, SHORT);
@@ -89,7 +90,7 @@ impl Run<'_> {
             self.network.sent.get_or_insert_default();
         } else {
             let point = if stage == Stage::Answered { ANSWER } else { IDLE };
-            self.tried.due.extend((0..self.specs.len()).map(|n| (n, point, 1, None)));
+            self.tried.pending_points.extend((0..self.specs.len()).map(|n| (n, point, 1, None)));
         }
     }
 
@@ -98,16 +99,17 @@ impl Run<'_> {
         matches!(self.tried.stage, Some(Stage::Sent | Stage::Answered))
     }
 
-    /// Whether a turn ends at each moment. With a probe it does in every run, so a trial equals its baseline up to its crash.
+    /// Whether a turn ends at each moment. With a probe this holds in every run, so a trial equals its baseline up to its crash.
     pub(super) fn stops_at_moments(&self) -> bool {
         self.reports_moments() || (self.is_trying() && self.probe.is_some())
     }
 
-    /// Whether each moment is told. That is so in a baseline.
+    /// Whether each moment is reported, as it is in a baseline.
     fn reports_moments(&self) -> bool {
         self.is_trying() && self.request.plan.faults.is_empty() && self.tried.reported < MOMENTS_MAX
     }
 
+    /// Tracks which hosts the request reaches. A message between two programs is a moment of its sender.
     pub(super) fn count_message(&mut self, packet: &Packet, cause: Option<EventId>) {
         let (from, to, programs) = (packet.hosts[packet.way], packet.hosts[1 - packet.way], self.specs.len());
         if !self.is_trying() || packet.bytes.is_empty() || from == to || to >= programs {
@@ -118,7 +120,7 @@ impl Run<'_> {
         }
         if from < programs {
             let nth = *self.tried.messages.entry([from, to]).and_modify(|nth| *nth += 1).or_insert(1);
-            self.tried.due.push((from, intern(&format!("{MESSAGE}{}", self.names[to])), nth, cause));
+            self.tried.pending_points.push((from, intern(&format!("{MESSAGE}{}", self.names[to])), nth, cause));
         }
     }
 
@@ -137,9 +139,9 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// After a turn, the fault begins that waits for one of its messages, or for a stage.
+    /// After a turn, begins any fault that waits for a message of that turn, or for a stage of the request.
     pub(super) fn trigger_in_trial(&mut self) -> io::Result<()> {
-        for (n, name, nth, cause) in std::mem::take(&mut self.tried.due) {
+        for (n, name, nth, cause) in std::mem::take(&mut self.tried.pending_points) {
             self.report_moment(n, name, nth, cause)?;
             let (point, now_us) = (hooks::Point { name, identity: Identity::Sequence(nth) }, self.plan_us());
             let begun = self.faults.reach_times(&self.names[n], point, 1, now_us);

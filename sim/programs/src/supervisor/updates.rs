@@ -1,10 +1,10 @@
-//! Rolling updates. Their hosts begin with the former release, and are replaced one by one, each on its own disk.
+//! Simulates rolling updates. Hosts begin with the former release, and are replaced one by one, each on its own disk.
 //!
-//! * A turn begins at its time in the plan, but only when the host before it has been up for a while.
+//! * The replacement of one host begins at its time in the plan, but only when the previous host has been up for a while.
 //! * A real update takes minutes. So a host keeps its former release for as long as that fails at an event. If the bus parks the
 //!   key, that violates `update_parks_no_key`, unless a fault disturbs a host at that moment.
-//! * It also keeps it while a read model or a route fails. `read_models` and `former_routes` judge those after the faults.
-//! * Failures at a type count for nothing if they began before the update, which may be their fix.
+//! * A host also keeps it while a read model or a route fails. `read_models` and `former_routes` judge those after the faults.
+//! * Failures at a type of event are ignored if they began before the update, which may be their fix.
 //! * In the end, the types that only the former release takes are given up, as an administrator would.
 
 use std::{
@@ -31,13 +31,13 @@ use crate::{
     swarm::disturbs_hosts,
 };
 
-/// How often a turn that is overdue is looked at.
-const LOOK_EVERY_NS: u64 = SECOND_NS / 10;
+/// How often an overdue replacement is checked.
+const CHECK_EVERY_NS: u64 = SECOND_NS / 10;
 
-/// A turn is overdue for at most so long after the faults. By then a new release is up, and a failing key is parked.
+/// A replacement is delayed for at most this long after the faults. By then a new release is up, and a failing key is parked.
 const OVERDUE_MAX_US: u64 = 60_000_000;
 
-/// A new instance runs at least so long beside the former ones. Otherwise its start would take all the time between two turns.
+/// A new instance runs at least this long beside the old ones. Otherwise its start would take all the time between two hosts.
 const SIDE_BY_SIDE_US: u64 = 3_000_000;
 
 /// How often the bus is asked to give types up. It refuses for as long as a former instance counts as connected.
@@ -45,24 +45,25 @@ const GIVE_UP_EVERY_NS: u64 = SECOND_NS;
 
 #[derive(Default)]
 pub(super) struct Updates {
-    /// The turns that have not begun, and the last one that has.
-    turns: VecDeque<Turn>,
-    current: Option<Turn>,
-    /// When the host of that turn was first up with its new release.
+    /// The replacements that have not begun.
+    queue: VecDeque<Replacement>,
+    /// The last replacement that has begun.
+    current: Option<Replacement>,
+    /// When the host of `current` was first up with its new release.
     replaced_us: Option<u64>,
-    /// The hosts whose latest life is of the former release.
+    /// The hosts whose latest incarnation runs the former release.
     former_hosts: BTreeSet<usize>,
-    /// When the update is looked at next.
-    due_ns: Option<u64>,
+    /// When the update is checked next.
+    next_check_ns: Option<u64>,
     /// The service of each connection to the bus.
     services: BTreeMap<u64, ServiceName>,
     former_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
-    present_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
-    /// The lanes at whose next event a former release has failed last, with that failure.
+    new_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
+    /// The lanes whose next event last failed in a former release, with that failure.
     failing: BTreeMap<(ServiceName, Key), Failure>,
     failed_before: BTreeSet<(ServiceName, EventType)>,
     pub(super) routes: FormerRoutes,
-    /// The bus drops a request whose connection is closed.
+    /// Requests to give up types. They are kept open, because the bus drops a request whose connection is closed.
     giving_up: Vec<HttpEnd>,
 }
 
@@ -73,25 +74,25 @@ struct Failure {
 }
 
 #[derive(Clone, Copy)]
-struct Turn {
+struct Replacement {
     host: usize,
     at_us: u64,
     down: Down,
 }
 
-/// The plan for the table of faults, which would take the hosts of an update down at fixed times.
-pub(super) fn without_turns(plan: &Plan) -> Cow<'_, Plan> {
+/// The plan for the fault table, without the hosts of updates. The table would take those down at fixed times.
+pub(super) fn without_updates(plan: &Plan) -> Cow<'_, Plan> {
     let mut changed = Cow::Borrowed(plan);
-    for (place, fault) in plan.faults.iter().enumerate() {
+    for (index, fault) in plan.faults.iter().enumerate() {
         if let Harm::RollingUpdate { killed, .. } = fault.what {
-            changed.to_mut().faults[place].what = Harm::RollingUpdate { hosts: Vec::new(), killed };
+            changed.to_mut().faults[index].what = Harm::RollingUpdate { hosts: Vec::new(), killed };
         }
     }
     changed
 }
 
 impl Updates {
-    pub(super) fn of(plan: &Plan, names: &[NodeName]) -> Self {
+    pub(super) fn new(plan: &Plan, names: &[NodeName]) -> Self {
         let mut turns = Vec::new();
         for fault in &plan.faults {
             let (Harm::RollingUpdate { hosts, killed }, Trigger::At { us }) = (&fault.what, &fault.trigger) else {
@@ -100,19 +101,19 @@ impl Updates {
             let down = if *killed { Down::Killed } else { Down::Leaving };
             for (name, earlier) in hosts.iter().zip(0_u64..) {
                 let at_us = us + fault.duration_us / hosts.len() as u64 * earlier;
-                turns.extend(names.iter().position(|it| it == name).map(|host| Turn { host, at_us, down }));
+                turns.extend(names.iter().position(|it| it == name).map(|host| Replacement { host, at_us, down }));
             }
         }
         turns.sort_by_key(|turn| turn.at_us);
-        Self { turns: turns.into(), ..Self::default() }
+        Self { queue: turns.into(), ..Self::default() }
     }
 
     pub(super) fn next_ns(&self) -> u64 {
-        self.due_ns.unwrap_or(u64::MAX)
+        self.next_check_ns.unwrap_or(u64::MAX)
     }
 
-    pub(super) fn has_turns_left(&self) -> bool {
-        !self.turns.is_empty()
+    pub(super) fn has_hosts_left(&self) -> bool {
+        !self.queue.is_empty()
     }
 
     pub(super) const fn has_begun(&self) -> bool {
@@ -124,17 +125,17 @@ impl Updates {
     }
 
     fn is_planned(&self) -> bool {
-        self.has_turns_left() || self.has_begun()
+        self.has_hosts_left() || self.has_begun()
     }
 
-    /// Takes a frame that the bus has received from a host.
+    /// Observes a frame that the bus has received from a host.
     pub(super) fn observe_frame(&mut self, log: &Log, host: usize, connection: u64, frame: &ToBus) {
         let is_former = self.former_hosts.contains(&host);
         match frame {
             _ if !self.is_planned() => {}
             ToBus::Hello(hello) => {
                 self.services.insert(connection, hello.service.clone());
-                let types = if is_former { &mut self.former_types } else { &mut self.present_types };
+                let types = if is_former { &mut self.former_types } else { &mut self.new_types };
                 // A type that a service moves away from needs no administrator.
                 let moved = hello.types.iter().filter_map(Instead::from_entry).map(|it| it.old);
                 types.entry(hello.service.clone()).or_default().extend(hello.event_types().cloned().chain(moved));
@@ -164,7 +165,7 @@ impl Updates {
     fn obsolete_types(&self, log: &Log) -> Vec<(ServiceName, Vec<EventType>)> {
         let mut all = Vec::new();
         for (service, former) in &self.former_types {
-            let Some((present, logged)) = self.present_types.get(service).zip(log.service(service)) else { continue };
+            let Some((present, logged)) = self.new_types.get(service).zip(log.service(service)) else { continue };
             let types: Vec<EventType> =
                 former.difference(present).filter(|it| logged.since(it).is_some()).cloned().collect();
             if !types.is_empty() {
@@ -176,13 +177,13 @@ impl Updates {
 }
 
 impl Run<'_> {
-    /// Gives a life that begins the code of its release.
+    /// Chooses the release for a new incarnation of host `n`, and puts its code into `spec`.
     pub(super) fn choose_release(&mut self, n: usize, spec: &mut ProgramSpec) -> io::Result<()> {
         if !self.updates.is_planned() || self.request.prepares() {
             return Ok(());
         }
         let Some(former) = &spec.former else { return Ok(()) };
-        let is_former = self.updates.turns.iter().any(|turn| turn.host == n);
+        let is_former = self.updates.queue.iter().any(|turn| turn.host == n);
         if is_former {
             spec.code = former.code.clone();
             self.updates.former_hosts.insert(n);
@@ -190,10 +191,10 @@ impl Run<'_> {
             self.updates.former_hosts.remove(&n);
         }
         self.report(&Line::Release { host: n, is_former })?;
-        self.say(n, format!("starts with its {} release", if is_former { "former" } else { "new" }))
+        self.log_line(n, format!("starts with its {} release", if is_former { "former" } else { "new" }))
     }
 
-    /// The command of a host's latest life.
+    /// The command of a host's latest incarnation.
     pub(super) fn command_of(&self, n: usize) -> String {
         match &self.specs[n].former {
             Some(former) if self.updates.former_hosts.contains(&n) => format!("{} (the former release)", former.code),
@@ -201,7 +202,7 @@ impl Run<'_> {
         }
     }
 
-    /// How a host is to be stopped whose turn has come.
+    /// How host `n` must be stopped, if it is being replaced now.
     pub(super) fn down_for_update(&self, n: usize) -> Option<Down> {
         let turn = self.updates.current.filter(|turn| turn.host == n)?;
         (self.updates.former_hosts.contains(&n) && self.hosts[n].process.is_some()).then_some(turn.down)
@@ -210,47 +211,47 @@ impl Run<'_> {
     /// Takes the next step of an update, if that is due.
     pub(super) fn roll_update(&mut self) -> io::Result<()> {
         let Some(origin_ns) = self.origin_ns else { return Ok(()) };
-        if !self.updates.is_planned() || self.updates.due_ns.is_some_and(|due_ns| self.now_ns < due_ns) {
+        if !self.updates.is_planned() || self.updates.next_check_ns.is_some_and(|due_ns| self.now_ns < due_ns) {
             return Ok(());
         }
-        let Some(&turn) = self.updates.turns.front() else {
-            self.updates.due_ns = Some(self.now_ns + GIVE_UP_EVERY_NS);
+        let Some(&next) = self.updates.queue.front() else {
+            self.updates.next_check_ns = Some(self.now_ns + GIVE_UP_EVERY_NS);
             return self.give_up_types();
         };
-        if self.plan_us() < turn.at_us {
-            self.updates.due_ns = Some(origin_ns + turn.at_us * US_NS);
+        if self.plan_us() < next.at_us {
+            self.updates.next_check_ns = Some(origin_ns + next.at_us * US_NS);
             return Ok(());
         }
-        self.updates.due_ns = Some(self.now_ns + LOOK_EVERY_NS);
-        if self.updates.replaced_us.is_none() && self.updates.current.is_some_and(|it| self.is_up_anew(it.host)) {
+        self.updates.next_check_ns = Some(self.now_ns + CHECK_EVERY_NS);
+        if self.updates.replaced_us.is_none() && self.updates.current.is_some_and(|it| self.is_replaced(it.host)) {
             self.updates.replaced_us = Some(self.plan_us());
         }
-        if !self.must_wait(turn) {
+        if !self.must_wait(next) {
             self.updates.replaced_us = None;
-            self.updates.current = self.updates.turns.pop_front();
-            let host = &mut self.hosts[turn.host];
+            self.updates.current = self.updates.queue.pop_front();
+            let host = &mut self.hosts[next.host];
             host.starts_ns = host.starts_ns.max(self.now_ns + RESTART_NS);
         }
         Ok(())
     }
 
-    fn is_up_anew(&self, n: usize) -> bool {
+    fn is_replaced(&self, n: usize) -> bool {
         !self.updates.runs_former_release(n) && self.starts[n].is_settled()
     }
 
-    fn must_wait(&self, turn: Turn) -> bool {
-        let Some(Turn { host: before, .. }) = self.updates.current else { return false };
-        let have_met = self.updates.replaced_us.is_some_and(|us| self.plan_us() >= us + SIDE_BY_SIDE_US);
-        let is_up = have_met && self.is_up_anew(before);
-        let is_failing = self.updates.failing.values().any(|failure| failure.host == turn.host)
-            || self.updates.routes.fail_at(turn.host)
-            || self.bus.as_ref().is_some_and(|bus| bus.read_models.fail_since_update(turn.host));
+    fn must_wait(&self, next: Replacement) -> bool {
+        let Some(Replacement { host: previous, .. }) = self.updates.current else { return false };
+        let has_overlapped = self.updates.replaced_us.is_some_and(|us| self.plan_us() >= us + SIDE_BY_SIDE_US);
+        let is_up = has_overlapped && self.is_replaced(previous);
+        let is_failing = self.updates.failing.values().any(|failure| failure.host == next.host)
+            || self.updates.routes.are_failing_at(next.host)
+            || self.bus.as_ref().is_some_and(|bus| bus.read_models.has_new_failure(next.host));
         let may_wait =
             self.plan_us() < self.request.plan.settings.duration_us + self.allowed_ns(0) / US_NS + OVERDUE_MAX_US;
-        self.down_for_update(before).is_some() || (may_wait && (is_failing || !is_up))
+        self.down_for_update(previous).is_some() || (may_wait && (is_failing || !is_up))
     }
 
-    /// Takes a durable commit, which may end failures or park their key.
+    /// Handles a durable commit, which may resolve failures or park their key.
     pub(super) fn judge_update(&mut self, commit: &Commit) {
         for done in &commit.completions {
             self.updates

@@ -1,7 +1,7 @@
-//! Requests that [wait for the log](dacapo_harness::engine::waits), where customers are a process.
+//! Supports requests that [wait for the log](dacapo_harness::engine::waits), when customers run in a separate process.
 //!
-//! * The supervisor puts all news into numbered files on the customers' disk. Each of their processes reads them from the first.
-//! * It follows their records with a copy of their pending operations, and so knows when they only wait.
+//! * The supervisor writes all `News` to numbered files on the customers' disk. Each customers' process reads them all.
+//! * The supervisor applies the customers' records to a copy of their pending operations, and so knows when they only wait.
 
 use std::io;
 
@@ -27,7 +27,7 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// None if no request of the run waits for the log.
+    /// Returns `None` if no request of the run waits for the log.
     pub(super) fn of(request: &RunRequest) -> Option<Self> {
         let plan: &Plan = &request.plan;
         let has_waits = plan.operations.iter().any(Operation::waits_for_log) && !request.prepares();
@@ -36,8 +36,8 @@ impl Waiting {
 }
 
 impl Run<'_> {
-    /// Takes a record of a customer.
-    pub(super) fn follow_waits(&mut self, what: &What) {
+    /// Updates the pending operations from a customer's record.
+    pub(super) fn track_waits(&mut self, what: &What) {
         let Some(Waiting { pending, .. }) = &mut self.waiting else { return };
         match what {
             _ if self.phase == Phase::Inspecting => {}
@@ -66,7 +66,7 @@ impl Run<'_> {
         self.waiting.as_ref().map_or(0, |waiting| waiting.pending.delays_us())
     }
 
-    /// Takes a durable commit.
+    /// Passes the news of a durable commit to the customers.
     pub(super) fn notify_waiting_customers(&mut self, commit: &Commit) -> io::Result<()> {
         let (now_us, only_waited) = (self.plan_us(), self.customers_only_wait());
         let Some(waiting) = &mut self.waiting else { return Ok(()) };
@@ -74,17 +74,17 @@ impl Run<'_> {
         if only_waited && !self.customers_only_wait() && matches!(self.phase, Phase::Healed | Phase::Settling) {
             self.resume_requests();
         }
-        self.put_news(&news)
+        self.write_news(&news)
     }
 
-    /// The run could end, but for requests that wait.
+    /// Stops waiting for the log. Called when only waiting requests keep the run from ending.
     pub(super) fn end_waits(&mut self) -> io::Result<()> {
         let news = self.waiting.as_mut().and_then(|waiting| waiting.pending.give_up_waiting());
         self.resume_requests();
-        self.put_news(news.as_slice())
+        self.write_news(news.as_slice())
     }
 
-    /// A backup that ends here was restored, and the customers' memory with it.
+    /// Resets the waits after a restore of a backup that ends at `end`. The customers' memory has been restored with it.
     pub(super) fn restore_waits(&mut self, end: Position) -> io::Result<()> {
         let Some(Waiting { pending, .. }) = &mut self.waiting else { return Ok(()) };
         let mut ended = pending.ended();
@@ -95,10 +95,10 @@ impl Run<'_> {
         }
         pending.begin_again_from(&ended);
         pending.learn(News::LogEnds(end));
-        self.put_news(&[News::LogEnds(end)])
+        self.write_news(&[News::LogEnds(end)])
     }
 
-    fn put_news(&mut self, news: &[News]) -> io::Result<()> {
+    fn write_news(&mut self, news: &[News]) -> io::Result<()> {
         let Some(waiting) = self.waiting.as_mut().filter(|_| !news.is_empty()) else { return Ok(()) };
         let file = news_file(waiting.files);
         waiting.files += 1;

@@ -1,4 +1,4 @@
-//! What the command, the variables and the small files of a server say: which software it runs, and which hosts it names.
+//! Works out, from a server's command, variables and small files, which software it runs and which hosts it names.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -11,10 +11,10 @@ use crate::{
 /// The variable in which a user lists the peers of a server.
 pub(crate) const PEERS: &str = "DACAPO_PEERS";
 
-/// A larger file is no configuration.
+/// A larger file is not taken for configuration.
 const FILE_BYTES_MAX: u64 = 64 * 1_024;
 
-/// Programs whose arguments say what runs, without their versions.
+/// Programs that only launch what their arguments name. Versions are stripped before the comparison.
 const LAUNCHERS: &[&str] = &[
     "sh", "bash", "env", "tini", "python", "node", "ruby", "perl", "php", "java", "dotnet", "deno", "bun", "npm",
     "npx", "yarn", "pnpm", "uv", "poetry", "bundle", "run", "gunicorn", "uvicorn",
@@ -31,13 +31,13 @@ pub(super) struct Configuration {
 /// The name of a host in a setting.
 struct Mention {
     name: String,
-    /// The place of the setting.
+    /// The index in `settings`.
     setting: usize,
-    /// A port follows it, or it stands in a URL.
+    /// A port follows the name, or it is part of a URL.
     is_address: bool,
 }
 
-/// Where a setting stands. The name of a service is often a plain word, which means less the more text there is.
+/// Where a setting comes from. A service's name is often an ordinary word, so it is weaker evidence in longer text.
 #[derive(Clone, Copy)]
 enum Origin {
     Command,
@@ -47,7 +47,7 @@ enum Origin {
 
 impl Configuration {
     pub(super) fn of(host: &HostSpec, servers: &[&HostSpec]) -> Self {
-        let words = words_of(host);
+        let words = command_words(host);
         let known: BTreeSet<&str> = servers.iter().flat_map(|server| names_of(server)).collect();
         let mut all = Self { software: software(&words), settings: Vec::new(), mentions: Vec::new() };
         for (name, value) in &host.variables {
@@ -69,17 +69,17 @@ impl Configuration {
         all
     }
 
-    pub(super) fn names(&self, host: &HostSpec) -> bool {
+    pub(super) fn mentions_host(&self, host: &HostSpec) -> bool {
         self.mentions_of(host).next().is_some()
     }
 
     /// Whether it names this very instance of a service.
-    pub(super) fn names_instance(&self, host: &HostSpec) -> bool {
+    pub(super) fn mentions_instance(&self, host: &HostSpec) -> bool {
         self.mentions.iter().any(|it| it.name == host.name.as_str() || host.network.containers.contains(&it.name))
     }
 
     /// Whether it names a host in a setting that has one of these words.
-    pub(super) fn names_beside(&self, host: &HostSpec, words: &[&str]) -> bool {
+    pub(super) fn mentions_with(&self, host: &HostSpec, words: &[&str]) -> bool {
         self.mentions_of(host).any(|it| words.iter().any(|word| self.settings[it.setting].contains(word)))
     }
 
@@ -125,7 +125,7 @@ pub(super) fn declared_peers(host: &HostSpec) -> Option<&str> {
 }
 
 /// The command of a host.
-pub(super) fn words_of(host: &HostSpec) -> Vec<String> {
+pub(super) fn command_words(host: &HostSpec) -> Vec<String> {
     match &host.code {
         CodeSpec::Program(path, arguments) => [&[path.display().to_string()], &arguments[..]].concat(),
         CodeSpec::Command(words) => words.clone(),
@@ -137,7 +137,7 @@ pub(super) fn names_of(host: &HostSpec) -> impl Iterator<Item = &str> {
     host.network_names().chain([host.name.as_str()])
 }
 
-/// The first word of a command that is more than a way to start something. Of a shell's script, the last command counts.
+/// The first word of a command that is not a launcher, flag or assignment. In a shell script, the last command counts.
 fn software(words: &[String]) -> String {
     let script = words.windows(3).find(|it| it[0].ends_with("sh") && it[1].starts_with('-') && it[1].ends_with('c'));
     let words: Vec<&str> = match script {
@@ -153,7 +153,7 @@ fn software(words: &[String]) -> String {
     let mut follows_entrypoint = false;
     for word in words {
         let name = word.rsplit('/').next().unwrap_or(word);
-        // The entrypoint of an image hands these to its server.
+        // The entrypoint of an image passes these flags to its server.
         if follows_entrypoint && word.starts_with('-') {
             break;
         }

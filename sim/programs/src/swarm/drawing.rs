@@ -1,14 +1,14 @@
-//! One fault of a kind, at any time and between any hosts.
+//! Draws one fault of a given kind, at a random time and between random hosts.
 
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{Family, Fault, Harm, Settings, Trigger, cast, draw::Stream};
 
 use super::{MS, POINTS, USUAL_RUN_US, hosts::FaultTargets, is_outage};
 
-/// How many of 1,000 crashes, pauses and wrong clocks are a client's. The servers are what is tested.
-const OF_CLIENT_PERMILLE: u32 = 100;
+/// How many of 1,000 crashes, pauses and wrong clocks hit a client. Few do, because the servers are under test.
+const CLIENT_PERMILLE: u32 = 100;
 
-/// What is added to the id of a fault for the one like it that is aimed at a call.
+/// Added to the id of a fault to get the id of its copy that is triggered by a system call.
 pub(super) const AIMED_ID: u32 = 50;
 
 pub(super) struct Drawing<'a> {
@@ -33,7 +33,7 @@ impl Drawing<'_> {
     }
 
     fn instance_or_client(&mut self) -> NodeName {
-        if !self.cast.clients.is_empty() && self.stream.chance(OF_CLIENT_PERMILLE) {
+        if !self.cast.clients.is_empty() && self.stream.chance(CLIENT_PERMILLE) {
             return self.stream.pick(&self.cast.clients).clone();
         }
         self.instance()
@@ -69,12 +69,12 @@ impl Drawing<'_> {
         (a, b)
     }
 
-    /// Often one more kill or power cut like this one, which waits for a call. It is one more since that call may never come.
-    pub(super) fn aimed(&mut self, fault: &Fault) -> Option<Fault> {
+    /// Often returns a copy of a kill or power cut that waits for a system call. The original stays, as that call may never come.
+    pub(super) fn aimed_copy(&mut self, fault: &Fault) -> Option<Fault> {
         let (Harm::Crash { host, .. } | Harm::PowerCut { host, .. }) = &fault.what else { return None };
         let [call, write, sync, rename] = POINTS;
         let point = *self.stream.pick(&[write, write, sync, rename, call]);
-        // Nobody knows how many calls a run will have, so each order of magnitude is as likely.
+        // The number of calls in a run is unknown, so each order of magnitude is equally likely.
         let per_second = if point == call { 1_000 } else { 20 };
         let bits = (self.settings.duration_us / (1_000 * MS) * per_second).max(16).ilog2();
         let most = 1 << self.stream.between(2, bits.into());
@@ -84,7 +84,7 @@ impl Drawing<'_> {
     }
 
     /// Some outages of a long run last for up to a quarter of it, so that default time-outs and fail-overs are reached.
-    pub(super) fn grown(&mut self, mut fault: Fault) -> Fault {
+    pub(super) fn lengthened(&mut self, mut fault: Fault) -> Fault {
         let is_restart = matches!(fault.what, Harm::Leave { .. });
         let may_grow = is_outage(&fault.what) && !is_restart && self.settings.duration_us > USUAL_RUN_US;
         if may_grow && self.stream.chance(500) {
@@ -94,6 +94,7 @@ impl Drawing<'_> {
         fault
     }
 
+    /// Draws a fault of this kind. Returns its start time, its duration (both in microseconds), and its effect.
     pub(super) fn fault(&mut self, family: Family) -> (u64, u64, Harm) {
         let at = self.at_us();
         match family {

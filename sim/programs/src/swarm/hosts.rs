@@ -1,4 +1,4 @@
-//! The hosts that faults may name, and who calls whom as far as their settings show it.
+//! Lists the hosts that faults may target, and works out who calls whom, as far as their settings show it.
 
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
@@ -21,16 +21,17 @@ pub(super) struct Link {
     pub(super) server: NodeName,
 }
 
-/// The hosts that faults may name.
+/// The hosts that faults may target.
 #[derive(Debug)]
 pub(super) struct FaultTargets {
     pub(super) programs: Cast,
     pub(super) has_bus: bool,
     pub(super) clients: Vec<NodeName>,
-    /// Those that ask the servers: customers and clients.
+    /// The hosts that send requests to the servers: customers and clients.
     pub(super) callers: Vec<NodeName>,
-    /// The links that are likely to carry traffic: between servers, and from those callers.
+    /// The links between servers that are likely to carry traffic.
     pub(super) inner_links: Vec<Link>,
+    /// The links from `callers` to servers that are likely to carry traffic.
     pub(super) outer_links: Vec<Link>,
     /// The members of each group of peers.
     pub(super) clusters: Vec<Vec<NodeName>>,
@@ -48,24 +49,24 @@ impl FaultTargets {
         let mut all =
             Self { programs, has_bus, callers, clients, clusters, inner_links: Vec::new(), outer_links: Vec::new() };
         let servers = all.servers();
-        let of_servers = |callers: &[NodeName], calls: &dyn Fn(&HostSpec, &HostSpec) -> bool| {
+        let links_from = |callers: &[NodeName], calls: &dyn Fn(&HostSpec, &HostSpec) -> bool| {
             let among = |names: &[NodeName]| hosts.iter().filter(|it| names.contains(&it.name)).collect::<Vec<_>>();
             let (callers, servers) = (among(callers), among(&servers));
             let pairs = callers.iter().flat_map(|caller| servers.iter().map(move |server| (caller, server)));
             let pairs = pairs.filter(|(caller, server)| caller.name != server.name && calls(caller, server));
             pairs.map(|(caller, server)| Link { caller: caller.name.clone(), server: server.name.clone() }).collect()
         };
-        // Programs have the names of the bus and of the world outside in their code.
+        // Any program may call the bus and external services, since it has their names in its code.
         let is_for_all = |server: &HostSpec| server.is_bus || !server.network.public_names.is_empty();
-        all.inner_links = of_servers(&servers, &|caller, server| is_for_all(server) || names(caller, server));
+        all.inner_links = links_from(&servers, &|caller, server| is_for_all(server) || names(caller, server));
         if all.inner_links.is_empty() {
-            all.inner_links = of_servers(&servers, &|caller, server| caller.service != server.service);
+            all.inner_links = links_from(&servers, &|caller, server| caller.service != server.service);
         }
         // A client that names nobody is taken to call those that no other server calls.
         let others =
             |server: &ServiceName| hosts.iter().filter(|it| !it.is_client && it.service != *server).collect::<Vec<_>>();
         let is_front = |server: &HostSpec| !others(&server.service).iter().any(|other| names(other, server));
-        all.outer_links = of_servers(&all.clients, &|client, server| {
+        all.outer_links = links_from(&all.clients, &|client, server| {
             names(client, server) || is_front(server) && !hosts.iter().any(|it| !it.is_client && names(client, it))
         });
         for operation in &plan.operations {
@@ -95,7 +96,7 @@ pub(super) fn names(host: &HostSpec, server: &HostSpec) -> bool {
         || texts.any(|text| host_names(text).any(|name| known.contains(&name)))
 }
 
-/// The words of a text that may be names of hosts. Parts of a path are none, so a plan does not depend on its folder.
+/// The words of a text that may be host names. Path components are left out, so that a plan does not depend on its folder.
 pub(super) fn host_names(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_./".contains(letter));
     words.filter_map(|word| word.strip_prefix("//").unwrap_or(word).split('/').next())

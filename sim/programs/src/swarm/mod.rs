@@ -42,20 +42,19 @@ use crate::{left_out::leave_out, system::HostSpec};
 
 const MS: u64 = 1_000;
 
-/// The names in plans of the calls for which a fault can wait: any, one that writes to a file, one that syncs, and one that
-/// changes names.
+/// The names that plans use for the system calls that a fault can wait for: any call, a file write, a sync, and a rename.
 pub(crate) const POINTS: [&str; 4] = ["call", "write", "sync", "rename"];
 
-/// How long faults last under the default profile, but for a long outage.
+/// How long faults last under the default profile, except in a run with a long outage.
 pub(crate) const USUAL_RUN_US: u64 = 12_000 * MS;
 
-/// What stands in the name of a profile whose user has said how long runs last.
+/// The marker in the name of a profile whose user has set how long runs last.
 pub(crate) const LASTING: &str = ":lasting=";
 
-/// What stands in the name of a profile whose user has said how many operations a run has.
+/// The marker in the name of a profile whose user has set how many operations a run has.
 pub(crate) const OPERATIONS: &str = ":operations=";
 
-/// The kinds of faults that programs can meet.
+/// The kinds of faults that apply to programs.
 pub(crate) const FAMILIES: &[Family] = &[
     Family::Delay,
     Family::SlowPair,
@@ -86,17 +85,17 @@ pub(crate) const FAMILIES: &[Family] = &[
     Family::UnorderedNames,
 ];
 
-/// Whether the programs of a scenario can meet faults of this kind.
+/// Whether faults of this kind apply to the programs of a scenario.
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario) -> bool {
     FAMILIES.contains(&family) || (family == Family::CrashBus && scenario.has_programs_on_bus())
 }
 
-/// Whether faults of this kind strike hosts, their disks or their links.
+/// Whether faults of this kind affect hosts, their disks or their links.
 pub(crate) fn disturbs_hosts(family: Family) -> bool {
     FAMILIES.contains(&family) || family == Family::CrashBus
 }
 
-/// Whether a profile was made from the default one. Behind its name stands what was changed, such as `-hold` or `:lasting=5000ms`.
+/// Whether a profile derives from the default one. Its name ends with the changes, such as `-hold` or `:lasting=5000ms`.
 pub(crate) fn is_default(profile: &str) -> bool {
     profile.split([':', '-']).next() == Some("swarm")
 }
@@ -108,7 +107,7 @@ pub(crate) fn is_lengthened(plan: &Plan) -> bool {
     is_longer && may_grow && !plan.profile_name().contains(LASTING)
 }
 
-/// Whether somebody cannot be reached while it lasts.
+/// Whether some host is unreachable while this fault lasts.
 pub(crate) fn is_outage(harm: &Harm) -> bool {
     matches!(
         harm,
@@ -126,9 +125,8 @@ pub(crate) fn is_outage(harm: &Harm) -> bool {
     )
 }
 
-/// Draws the plan of a seed: its workload, its faults, and how the system under its programs varies. The operations are shared
-/// out among its clients. `hosts` tell who calls whom, and what they are to be without. The error is that of the workload's
-/// script.
+/// Draws the plan of a seed: its workload, its faults, and the variations of the simulated Linux. The operations are divided
+/// among the clients. `hosts` say who calls whom, and which faults each host is spared. An error is the workload script's.
 pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profile: &Profile) -> Result<Plan, String> {
     let mut plan = draw_for_hosts(scenario, hosts, seed, profile)?;
     operations::add(&mut plan, scenario, hosts, profile);
@@ -168,23 +166,23 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
             return Ok(split);
         }
     }
-    let of_mask = of_mask(&plan, cast);
+    let masked = draw_by_mask(&plan, cast);
     let Some(style) = Style::of(seed, profile, cast).filter(|_| !cast.servers().is_empty()) else {
-        plan.faults.extend(of_mask);
+        plan.faults.extend(masked);
         leave_out(&mut plan, hosts);
         return Ok(plan);
     };
-    let may_lengthen = is_end_free(&plan) && profile.duration_us == USUAL_RUN_US;
+    let may_lengthen = can_move_end(&plan) && profile.duration_us == USUAL_RUN_US;
     let in_style = |style: Style| {
         let mut plan = plan.clone();
-        let mut faults = style.faults(&mut plan, cast, of_mask.clone(), may_lengthen);
+        let mut faults = style.faults(&mut plan, cast, masked.clone(), may_lengthen);
         // Kinds are drawn whether they are wanted or not, so that leaving one out changes no other fault.
         faults.retain(|fault| can_begin(fault.family));
         add_drawn(&mut plan, faults);
         leave_out(&mut plan, hosts);
         plan
     };
-    // A run that has lost all that its style is about would be a calm one.
+    // If all faults that make up the style were left out, the run would be calm. Use the mixed style then.
     let interrupts =
         |fault: &Fault| !planned::is_planned(fault) && (is_outage(&fault.what) || fault.family == Family::Reset);
     Ok(Some(in_style(style))
@@ -192,8 +190,8 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
         .unwrap_or_else(|| in_style(Style::Mixed)))
 }
 
-/// Whether the faults may end later. Planned faults, jumps of the time and late requests count on their end.
-fn is_end_free(plan: &Plan) -> bool {
+/// Whether the end of the faults may be postponed. Planned faults, time jumps and late requests rely on that end.
+fn can_move_end(plan: &Plan) -> bool {
     plan.faults.is_empty()
         && !plan.profile_name().contains(LASTING)
         && plan.details().time_jumps.iter().all(|jump| jump.at_us.is_none())
@@ -202,7 +200,7 @@ fn is_end_free(plan: &Plan) -> bool {
 
 /// Gives a plan the faults that split a cluster. Unless the profile is the default one, its other kinds occur beside them.
 fn with_splits(mut plan: Plan, cast: &FaultTargets, profile: &Profile) -> Plan {
-    let may_lengthen = is_end_free(&plan) && profile.duration_us == USUAL_RUN_US;
+    let may_lengthen = can_move_end(&plan) && profile.duration_us == USUAL_RUN_US;
     let mut faults;
     if style::has_styles(profile) {
         faults = splits::draw(&mut plan, cast, &splits::KINDS, may_lengthen);
@@ -211,7 +209,7 @@ fn with_splits(mut plan: Plan, cast: &FaultTargets, profile: &Profile) -> Plan {
         let kinds: Vec<Family> = profile.families.keys().copied().collect();
         faults = splits::draw(&mut plan, cast, &kinds, may_lengthen);
         plan.mask.retain(|family, _| faults.iter().all(|fault| fault.family != *family));
-        faults.extend(of_mask(&plan, cast));
+        faults.extend(draw_by_mask(&plan, cast));
     }
     add_drawn(&mut plan, faults);
     plan
@@ -226,8 +224,8 @@ fn add_drawn(plan: &mut Plan, faults: Vec<Fault>) {
     plan.faults.extend(faults);
 }
 
-/// As many faults of each kind as the mask of the plan says.
-fn of_mask(plan: &Plan, cast: &FaultTargets) -> Vec<Fault> {
+/// Draws as many faults of each kind as the mask of the plan says.
+fn draw_by_mask(plan: &Plan, cast: &FaultTargets) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (family, count) in &plan.mask {
         let stream = Stream::new(plan.seed, &format!("faults of programs {family}"));
@@ -238,8 +236,8 @@ fn of_mask(plan: &Plan, cast: &FaultTargets) -> Vec<Fault> {
             let (at_us, duration_us, what) = drawing.fault(*family);
             let (id, trigger) = (*family as u32 * 100 + n + 1, Trigger::At { us: at_us });
             let fault = Fault { id, family: *family, trigger, duration_us, what };
-            faults.extend(harsher.aimed(&fault).filter(|_| *count < AIMED_ID));
-            faults.push(harsher.grown(fault));
+            faults.extend(harsher.aimed_copy(&fault).filter(|_| *count < AIMED_ID));
+            faults.push(harsher.lengthened(fault));
         }
     }
     faults

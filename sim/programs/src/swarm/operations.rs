@@ -1,5 +1,5 @@
-//! Faults of external services, restores and rolling updates. They are drawn as for services in Lua, and after all other faults,
-//! which they leave as they are.
+//! Draws faults of external services, restores and rolling updates. They are drawn as for services in Lua, and after all other
+//! faults, which they leave unchanged.
 //!
 //! * **Faults of calls** need a mock. All are new kinds for programs, so a profile has them only if it names them, or if it has
 //!   been given the new kinds.
@@ -21,14 +21,15 @@ use dacapo_properties::Scenario;
 use super::MS;
 use crate::{left_out, system::HostSpec};
 
-/// One in so many seeds has an undisturbed restore or update.
+/// One seed in this many has a restore or update without other faults.
 const UNDISTURBED_EVERY: u64 = 3;
 
-/// A backup is made up to so long before its request, and is restored so much later than drawn, when that has had its effects.
+/// A backup is made up to this long before its request.
 const BEFORE_REQUEST_MS: u64 = 300;
+/// The restore is delayed by this much, so that the request has had its effects.
 const EFFECTS_US: u64 = 1_000 * MS;
 
-/// Whether runs of this profile may have a fault of such a kind.
+/// Whether runs of this profile may have a fault of this kind.
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) -> bool {
     let is_named = family.is_named_in(&profile.name);
     match family {
@@ -47,7 +48,7 @@ pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec]
     }
 }
 
-/// Adds them to a plan that has its other faults.
+/// Adds these faults to a plan that already has its other faults.
 pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) {
     let mut mask: BTreeMap<Family, u32> = swarm::mask(plan.seed, profile);
     mask.remove(&Family::RollingUpdate);
@@ -100,7 +101,7 @@ fn aim_at_request(restore: &mut Fault, plan: &Plan) {
     restore.duration_us += EFFECTS_US;
 }
 
-/// The hosts with a former release, in the order of their turns.
+/// The hosts with a former release, in the order in which they are updated.
 fn updated_hosts(hosts: &[HostSpec]) -> Vec<NodeName> {
     let is_updated = |host: &&HostSpec| host.former.is_some() && !host.without.contains(&Family::RollingUpdate);
     let mut updated: Vec<&HostSpec> = hosts.iter().filter(is_updated).collect();

@@ -1,7 +1,7 @@
 //! Finds the clusters of a system. A plan is drawn before its run, so only settings can tell who talks to whom.
 //!
-//! A cluster makes runs longer, and an application with replicas, workers and one database is none. So two servers are peers
-//! only for one of these reasons:
+//! Finding a cluster makes runs longer, and an application with replicas, workers and one database is not a cluster. So two
+//! servers are peers only for one of these reasons:
 //!
 //! * One lists the other in `DACAPO_PEERS`. A server that has this variable empty is in no cluster.
 //! * They are instances of one service, which names its instances, or names itself in a setting such as `--join`.
@@ -23,19 +23,19 @@ use super::{
 };
 use crate::system::{Condition, HostSpec};
 
-/// Words in a setting that lists members.
-const OF_MEMBERS: &[&str] = &["peer", "join", "member", "seeds", "seed_", "gcomm", "discover", "replset", "routes"];
+/// Words that mark a setting which lists members.
+const MEMBER_WORDS: &[&str] = &["peer", "join", "member", "seeds", "seed_", "gcomm", "discover", "replset", "routes"];
 
-/// Further words in a setting that names another member. Beside the name of the own service they prove nothing.
-const OF_REPLICATION: &[&str] = &["cluster", "replica", "primary", "master", "leader", "slaveof", "follow"];
+/// More words that mark a setting which names another member. They prove nothing next to the server's own service name.
+const REPLICATION_WORDS: &[&str] = &["cluster", "replica", "primary", "master", "leader", "slaveof", "follow"];
 
 /// Words in the name of a service that follows another.
 const ROLES: &[&str] = &["replica", "standby", "follower", "secondary", "slave", "sentinel"];
 
-/// Fewer servers that merely run the same software are more often a cache and a queue.
+/// The fewest servers that are presumed peers just for running the same software. Two are more often a cache and a queue.
 const PRESUMED_MIN: usize = 3;
 
-/// The members of each cluster that faults may name. Each has at least two.
+/// The members of each cluster that faults may target. Each cluster has at least two.
 pub(super) fn clusters(hosts: &[HostSpec]) -> Vec<Vec<NodeName>> {
     let servers: Vec<&HostSpec> = hosts.iter().filter(|host| is_server(host, hosts)).collect();
     if servers.len() < 2 {
@@ -50,14 +50,14 @@ pub(super) fn clusters(hosts: &[HostSpec]) -> Vec<Vec<NodeName>> {
     }
     let mut clusters = Vec::new();
     for group in groups {
-        let members = group.into_iter().map(|place| servers.hosts[place]).filter(|host| may_be_member(host));
+        let members = group.into_iter().map(|index| servers.hosts[index]).filter(|host| may_be_member(host));
         clusters.push(members.map(|host| host.name.clone()).collect::<Vec<_>>());
     }
     clusters.retain(|members| members.len() > 1);
     clusters
 }
 
-/// Whether one of these hosts is no client, test, job or mock.
+/// Whether `host` is a server: not a client, test, job or mock.
 pub(super) fn is_server(host: &HostSpec, hosts: &[HostSpec]) -> bool {
     let completed = (host.service.clone(), Condition::Completed);
     let is_job = hosts.iter().any(|other| other.needs.contains(&completed));
@@ -68,19 +68,19 @@ pub(super) fn may_be_member(server: &HostSpec) -> bool {
     !server.is_spared && !server.is_bus && declared_peers(server) != Some("")
 }
 
-/// Adds a group, which takes in all those with which it shares a member.
+/// Adds a group, and merges into it all groups with which it shares a member.
 pub(super) fn merge(groups: &mut Vec<BTreeSet<usize>>, mut group: BTreeSet<usize>) {
-    while let Some(place) = groups.iter().position(|other| !other.is_disjoint(&group)) {
-        group.extend(groups.remove(place));
+    while let Some(index) = groups.iter().position(|other| !other.is_disjoint(&group)) {
+        group.extend(groups.remove(index));
     }
     groups.push(group);
 }
 
-/// The servers of a system. Its functions take their places.
+/// The servers of a system. Its methods identify a server by its index.
 struct Servers<'a> {
     hosts: Vec<&'a HostSpec>,
     configurations: Vec<Configuration>,
-    /// The places of those that each server names or depends on.
+    /// For each server, the indices of those that it names or depends on.
     called: Vec<BTreeSet<usize>>,
 }
 
@@ -90,9 +90,9 @@ impl<'a> Servers<'a> {
         let mut called = Vec::new();
         for (host, configuration) in hosts.iter().zip(&configurations) {
             let calls = |other: &HostSpec| {
-                other.name != host.name && (other.is_bus || names(host, other) || configuration.names(other))
+                other.name != host.name && (other.is_bus || names(host, other) || configuration.mentions_host(other))
             };
-            called.push((0..hosts.len()).filter(|place| calls(hosts[*place])).collect());
+            called.push((0..hosts.len()).filter(|index| calls(hosts[*index])).collect());
         }
         Self { hosts, configurations, called }
     }
@@ -101,6 +101,7 @@ impl<'a> Servers<'a> {
         0..self.hosts.len()
     }
 
+    /// Whether two servers run the same software from the same image.
     fn are_alike(&self, one: usize, other: usize) -> bool {
         self.hosts[one].root == self.hosts[other].root
             && self.configurations[one].software == self.configurations[other].software
@@ -114,22 +115,22 @@ impl<'a> Servers<'a> {
             return true;
         }
         if host.service == peer.service {
-            return own.names_instance(peer) || own.names_beside(peer, OF_MEMBERS);
+            return own.mentions_instance(peer) || own.mentions_with(peer, MEMBER_WORDS);
         }
-        if self.follows(one, other) {
+        if self.is_replica_of(one, other) {
             return true;
         }
         if self.are_alike(one, other) {
-            let both_advertise = own.names_beside(host, &["advertis"]) && peers.names_beside(peer, &["advertis"]);
+            let both_advertise = own.mentions_with(host, &["advertis"]) && peers.mentions_with(peer, &["advertis"]);
             return both_advertise
-                || own.names_beside(peer, OF_MEMBERS)
-                || own.names_beside(peer, OF_REPLICATION)
-                || (own.names(peer) && peers.names(host));
+                || own.mentions_with(peer, MEMBER_WORDS)
+                || own.mentions_with(peer, REPLICATION_WORDS)
+                || (own.mentions_host(peer) && peers.mentions_host(host));
         }
         self.talks_only_to_callers(one, other) && self.talks_only_to_callers(other, one)
     }
 
-    fn follows(&self, one: usize, other: usize) -> bool {
+    fn is_replica_of(&self, one: usize, other: usize) -> bool {
         let service = self.hosts[one].service.as_str();
         if !self.called[one].contains(&other) || !ROLES.iter().any(|role| service.contains(role)) {
             return false;
@@ -140,16 +141,16 @@ impl<'a> Servers<'a> {
         original.is_none_or(|name| name == self.hosts[other].service.as_str())
     }
 
-    /// Whether a server has the address of another, and all that it calls call back.
+    /// Whether server `one` has the address of `other`, and every server that `one` calls also calls it.
     fn talks_only_to_callers(&self, one: usize, other: usize) -> bool {
         let own = &self.configurations[one];
-        // Variables that all services share give each the address of all, also its own.
+        // A server that has its own address probably got it from variables that all services share, which proves nothing.
         own.has_address_of(self.hosts[other])
             && !own.has_address_of(self.hosts[one])
             && self.called[one].iter().all(|callee| self.called[*callee].contains(&one))
     }
 
-    /// Those that run the software of this server, if they seem to keep their data among themselves.
+    /// The servers that run the same software as `one`, if they seem to keep their data among themselves.
     fn presumed_peers(&self, one: usize) -> BTreeSet<usize> {
         let (alike, others): (BTreeSet<_>, BTreeSet<_>) = self.places().partition(|other| self.are_alike(one, *other));
         let (host, own) = (self.hosts[one], &self.configurations[one]);

@@ -1,8 +1,8 @@
-//! The runs in which a cluster is split: its members are cut from each other, or paused, while clients still reach them.
+//! Draws the runs in which a cluster is split: its members are cut off from each other, or paused, while clients reach them.
 //!
 //! * Faults follow each other, with time between them in which the cluster heals.
-//! * Nobody knows which member leads, so each gets its turn. Nobody knows its timers, so lengths are of all orders.
-//! * A run grows to hold one round of faults, and its work is spread over all of it. One whose length is set gets what fits.
+//! * The leader is unknown, so each member gets its turn. The cluster's timers are unknown, so lengths vary widely.
+//! * A run grows to hold one round of faults, and its work is spread over all of it. A run of fixed length gets what fits.
 
 use dacapo_core::NodeName;
 use dacapo_harness::{Family, Fault, Harm, Plan, Profile, Trigger, draw::Stream, fault::points::Message};
@@ -19,20 +19,20 @@ const LENGTHS_MS: [(u64, u64); 5] = [(200, 2_000), (2_000, 8_000), (6_000, 16_00
 const BEFORE_MS: (u64, u64) = (300, 3_000);
 const BETWEEN_MS: (u64, u64) = (1_000, 8_000);
 
-/// A lengthened run goes on for so long after its last fault, so that a healed cluster has work too.
+/// A lengthened run continues for this long after its last fault, so that the healed cluster has work too.
 const AFTER_MS: u64 = 8_000;
 
 /// The faults of a lengthened run are over by then. An idle cluster costs real time.
 const LATEST_MS: u64 = 120_000;
 
-/// The clients of a lengthened run do at most so many times their usual operations.
+/// The clients of a lengthened run do at most this many times their usual number of operations.
 const WORK_FACTOR_MAX: u64 = 4;
 
 /// The ids of a kind span 100 numbers. These faults take the last of them.
 const FIRST_ID: u32 = 70;
 const FAULTS_MAX: usize = 30;
 
-/// An operation that takes a lock, reads and writes has about so many responses.
+/// An operation that takes a lock, reads and writes has about this many responses.
 const RESPONSES_MAX: u64 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,7 @@ enum Shape {
     Minority,
     /// Two sides are cut from each other, and one member reaches both.
     Bridge,
-    /// One member is not heard by the others, or does not hear them.
+    /// The messages of one member do not reach the others, or theirs do not reach it.
     OneWay,
     PausedMember,
     PausedClient,
@@ -59,7 +59,7 @@ impl Shape {
     }
 }
 
-/// Whether a drawn fault is one of these.
+/// Whether a drawn fault is one of this module's.
 pub(super) fn is_split(fault: &Fault) -> bool {
     KINDS.contains(&fault.family) && fault.id / 100 == fault.family as u32 && fault.id % 100 >= FIRST_ID
 }
@@ -123,7 +123,7 @@ struct Splits<'a> {
 }
 
 impl Splits<'_> {
-    /// What a run does, in order. Seeds take turns, so that a short campaign has each shape.
+    /// The shapes of a run's faults, in order. Seeds rotate through the rounds, so that a short campaign has each shape.
     fn round(&mut self, nth: u64, kinds: &[Family]) -> Vec<Shape> {
         use Shape::{Alone, Bridge, Minority, OneWay, PausedClient, PausedMember};
         let mut rounds = vec![

@@ -1,4 +1,4 @@
-//! The kinds of runs under the default faults.
+//! The *styles* of runs under the default fault profile: each style draws a different number and mix of faults.
 //!
 //! Restarts are the largest cost of a run, and one may heal what an earlier fault has broken. Faults of the network and idle
 //! time cost next to nothing. So only some runs have many faults of all kinds. `benches/wild` measures what a style is worth.
@@ -20,20 +20,20 @@ pub(super) enum Style {
     Long,
 }
 
-/// Seeds take turns, so that a short campaign has its share of each. Seed 1 is a cheap one, since it is repeated after every edit.
-const TURNS: [Style; 10] = {
+/// Seeds rotate through these, so that a short campaign has each style. Seed 1 is cheap, since it is run after every edit.
+const ROTATION: [Style; 10] = {
     use Style::{Few, Links, Long, Mixed};
     [Long, Few, Links, Long, Mixed, Few, Mixed, Long, Links, Few]
 };
 
-/// The turns if no server calls another. Outages and faults of links then only try the patience of customers and clients.
-const TURNS_ALONE: [Style; 10] = {
+/// The rotation if no server calls another. Outages and link faults then only test the time-outs of customers and clients.
+const ROTATION_ALONE: [Style; 10] = {
     use Style::{Few, Links, Long, Mixed};
     [Few, Few, Few, Mixed, Links, Mixed, Mixed, Few, Mixed, Long]
 };
 
-/// The turns in which a cluster is split instead. Each style keeps at least one.
-const TURNS_OF_SPLITS: [u64; 4] = [0, 2, 5, 7];
+/// The positions in the rotation at which a cluster is split instead. Each style keeps at least one position.
+const SPLIT_POSITIONS: [u64; 4] = [0, 2, 5, 7];
 
 /// The timers of libraries run for 5 to 60 s, and some must run out twice.
 const OUTAGE_MS: (u64, u64) = (6_000, 120_000);
@@ -46,17 +46,17 @@ pub(super) fn has_styles(profile: &Profile) -> bool {
     is_default(&profile.name) && profile.family_permille < 1_000
 }
 
-/// If a seed is one that splits a cluster, how many lower ones do.
+/// If this seed splits a cluster, returns how many lower seeds do.
 pub(super) fn nth_split(seed: u64) -> Option<u64> {
-    let turns = TURNS.len() as u64;
-    let place = TURNS_OF_SPLITS.iter().position(|turn| *turn == seed % turns)?;
-    Some(seed / turns * TURNS_OF_SPLITS.len() as u64 + place as u64)
+    let turns = ROTATION.len() as u64;
+    let index = SPLIT_POSITIONS.iter().position(|turn| *turn == seed % turns)?;
+    Some(seed / turns * SPLIT_POSITIONS.len() as u64 + index as u64)
 }
 
 impl Style {
-    /// None unless the profile has styles.
+    /// The style of a seed. `None` unless the profile has styles.
     pub(super) fn of(seed: u64, profile: &Profile, cast: &FaultTargets) -> Option<Self> {
-        let turns = if cast.inner_links.is_empty() { TURNS_ALONE } else { TURNS };
+        let turns = if cast.inner_links.is_empty() { ROTATION_ALONE } else { ROTATION };
         has_styles(profile).then(|| turns[(seed % turns.len() as u64) as usize])
     }
 
@@ -72,9 +72,9 @@ impl Style {
         let drawing = Drawing { stream: Stream::new(plan.seed, "incidents"), cast, settings: &settings };
         let mut incidents = Incidents::new(drawing);
         match self {
-            Self::Mixed => return sparing(mixed, cast, &mut stream),
-            Self::Few => incidents.few(),
-            Self::Links => incidents.of_links(stream.between(3, 8)),
+            Self::Mixed => return spare_some_services(mixed, cast, &mut stream),
+            Self::Few => incidents.add_few(),
+            Self::Links => incidents.add_link_faults(stream.between(3, 8)),
             Self::Long if may_lengthen => {
                 let most_ms = *stream.pick(&[OUTAGE_MS.1 / 4, OUTAGE_MS.1]);
                 let mut lengths_us =
@@ -94,8 +94,8 @@ impl Style {
     }
 }
 
-/// Takes the restarts of about half of the services out. One service always keeps them.
-fn sparing(mut faults: Vec<Fault>, cast: &FaultTargets, stream: &mut Stream) -> Vec<Fault> {
+/// Removes the restarts of about half of the services. One service always keeps them.
+fn spare_some_services(mut faults: Vec<Fault>, cast: &FaultTargets, stream: &mut Stream) -> Vec<Fault> {
     let instances = |(service, count): &(_, usize)| (0..*count).map(|n| cast::instance(service, n)).collect();
     let mut services: Vec<Vec<NodeName>> = cast.programs.services.iter().map(instances).collect();
     services.extend(cast.has_bus.then(|| vec![cast::bus()]));

@@ -11,7 +11,7 @@ use dacapo_harness::{
 };
 
 use super::{
-    incidents::{over_us, stops},
+    incidents::{end_us, stops},
     *,
 };
 use crate::{Program, ProgramScenario, executable, program};
@@ -38,7 +38,7 @@ fn longest_outage(seconds: u64) -> u64 {
     let outages = (0..50).map(|id| {
         let (us, duration_us, what) = drawing.fault(Family::Partition);
         drawing
-            .grown(Fault { id, family: Family::Partition, trigger: Trigger::At { us }, duration_us, what })
+            .lengthened(Fault { id, family: Family::Partition, trigger: Trigger::At { us }, duration_us, what })
             .duration_us
     });
     outages.max().unwrap_or_default() / (1_000 * MS)
@@ -112,7 +112,7 @@ fn default_runs_have_few_faults_or_many_and_some_have_an_outage_of_up_to_two_min
         let long: Vec<_> = plan.faults.iter().filter(|it| it.duration_us >= 6_000 * MS).collect();
         assert!(long.iter().filter(|it| is_outage(&it.what)).count() >= 2, "{long:?}");
         for outage in long.iter().filter(|it| !matches!(it.family, Family::Refuse | Family::Lookup | Family::Hold)) {
-            assert!(outage.duration_us <= 120_000 * MS && over_us(outage) + 3_000 * MS <= plan.settings.duration_us);
+            assert!(outage.duration_us <= 120_000 * MS && end_us(outage) + 3_000 * MS <= plan.settings.duration_us);
         }
     }
 }
@@ -127,8 +127,8 @@ fn a_server_that_calls_no_other_is_restarted_in_most_runs() {
 fn in_a_tenth_of_the_runs_a_clock_is_set_back_and_no_restart_follows() {
     let db = NodeName::of("db-0");
     let is_left_behind = |plan: &&Plan| {
-        let back_us = plan.faults.iter().filter(|it| stops(it, &db)).map(over_us).max().unwrap_or_default();
-        plan.faults.iter().any(|it| matches!(it.what, Harm::ClockStep { wall_us: ..0, .. }) && over_us(it) >= back_us)
+        let back_us = plan.faults.iter().filter(|it| stops(it, &db)).map(end_us).max().unwrap_or_default();
+        plan.faults.iter().any(|it| matches!(it.what, Harm::ClockStep { wall_us: ..0, .. }) && end_us(it) >= back_us)
     };
     assert!(plans(&shop()[..1], &Profile::swarm()).iter().filter(is_left_behind).count() >= 20);
 }
@@ -274,7 +274,7 @@ fn a_cluster_is_split_in_each_shape_for_up_to_a_minute_while_its_clients_reach_i
             lengths_ms.insert(fault.duration_us / MS);
             let names_client = fault.what.hosts().iter().any(|host| host.as_str().starts_with("client"));
             assert!(fault.family == Family::Pause || !names_client, "{fault:?}");
-            assert!(over_us(fault) + 8_000 * MS <= plan.settings.duration_us);
+            assert!(end_us(fault) + 8_000 * MS <= plan.settings.duration_us);
             assert!(plan.settings.duration_us < 48_000 * MS || plan.operation_count() == 320);
         }
     }

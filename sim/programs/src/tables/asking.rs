@@ -1,4 +1,5 @@
-//! Asks a server which names hide tables, and how often each table was used.
+//! Queries a server for its catalogue (the views, functions and triggers behind which a statement can use further tables),
+//! and for its counters of how often each table was used.
 //!
 //! | server | counters | what they miss |
 //! |---|---|---|
@@ -6,7 +7,7 @@
 //! | `MySQL` | `performance_schema` | a search that finds no row: the cache of open tables shows where one may have been |
 //! | MariaDB | `userstat`, which the first question turns on | as `MySQL` |
 //!
-//! Before version 15, an idle session of PostgreSQL keeps its counts to itself, so they belong to no request.
+//! Before version 15, an idle session of PostgreSQL does not publish its counts, so they cannot be attributed to a request.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +21,7 @@ use crate::script::databases::{Catalogue, Counter, Counters, DatabaseId};
 /// An idle session of PostgreSQL reports its counts after ten seconds.
 const POSTGRES_LAG_US: u64 = 10_500_000;
 
-/// Each row has a field of [`Catalogue`], and its names. The parser takes a name with `pg_` for one of the system.
+/// Each row names a field of [`Catalogue`], then its values. The SQL parser takes a name with `pg_` for a system table.
 const POSTGRES_CATALOGUE: &str = "
     with own as (select * from pg_class where oid >= 12000 and relkind in ('r', 'p', 'm', 'v', 'f')
         and relnamespace not in ('pg_catalog'::regnamespace, 'information_schema'::regnamespace))
@@ -62,14 +63,14 @@ const MARIADB_COUNTERS: &str = "
 const POSTGRES_HAS_COUNTERS: &str =
     "select 1 where current_setting('server_version_num')::int >= 150000 and current_setting('track_counts')::bool";
 
-/// Nothing that a session has done in the last second before it began a transaction is counted until that ends.
+/// What a session has done in the last second before it began a transaction is not counted until that transaction ends.
 const POSTGRES_OPENED: &str = "
     select 0, relname from pg_class where oid >= 12000 and relkind in ('r', 'p', 'm')
         and exists (select from pg_stat_get_activity(null) where state like 'idle in transaction%')";
 const MYSQL_OPENED: &str = "set session lock_wait_timeout = 1; show open tables; flush local tables";
 
 impl Visit<'_> {
-    /// Adds the names of all its databases that are in use.
+    /// Adds the names from all databases of the server that are in use to `catalogue`.
     pub(crate) fn read_catalogue(&mut self, accounts: &Accounts, catalogue: &mut Catalogue) {
         let (server, mut logins) = (self.server, self.server.logins(self.files, accounts));
         let (sql, lag_us) = match server.product {
@@ -78,7 +79,7 @@ impl Visit<'_> {
         };
         catalogue.lag_us = catalogue.lag_us.max(lag_us);
         for (folder, name) in server.product.dialect().databases(self.files, &server.folder) {
-            match name.map_or_else(|| self.ask_name(&mut logins, &folder), Ok) {
+            match name.map_or_else(|| self.query_name(&mut logins, &folder), Ok) {
                 Ok(name) if name.is_empty() => {}
                 Ok(name) => {
                     match self.in_session(&mut logins, Some(&name), &|session| session.execute(sql)) {
@@ -92,7 +93,7 @@ impl Visit<'_> {
         }
     }
 
-    /// Adds the counters of those of these databases that are its own.
+    /// Adds the counters of those databases in `all` that belong to this server.
     pub(crate) fn read_counters(&mut self, accounts: &Accounts, all: &BTreeSet<DatabaseId>, counters: &mut Counters) {
         let (server, mut logins) = (self.server, self.server.logins(self.files, accounts));
         for (_, database) in all.iter().filter(|(name, _)| *name == server.name) {
@@ -102,7 +103,7 @@ impl Visit<'_> {
                     counters.tables.extend(own.tables);
                     counters.opened.extend(own.opened);
                 }
-                Err(why) => counters.failure = Some(format!("{store} has no counters: {why}")),
+                Err(reason) => counters.failure = Some(format!("{store} has no counters: {reason}")),
             }
         }
     }

@@ -14,14 +14,14 @@ use serde_json::Value;
 use super::{logins::Login, server::Server, values};
 use crate::script::{Part, Reading, Table};
 
-/// A reading as the supervisor tells it. The tables of servers are still missing in it.
+/// A reading as the supervisor reports it. The tables of servers are still in `dumps`, and not yet in `reading`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RawReading {
     pub(crate) reading: Reading,
     pub(crate) dumps: Vec<Dump>,
 }
 
-/// A database of a server, and how to get in.
+/// A database of a server, and the login that works for it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Database {
     pub(crate) server: Server,
@@ -29,7 +29,7 @@ pub(crate) struct Database {
     pub(super) login: Login,
 }
 
-/// What was read of a database. Tables have the names by which statements know them; one that is missing has no rows.
+/// What was read of a database. Tables are named as in SQL statements. A table that is missing has no rows.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Dump {
     pub(super) database: Database,
@@ -46,9 +46,9 @@ pub(super) struct Scan {
     /// All rows that meet the condition count as added.
     pub(super) table: Table,
     pub(super) condition: Option<String>,
-    /// What each column has in rows that are older than itself.
+    /// The value of each column in rows that are older than that column.
     pub(super) defaults: Vec<Value>,
-    /// Why it has no rows.
+    /// Why the table could not be read.
     pub(super) failure: Option<String>,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct FixtureQuery {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Selection {
-    /// All that may differ from the fixtures.
+    /// All rows that may differ from the fixtures.
     Changed,
     SmallTables,
     /// These tables, each with its condition.
@@ -81,7 +81,7 @@ impl RawReading {
         for mut dump in dumps {
             match dump.subtract(fixtures) {
                 Ok(()) => dump.add_to(&mut reading),
-                Err(why) => reading.unread.push((dump.database.store(), why)),
+                Err(reason) => reading.unread.push((dump.database.store(), reason)),
             }
         }
         reading
@@ -104,7 +104,7 @@ impl Dump {
         self.scans.is_empty()
     }
 
-    /// Counts the fixtures as removed wherever rows were read.
+    /// Adds the rows of the fixtures as `removed` to each table that was read, so that unchanged rows cancel out.
     fn subtract(&mut self, fixtures: &dyn Fn(FixtureQuery) -> Fixtures) -> Result<(), String> {
         if !self.has_fixtures {
             return Ok(());
@@ -118,14 +118,14 @@ impl Dump {
                 scan => drop(large.insert(name.clone(), scan.and_then(|scan| scan.condition.clone()))),
             }
         }
-        self.remove(&small);
+        self.add_as_removed(&small);
         if !large.is_empty() {
-            self.remove(&*fixtures(FixtureQuery { database, selection: Selection::Tables(large) })?);
+            self.add_as_removed(&*fixtures(FixtureQuery { database, selection: Selection::Tables(large) })?);
         }
         Ok(())
     }
 
-    fn remove(&mut self, fixtures: &Self) {
+    fn add_as_removed(&mut self, fixtures: &Self) {
         for (name, old) in fixtures.scans.iter().filter(|(name, _)| !self.skipped.contains(*name)) {
             let Scan { table, defaults, failure, .. } = self.scans.entry(name.clone()).or_insert_with(|| {
                 let mut emptied = old.clone();
@@ -139,12 +139,12 @@ impl Dump {
         }
     }
 
-    /// The partitions of a table become one.
+    /// Adds the net change of each table to a reading. The partitions of a table are merged.
     fn add_to(self, reading: &mut Reading) {
         let mut tables: Vec<Table> = Vec::new();
         for Scan { table, failure, .. } in self.scans.into_values() {
-            if let Some(why) = failure {
-                reading.unread.push((format!("{}/{}", table.store, table.name), why));
+            if let Some(reason) = failure {
+                reading.unread.push((format!("{}/{}", table.store, table.name), reason));
             } else if let Some(whole) = tables.iter_mut().find(|it| it.name == table.name && it.store == table.store) {
                 whole.added.extend(table.added);
                 whole.removed.extend(table.removed);

@@ -1,7 +1,7 @@
-//! The log of the bus as tables: one for each type of event, with a row of key and data for each event.
+//! Presents the log of the bus as tables: one for each type of event, with a row of key and data for each event.
 //!
 //! Positions, ids, times and the order of events are left out, since correct runs differ in them. So are the events that the bus
-//! and its client libraries write for themselves, which tell of connections and retries. Of the response to a call only `about`
+//! and its client libraries write for themselves, about connections and retries. In the response to a call, only `about`
 //! counts: the rest depends on how many attempts it took, and the calls themselves are compared.
 
 use std::collections::{BTreeMap, BTreeSet};

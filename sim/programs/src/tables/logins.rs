@@ -1,4 +1,4 @@
-//! The users and passwords that the simulated services were given for their databases.
+//! Collects the users and passwords that the simulated services were given for their databases, as logins to try.
 //!
 //! The administrator comes first, from the server's own host: it may read all tables, and often needs no password there.
 
@@ -7,18 +7,18 @@ use std::net::Ipv4Addr;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
-/// So many logins are tried at one server.
+/// At most this many logins are tried at one server.
 const LOGINS_MAX: usize = 48;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Login {
     pub(super) user: String,
     pub(super) password: String,
-    /// The address from which it comes.
+    /// The source address of the connection.
     pub(super) from: u32,
 }
 
-/// What the settings of some services name, in their order.
+/// The users and passwords in the settings of some services, in their order.
 #[derive(Debug, Default)]
 pub(crate) struct Credentials {
     /// Users with their passwords, from URLs.
@@ -28,7 +28,7 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    /// Takes a variable, or an argument without a name. Its value may be a URL or a connection string.
+    /// Scans a variable, or an argument (with an empty `name`). Its value may be a URL or a connection string.
     pub(crate) fn add(&mut self, name: &str, value: &str) {
         self.add_named(name, value);
         for (name, value) in value.split([' ', ';', '&', '?']).filter_map(|part| part.split_once('=')) {
@@ -44,15 +44,15 @@ impl Credentials {
     fn add_named(&mut self, name: &str, value: &str) {
         let name = name.to_ascii_lowercase();
         if name.contains("pass") || name.ends_with("pwd") && !value.starts_with('/') {
-            let place = if name.contains("root") { 0 } else { self.passwords.len() };
-            self.passwords.insert(place, value.to_owned());
+            let index = if name.contains("root") { 0 } else { self.passwords.len() };
+            self.passwords.insert(index, value.to_owned());
         } else if name.contains("user") {
             self.users.push(value.to_owned());
         }
     }
 }
 
-/// What is known of those who may use a server.
+/// The credentials that may work for a server: from its own settings, and from those of other services.
 #[derive(Debug, Default)]
 pub(crate) struct Accounts {
     pub(crate) of_server: Credentials,
@@ -62,7 +62,7 @@ pub(crate) struct Accounts {
 }
 
 impl Accounts {
-    /// The likeliest come first.
+    /// The logins to try, the likeliest first.
     pub(super) fn logins(&self, administrator: &str) -> Vec<Login> {
         let (Self { of_server, of_others, caller }, none) = (self, String::new());
         let own_passwords = of_server.passwords.iter().chain([&none]);

@@ -6,7 +6,7 @@
 //! * A table whose file no program has opened is not read. Of a large one, only the pages are read that differ from the
 //!   original file.
 //! * SQLite is read from its files. A server is asked in SQL, over a connection that is no part of the simulated network.
-//! * What cannot be read is named with the reason. That never fails a run.
+//! * What cannot be read is reported with the reason. That never fails a run.
 //!
 //! | module | content |
 //! |---|---|
@@ -14,7 +14,7 @@
 //! | `server`, `stream`, `logins` | what is the same for all servers; the connection; users and passwords |
 //! | `postgres`, `mysql` | the catalogue, the protocol and the pages of each |
 //! | `asking` | the names that hide tables, and the counters of their use |
-//! | `fixtures` | what a run has read of a server, less the fixtures |
+//! | `fixtures` | what a run has read of a server, minus the fixtures |
 //! | `copying` | the rows that a recorded request carries: how they are dumped and loaded |
 //! | `log` | the events of the bus |
 //! | `redis` | the keys that a recorded request carries |
@@ -40,7 +40,7 @@ use dacapo_picture::words::grouped;
 
 use crate::observe::values::{self, big_endian};
 
-/// A table of which more rows would have to be read is left out. Each baseline keeps its rows in memory.
+/// A table is left out if more rows than this would have to be read, because each baseline keeps its rows in memory.
 const ROWS_MAX: usize = 20_000;
 
 /// The files of a machine, by their paths on its disk. All results are paths of the real machine.

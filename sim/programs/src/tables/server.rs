@@ -25,7 +25,7 @@ const SMALL_BYTES_MAX: u64 = 256 << 10;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Server {
     pub(crate) product: Product,
-    /// The place of its host, and what reports call that.
+    /// The index of its host. `name` is what reports call that host.
     pub(crate) host: usize,
     pub(crate) name: String,
     /// Its data directory on the disk.
@@ -46,7 +46,7 @@ impl Server {
 }
 
 impl Product {
-    /// Each with a file in its data directory that it opens whenever it starts.
+    /// Each product with a file in its data directory that it opens at every start.
     pub(crate) const MARKERS: [(Self, &str); 2] = [(Self::Postgres, "postmaster.opts"), (Self::MySql, "ibdata1")];
 
     pub(crate) const fn usual_port(self) -> u16 {
@@ -64,7 +64,7 @@ impl Product {
     }
 }
 
-/// A row of a result, in the server's text.
+/// A row of a result, in the server's text format.
 pub(super) type Row = Vec<Option<Vec<u8>>>;
 
 /// What differs between servers. `folder` is the data directory.
@@ -73,7 +73,7 @@ pub(super) trait Dialect {
 
     fn administrator(&self, files: &dyn Files, folder: &Path) -> String;
 
-    /// The folders of the databases that may have changed, each with its name if the files tell that.
+    /// The folders of the databases that may have changed, each with its name if the files reveal it.
     fn databases(&self, files: &dyn Files, folder: &Path) -> Vec<(PathBuf, Option<String>)>;
 
     /// Selects the name of the database whose folder has this name.
@@ -83,10 +83,10 @@ pub(super) trait Dialect {
 
     fn log_out(&self, stream: &mut Stream<'_>) -> Result<(), Failure>;
 
-    /// Returns the rows of these statements. A refusal does not spoil the session.
+    /// Runs these statements, and returns their rows. The session stays usable after a refusal.
     fn query(&self, stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure>;
 
-    /// Returns the rows of statements that are no part of a reading.
+    /// Like `query`, for statements that are not part of a reading.
     fn execute(&self, stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure> {
         self.query(stream, sql)
     }
@@ -97,7 +97,7 @@ pub(super) trait Dialect {
     /// The [`Attribute`]s of these tables. Statements after it see one snapshot.
     fn attributes(&self, stream: &mut Stream<'_>, tables: &[&Relation]) -> Result<Vec<Attribute>, Failure>;
 
-    /// Has the server write the pages of a table, and compares the real files: the original, and the current one.
+    /// Makes the server flush the pages of a table, and compares its real `files`: the original, and the current one.
     fn changes(&self, stream: &mut Stream<'_>, table: &Relation, files: [&Path; 2]) -> Result<Extent, Failure>;
 }
 
@@ -107,10 +107,10 @@ pub(super) struct Relation {
     pub(super) id: String,
     /// What follows `FROM`.
     pub(super) source: String,
-    /// Empty for the usual one.
+    /// Empty for the default schema.
     schema: String,
     name: String,
-    /// Its path in the data directory; empty if the file does not tell what has changed.
+    /// Its path in the data directory. Empty if the file cannot show what has changed.
     file: String,
 }
 
@@ -118,10 +118,10 @@ pub(super) struct Relation {
 pub(super) struct Attribute {
     pub(super) relation: String,
     pub(super) column: Column,
-    /// What selects it.
+    /// The SQL expression that selects it.
     pub(super) expression: String,
     pub(super) encoding: Encoding,
-    /// What it has in rows that are older than itself.
+    /// Its value in rows that are older than the column.
     pub(super) default: Option<Vec<u8>>,
 }
 
@@ -144,7 +144,7 @@ pub(super) enum Extent {
     All,
 }
 
-/// One reading of a server.
+/// What is needed to access one server: its description, its files and a link to it.
 pub(crate) struct Visit<'a> {
     pub(crate) server: &'a Server,
     pub(crate) files: &'a dyn Files,
@@ -152,18 +152,18 @@ pub(crate) struct Visit<'a> {
 }
 
 impl Visit<'_> {
-    /// Adds what may have changed in all its databases.
+    /// Adds the rows that may have changed, from all databases of the server.
     pub(crate) fn read_changes(&mut self, accounts: &Accounts, raw: &mut RawReading) {
         let Server { product, folder, name: server, .. } = self.server;
         let mut logins = self.server.logins(self.files, accounts);
-        // The files tell what has changed only after the recovery.
+        // The files show what has changed only after the server's crash recovery.
         if self.link.was_down()
             && let Err(Failure::Unavailable(why)) = self.in_session(&mut logins, None, &|_| Ok(()))
         {
             return raw.reading.unread.push((server.clone(), why));
         }
         for (folder, name) in product.dialect().databases(self.files, folder) {
-            let name = match name.map_or_else(|| self.ask_name(&mut logins, &folder), Ok) {
+            let name = match name.map_or_else(|| self.query_name(&mut logins, &folder), Ok) {
                 Ok(name) if name.is_empty() => continue,
                 Ok(name) => name,
                 Err(why) => return raw.reading.unread.push((server.clone(), why.to_string())),
@@ -182,8 +182,8 @@ impl Visit<'_> {
         self.in_session(&mut [database.login.clone()], Some(&database.name), &|session| session.dump(selection))
     }
 
-    /// The name is empty if the folder belongs to no database.
-    pub(super) fn ask_name(&mut self, logins: &mut [Login], folder: &Path) -> Result<String, Failure> {
+    /// Queries the name of the database in `folder`. The name is empty if the folder belongs to no database.
+    pub(super) fn query_name(&mut self, logins: &mut [Login], folder: &Path) -> Result<String, Failure> {
         let sql = self.server.product.dialect().name_query(&folder.file_name().unwrap_or_default().to_string_lossy());
         let rows = self.in_session(logins, None, &|session| session.query(&sql))?;
         let [name] = rows.first().map(texts).unwrap_or_default();
@@ -205,7 +205,7 @@ impl Visit<'_> {
         }
     }
 
-    /// The login that the server accepts becomes the first.
+    /// Tries the logins in order, and runs `work` with the one that is accepted. Moves that one to the front.
     fn attempt<T>(&mut self, logins: &mut [Login], database: Option<&str>, work: Work<'_, T>) -> Result<T, Failure> {
         let (dialect, mut refusal) = (self.server.product.dialect(), None);
         let port = dialect.port(self.files, &self.server.folder);
@@ -276,7 +276,7 @@ impl Session<'_> {
         Ok(Dump { database: self.database.clone(), has_fixtures: false, scans, skipped })
     }
 
-    /// Returns nothing for a table that is empty.
+    /// Decides which rows of a table to read. Returns `None` for a table whose file is empty.
     fn extent(&mut self, relation: &Relation, selection: &Selection) -> Result<Option<Extent>, Failure> {
         let (files, path) = (self.files, self.database.server.folder.join(&relation.file));
         let is_large = |real: &PathBuf| real.metadata().is_ok_and(|it| it.len() > SMALL_BYTES_MAX);
@@ -293,7 +293,7 @@ impl Session<'_> {
             (Selection::Changed, FileState::Opened { real, .. }) => {
                 let Some(original) = files.original(&path).filter(is_large) else { return Ok(Some(Extent::All)) };
                 match self.dialect.changes(&mut self.stream, relation, [&original, &real]) {
-                    // Only an administrator may have pages written.
+                    // Only an administrator may flush pages.
                     Err(Failure::Refused(_)) => Extent::All,
                     extent => extent?,
                 }
@@ -337,9 +337,9 @@ impl Encoding {
     }
 }
 
-/// The first values of a row of the catalogue. Null is empty.
+/// The first `N` values of a row, as text. Null becomes the empty string.
 pub(super) fn texts<const N: usize>(row: &Row) -> [String; N] {
-    std::array::from_fn(|place| match row.get(place) {
+    std::array::from_fn(|index| match row.get(index) {
         Some(Some(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
         _ => String::new(),
     })

@@ -1,13 +1,13 @@
-//! The connection to a server, and how it fails.
+//! The connection to a database server, and the ways in which it fails.
 
 use std::fmt;
 
 /// The most that is received over one connection.
 const RECEIVED_BYTES_MAX: usize = 64 << 20;
 
-/// The way to the host of a server, for one connection at a time. Simulated time passes in its methods.
+/// The transport to the host of a server, for one connection at a time. Simulated time passes in its methods.
 pub(crate) trait Link {
-    /// Connects as if from this address. Without a port, it is the likeliest of the host.
+    /// Connects as if from the address `from`. Without a port, uses the likeliest port of the host.
     fn connect(&mut self, from: u32, port: Option<u16>) -> Result<(), Failure>;
 
     fn send(&mut self, bytes: &[u8]) -> Result<(), Failure>;
@@ -24,14 +24,14 @@ pub(crate) trait Link {
     fn await_recovery(&mut self) -> bool;
 }
 
-/// Each has the reason.
+/// Why a server could not be read. Each variant holds the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// The server may answer later.
     Unavailable(String),
     /// The server has refused a login or a statement.
     Refused(String),
-    /// Nothing else is worth trying.
+    /// Retrying will not help.
     Broken(String),
 }
 
@@ -52,29 +52,29 @@ impl fmt::Display for Failure {
 pub(super) struct Stream<'a> {
     link: &'a mut dyn Link,
     received: Vec<u8>,
-    taken: usize,
+    consumed: usize,
 }
 
 impl<'a> Stream<'a> {
     pub(super) fn connect(link: &'a mut dyn Link, from: u32, port: Option<u16>) -> Result<Self, Failure> {
         link.connect(from, port)?;
-        Ok(Self { link, received: Vec::new(), taken: 0 })
+        Ok(Self { link, received: Vec::new(), consumed: 0 })
     }
 
     pub(super) fn send(&mut self, parts: &[&[u8]]) -> Result<(), Failure> {
         self.link.send(&parts.concat())
     }
 
-    /// Waits for the next so many bytes.
+    /// Waits for the next `count` bytes, and returns them.
     pub(super) fn take(&mut self, count: usize) -> Result<&[u8], Failure> {
-        let range = self.taken..self.taken + count;
+        let range = self.consumed..self.consumed + count;
         if range.end > RECEIVED_BYTES_MAX {
             return Err(Failure::Broken(format!("its rows have more than {} MiB", RECEIVED_BYTES_MAX >> 20)));
         }
         while self.received.len() < range.end {
             self.link.receive(&mut self.received)?;
         }
-        self.taken = range.end;
+        self.consumed = range.end;
         Ok(&self.received[range])
     }
 }

@@ -1,8 +1,8 @@
-//! A test that a team already has, as the source of trials. The application is its own oracle: what reads show after a race or
+//! Derives trials from a test that a team already has. The application is its own oracle: what reads show after a race or
 //! a crash must equal what they show in some serial baseline.
 //!
 //! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runner` carries out a trial, and `runs` all baselines.
-//! `changes` tells which routes differ from those of the last campaign.
+//! `changes` finds the routes that differ from those of the last campaign.
 
 mod changes;
 mod choose;
@@ -102,7 +102,7 @@ impl Test {
         Self { directory: directory.to_owned(), ..self }
     }
 
-    /// Its file or directory, if it is no command.
+    /// The path of its HAR file or directory, if it is not a command.
     fn har(&self) -> Option<PathBuf> {
         let file = self.directory.join(&self.command);
         // A directory may have the name of a command.

@@ -1,4 +1,4 @@
-//! How far the runs beside trials are, and how long they take. No run and no verdict depends on this.
+//! Tracks the progress and the duration of the runs that are not trials. No run and no verdict depends on this.
 
 use std::{
     collections::VecDeque,
@@ -10,7 +10,7 @@ use dacapo_core::{hooks::Clock as _, system::SystemClock};
 
 use super::runs::Runs;
 
-/// So many times of runs are remembered.
+/// The durations of this many runs are remembered.
 const TIMES_MAX: usize = 16;
 
 #[derive(Default)]
@@ -19,10 +19,10 @@ pub(crate) struct Progress(Mutex<State>);
 #[derive(Default)]
 struct State {
     stage: String,
-    /// How many cases and requests the hooks of a running test have told.
+    /// How many test cases and requests the hooks of a running test have reported.
     recorded: (usize, usize),
     runs: u64,
-    /// The real times of the latest runs.
+    /// The real durations of the latest runs.
     times: VecDeque<Duration>,
 }
 
@@ -50,8 +50,8 @@ impl Progress {
         self.state().recorded = recorded;
     }
 
-    /// Makes a run, and counts it.
-    pub(super) fn count<T>(&self, run: impl FnOnce() -> T) -> T {
+    /// Performs a run, counts it, and records its duration.
+    pub(super) fn measure<T>(&self, run: impl FnOnce() -> T) -> T {
         self.state().runs += 1;
         let clock = SystemClock::default();
         let (began, result) = (clock.now().monotonic, run());

@@ -1,6 +1,7 @@
 //! Carries out a trial: the engine runs its script, and the judge compares the evidence with that of baselines.
 //!
-//! The branches on which a violation rests are confirmed by cold runs. A plan without a trial only passes through the engine.
+//! A *branch* resumes from a snapshot. Those on which a violation depends are confirmed by *cold* runs, which start from
+//! scratch. A plan without a trial only passes through the engine.
 
 use std::sync::{Arc, OnceLock};
 
@@ -35,7 +36,7 @@ use crate::{
 
 pub(crate) struct TrialRunner<S> {
     engine: Engine<S>,
-    /// The first trial starts them, unless they are shared.
+    /// The first trial creates this, unless it is shared.
     baseline_runs: OnceLock<Result<Arc<Runs>, String>>,
 }
 
@@ -66,7 +67,7 @@ impl<S: Scenario> TrialRunner<S> {
         Ok(Self { engine: Engine::start(scenario, system)?, baseline_runs: OnceLock::new() })
     }
 
-    /// Lets its trials share these baselines, with their snapshots and fixtures.
+    /// Makes its trials share these baselines, with their snapshots and fixtures.
     pub(crate) fn sharing(self, runs: Arc<Runs>) -> Self {
         Self { engine: self.engine.sharing(&runs.engine), baseline_runs: Ok(runs).into() }
     }
@@ -83,7 +84,7 @@ impl<S: Scenario> TrialRunner<S> {
         if were_trusted == self.engine.branches.are_trusted() {
             return outcome;
         }
-        // The verdict may rest on a wrong branch. The calls are those of a cold run, if anybody wants them.
+        // Branches have just lost trust, so the verdict may be wrong: judge again. Any `calls` already come from a cold run.
         self.judged_once(plan, options, Audit::None, &mut Calls::default())
     }
 
@@ -103,7 +104,7 @@ impl<S: Scenario> TrialRunner<S> {
         let (mut run, mut recorder) = self.engine.run(&request, options, calls);
         let (compared, finding) = self.compare(plan, &mut run, &mut recorder, calls);
         self.clear_usual_refusals(plan, &mut run);
-        let mut carried = run.end(&request, recorder)?;
+        let mut carried = run.finish(&request, recorder)?;
         carried.recorded.judged.extend(compared);
         if let Some((trial, violation)) = plan.trial().zip(carried.recorded.violation.as_deref_mut()) {
             self.engine.branches.confirm(&[digest_of(0, &(&trial.route, violation.property))], &run.evidence.receipt);
@@ -124,7 +125,7 @@ impl<S: Scenario> TrialRunner<S> {
         outcome.unless_mistaken()
     }
 
-    /// Only a run that a story may tell is worth a second one.
+    /// Adds source locations to the detail. Only a run that may be reported is worth a second run for its stacks.
     fn add_sources(&self, request: &RunRequest, detail: &mut Detail, is_reported: bool) {
         if is_reported && let Some(second) = self.run_with_hooks(request, detail) {
             second_run::copy_stacks(&second, &mut detail.actions);
@@ -135,7 +136,7 @@ impl<S: Scenario> TrialRunner<S> {
         sources::invocations::resolve(&mut detail.invocations, &mut checkout, &secrets);
     }
 
-    /// Repeats a run with the hook of Node, if any host needs that. However it ends, only its actions count.
+    /// Repeats a run with the hook for Node, if any host needs that. However the run ends, only its actions are used.
     fn run_with_hooks(&self, request: &RunRequest, detail: &Detail) -> Option<Vec<Action>> {
         let needing = request.system.hosts.iter().filter(|host| node::needs_hook(host, detail));
         let services: Vec<_> = needing.map(|host| &host.service).collect();
@@ -151,23 +152,23 @@ impl<S: Scenario> TrialRunner<S> {
         calls.detail_mut().map(|detail| std::mem::take(&mut detail.actions))
     }
 
-    /// What the simulator refuses in a baseline too cannot be why a trial differs from that.
+    /// Drops the refusals of the simulator that the baseline has too, since they cannot be why the trial differs from it.
     fn clear_usual_refusals(&self, plan: &ParsedPlan, run: &mut Run) {
         if let Some(trial) = plan.trial().filter(|_| !run.refusals.is_empty())
             && let Some(Ending::Done | Ending::DoesNotRestart(_) | Ending::Panicked(..)) = run.ending
             && let Ok(baseline) = self.baseline_runs().and_then(|runs| runs.play_in_turn(plan, trial))
         {
-            run.refusals.clear_those_of(&baseline.refusals);
+            run.refusals.drop_shared_with(&baseline.refusals);
         }
     }
 
-    /// A result that no order has proves a race, as one between the jobs of two requests.
+    /// Describes how two racers overlapped. A result that no serial order gives proves a race, such as one between their jobs.
     fn meeting(&self, Encounter { overlap, host, .. }: Encounter, is_held: bool, is_violated: bool) -> Meeting {
         let (host, overlap) = (&self.engine.system.hosts[host], if is_violated { Overlap::Met } else { overlap });
         Meeting::new(overlap, host.service.to_string(), is_held, host.is_one_at_a_time)
     }
 
-    /// Compares a trial that has run with baselines, and records what that finds. Returns what was judged and found.
+    /// Compares a finished trial with baselines, and records the result. Returns the judged properties and the finding.
     fn compare(
         &self,
         plan: &ParsedPlan,
@@ -189,7 +190,7 @@ impl<S: Scenario> TrialRunner<S> {
                 self.baseline_runs().map(|runs| judge::after_exit(&runs, plan, trial, evidence, &how))
             }
             Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {
-                // A program that panics before anything was asked of it does not start either.
+                // A panic before the program got any request after the fault counts as a failure to start.
                 let is_unasked = evidence.steps.values().all(|steps| steps.first().copied() < evidence.fault_step);
                 let is_at_start = matches!(ending, Ending::DoesNotRestart(_)) || is_unasked;
                 Ok(judge::after_power_cut(plan, trial, evidence, is_at_start, &masked(how, &trial.secrets)))
@@ -208,7 +209,7 @@ impl<S: Scenario> TrialRunner<S> {
             Ok(Some(story)) => {
                 calls.set_differing(story.differing);
                 let finding = found.insert(story.finding);
-                // Taps see a record before those of the whole run are masked.
+                // Mask it here, because taps see a record before the records of the whole run are masked.
                 let secrets = masking::given_secrets(&self.engine.system.hosts, plan);
                 finding.mask(&|text| without(text, &secrets));
                 for mut what in [in_words(finding), InProgram::Found(Box::new(finding.clone()))].map(What::Program) {
@@ -238,7 +239,7 @@ impl<S: Scenario> TrialRunner<S> {
     }
 }
 
-/// How a program has ended, if that has ended the run.
+/// How a program has exited, if that has ended the run.
 fn exit_in(ending: &Ending) -> Option<String> {
     match ending {
         Ending::Panicked(host, how) => Some(format!("{host}: {how}")),

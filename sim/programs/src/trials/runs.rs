@@ -1,4 +1,4 @@
-//! Carries out the runs beside trials. The trials of a request share their baselines, so those are remembered.
+//! Performs the runs that are not trials: the recording, replays and baselines. Trials share baselines, so those are cached.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,19 +34,21 @@ use crate::{
     program::Program,
     run_request::Line,
     scenario::ProgramScenario,
-    script::{Move, ParsedPlan, Part, REST_US, Script, ScriptRun, Way, baseline, request::secrets_in, staged, trunk},
+    script::{
+        Move, ParsedPlan, Part, REST_US, Script, ScriptRun, SendMode, baseline, request::secrets_in, trunk, with_loads,
+    },
     system::{HostSpec, SystemSpec},
 };
 
-/// When the answers that are remembered take more bytes, all are forgotten.
-const KEPT_BYTES_MAX: usize = 128 << 20;
+/// When the cached runs take more bytes than this, the cache is cleared.
+const CACHE_BYTES_MAX: usize = 128 << 20;
 
-/// A replay has another seed, so that it shows whether all values are found anew.
+/// A replay uses another seed, so that it shows whether all generated values are found again.
 pub(super) const RECORDING_SEED: u64 = 7;
 
-type Kept = Arc<OnceLock<Result<Arc<ScriptRun>, String>>>;
+type CachedRun = Arc<OnceLock<Result<Arc<ScriptRun>, String>>>;
 
-/// An engine of its own, whose runs nobody watches.
+/// Runs recordings and baselines on an engine of its own, without reporting them.
 #[doc(hidden)]
 pub struct Runs {
     pub(super) engine: Engine<ProgramScenario>,
@@ -54,16 +56,16 @@ pub struct Runs {
     pub(super) test: Test,
     pub(super) trial_noise: TrialNoise,
     pub(super) progress: Progress,
-    /// It completes the footprints of all runs, once it is learned.
+    /// Completes the access sets of all runs, once it has been learned.
     stores: Mutex<Option<Arc<Stores>>>,
-    /// The installed services that have compiled many modules of Python in the recording.
+    /// The installed services that have compiled many Python modules in the recording.
     uncompiled: Mutex<BTreeSet<ServiceName>>,
-    /// By the digest of plan and script, and the bytes of all.
-    kept: Mutex<(BTreeMap<u64, Kept>, usize)>,
+    /// The cached runs, by the digest of plan and script, and their total size in bytes.
+    cache: Mutex<(BTreeMap<u64, CachedRun>, usize)>,
 }
 
 impl Runs {
-    /// For these programs, which have so long to start again.
+    /// Creates the runs for these programs. `recovery` is how long they may take to restart.
     pub fn of(programs: &[Program], recovery: Duration, test: Test) -> Result<Arc<Self>, ForkServerError> {
         Self::start(SystemSpec::of(programs, Duration::ZERO, recovery), test, Arc::default())
     }
@@ -72,8 +74,8 @@ impl Runs {
         let hosts = system.hosts.clone();
         let mut engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
         engine.branches = branches;
-        let (trial_noise, progress, uncompiled, kept) = Default::default();
-        Ok(Arc::new(Self { engine, hosts, test, trial_noise, progress, stores: Mutex::default(), uncompiled, kept }))
+        let (trial_noise, progress, uncompiled, cache) = Default::default();
+        Ok(Arc::new(Self { engine, hosts, test, trial_noise, progress, stores: Mutex::default(), uncompiled, cache }))
     }
 
     /// Has every branch compared with its cold run. A wrong baseline could hide a finding, as a wrong trial could.
@@ -93,14 +95,14 @@ impl Runs {
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Remarks), String> {
         let plan = ParsedPlan::new(Plan { seed: RECORDING_SEED, ..blank.clone() });
         let mut host = recording::host(&self.test, &self.hosts);
-        serial::ask(&mut host.program);
+        serial::configure(&mut host.program);
         let (mut recording, mut failure) = self.record_on(host.clone(), &plan)?;
         if recording.refuses_serial_flags {
             host = recording::host(&self.test, &self.hosts);
             (recording, failure) = self.record_on(host.clone(), &plan)?;
         }
         if let Some(disk) = recording.service_disk.take() {
-            (recording, failure) = self.record_on(disk.receive(host, &self.hosts), &plan)?;
+            (recording, failure) = self.record_on(disk.move_test(host, &self.hosts), &plan)?;
         }
         let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
         let result = match failure.filter(|_| !may_fail) {
@@ -116,7 +118,7 @@ impl Runs {
         let (mut recording, hosts) = (Recording::default(), [&self.hosts, std::slice::from_ref(&host)].concat());
         let failure = self.engine.record(plan.clone(), host, &mut |line| match line {
             Line::Uncompiled(program, path) => {
-                self.note_uncompiled(&program, &path);
+                self.handle_uncompiled(&program, &path);
                 Ok(())
             }
             line => recording.take(line, &hosts, &self.progress),
@@ -125,8 +127,8 @@ impl Runs {
         Ok((recording, failure))
     }
 
-    /// The test itself is none of the hosts, and runs only once.
-    fn note_uncompiled(&self, program: &str, path: &str) {
+    /// Handles a program that has compiled many modules. The test itself is ignored, since it runs only once.
+    fn handle_uncompiled(&self, program: &str, path: &str) {
         let Some(host) = self.hosts.iter().find(|host| host.service.as_str() == program) else { return };
         if host.root.is_some() {
             return warn_of_uncompiled(program, path);
@@ -134,7 +136,7 @@ impl Runs {
         self.uncompiled.lock().unwrap_or_else(PoisonError::into_inner).insert(host.service.clone());
     }
 
-    /// Spares the runs of this plan what the services have compiled in the recording.
+    /// Makes the runs of this plan precompile the services that had to compile modules in the recording.
     pub(super) fn precompile(&self, blank: &mut Plan) {
         let mut details = blank.details();
         details.precompiled.clone_from(&self.uncompiled.lock().unwrap_or_else(PoisonError::into_inner));
@@ -143,11 +145,11 @@ impl Runs {
 
     pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<ScriptRun, String> {
         let plan = ParsedPlan::new(plan.clone());
-        let mut script = staged(script, plan.trial().unwrap_or(&Trial::default()));
+        let mut script = with_loads(script, plan.trial().unwrap_or(&Trial::default()));
         self.expect_confirmation(&plan, &mut script);
         let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| script.is_traced());
-        let mut run = self.progress.count(|| self.engine.play(plan.clone(), script)).map_err(|why| {
-            // It quotes what a program has printed, and pages show it.
+        let mut run = self.progress.measure(|| self.engine.play(plan.clone(), script)).map_err(|why| {
+            // The error quotes what a program has printed, and pages show it.
             let sent = plan.trial().map(|trial| secrets_in(&trial.requests)).unwrap_or_default();
             without(&masked(&why, &sent), &given_secrets(&self.hosts, &plan))
         })?;
@@ -157,7 +159,7 @@ impl Runs {
         Ok(run)
     }
 
-    /// Makes a run of learning, if possible from the snapshot that the trials use too.
+    /// Replays requests for learning, if possible from the snapshot that the trials use too.
     pub(super) fn replay(
         &self,
         blank: &Plan,
@@ -175,36 +177,36 @@ impl Runs {
         &secrets_in(&whole.requests) | &given_secrets(&self.hosts, &baseline(blank, whole))
     }
 
-    /// Plays a script, unless it was played before.
+    /// Plays a script, or returns the cached run.
     pub(super) fn play_once(&self, plan: &Plan, script: Script) -> Result<Arc<ScriptRun>, String> {
-        let lock = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let text = plan.to_json();
         let key = digest_of(0, &(&text, &script, self.branches().are_trusted()));
-        let kept = Arc::clone(lock().0.entry(key).or_default());
+        let cached = Arc::clone(lock().0.entry(key).or_default());
         let play = || {
             let run = self.play(plan, script)?;
-            let mut all = lock();
+            let mut cache = lock();
             // A receipt holds the plan, with all its fixtures.
-            all.1 += run.receipt.as_ref().map_or(0, |_| text.len());
-            all.1 += run.responses.iter().map(|response| response.answer.body.len() + 1_024).sum::<usize>();
-            all.1 += run.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
-            all.1 += run.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
+            cache.1 += run.receipt.as_ref().map_or(0, |_| text.len());
+            cache.1 += run.responses.iter().map(|response| response.answer.body.len() + 1_024).sum::<usize>();
+            cache.1 += run.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
+            cache.1 += run.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
             for table in run.readings.iter().flat_map(|reading| &reading.tables) {
                 let values = table.added.iter().chain(&table.removed).flatten();
-                all.1 += values.map(|value| value.as_str().map_or(0, str::len) + 64).sum::<usize>();
+                cache.1 += values.map(|value| value.as_str().map_or(0, str::len) + 64).sum::<usize>();
             }
-            if all.1 > KEPT_BYTES_MAX {
-                *all = Default::default();
+            if cache.1 > CACHE_BYTES_MAX {
+                *cache = Default::default();
             }
             Ok(Arc::new(run))
         };
-        kept.get_or_init(play).clone()
+        cached.get_or_init(play).clone()
     }
 
     /// The baseline in which the tried requests come in the order of the trial.
     pub(crate) fn play_in_turn(&self, plan: &ParsedPlan, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
-        let way = if trial.tried.len() == 2 { Way::InTurn(&[0, 1]) } else { Way::InTurn(&[0]) };
-        self.play_once(&plan.baseline(trial), Script::of(trial, way, REST_US))
+        let mode = if trial.tried.len() == 2 { SendMode::InTurn(&[0, 1]) } else { SendMode::InTurn(&[0]) };
+        self.play_once(&plan.baseline(trial), Script::of(trial, mode, REST_US))
     }
 
     /// The places at which the trial of a plan can find a violation.
@@ -214,8 +216,8 @@ impl Runs {
         let rules = Rules::of(trial, &self.test.ignored);
         let mut runs = vec![self.play_in_turn(plan, trial)];
         if trial.tried.len() == 1 {
-            // What a request deletes shows only where it is lost.
-            runs.push(self.play_once(&plan.baseline(trial), Script::of(trial, Way::Lost, REST_US)));
+            // What a request deletes shows only in a run in which the request is lost.
+            runs.push(self.play_once(&plan.baseline(trial), Script::of(trial, SendMode::Lost, REST_US)));
         }
         // They are masked as those of a finding are, since a bug of an earlier release has only the masked names.
         let (given, mut visible) = (given_secrets(&self.engine.system.hosts, plan), BTreeSet::new());

@@ -15,7 +15,7 @@ use crate::disk::{
 
 fn act(tree: &mut Tree, new: u32, step: &str) {
     let words: Vec<&str> = step.split(' ').collect();
-    let find = |name: &str| tree.inside(ROOT).find(|(other, ..)| *other == name).map(|(_, file, _)| file.0);
+    let find = |name: &str| tree.children(ROOT).find(|(other, ..)| *other == name).map(|(_, file, _)| file.0);
     let file = find(words[1]).unwrap_or(new);
     let name = |name: &str, file, mode, at| (Record { mode, ..Record::of(What::Name, file, at) }, format!("/{name}"));
     let plain = |what| (Record::of(what, file, 0), String::new());
@@ -42,7 +42,7 @@ fn cut(steps: &str, is_ordered: bool, seed: u64) -> (String, bool) {
     (2..).zip(steps.split(", ")).for_each(|(new, step)| act(&mut tree, new, step));
     let before = Before::of(&tree);
     let on_ext4 = tree.cut(Cut::default(), seed);
-    let left = tree.inside(ROOT).map(|(name, _, node)| format!("{name}{}", node.content.view().escape_ascii()));
+    let left = tree.children(ROOT).map(|(name, _, node)| format!("{name}{}", node.content.view().escape_ascii()));
     (left.collect(), before.losses(&tree, &on_ext4).iter().any(|(_, change)| change.contains("ext4")))
 }
 

@@ -73,7 +73,7 @@ fn only_what_is_touched_is_copied_and_a_power_cut_writes_only_what_has_changed()
         let changes = events(&machine.root().join("data/a/in"), changes, cut);
         let disk = machine.disk.borrow();
         let (_, tree) = disk.journal.as_ref().unwrap();
-        let held: Vec<_> = tree.inside(tree.find("/data/a/in").unwrap()).map(|(.., it)| it.content.size()).collect();
+        let held: Vec<_> = tree.children(tree.find("/data/a/in").unwrap()).map(|(.., it)| it.content.size()).collect();
         write!(out, "{text}{}\n{held:?} {changes}", real_names(&disk.root.join("data"))).unwrap();
     });
 }

@@ -1,4 +1,4 @@
-//! The engine's end of a frozen run, and what its branches tell.
+//! The engine's handle on a *frozen* run (one that waits with a snapshot), and the transcripts of its branches.
 
 use std::io::{self, BufRead as _, BufReader, Read as _};
 
@@ -10,75 +10,75 @@ use crate::{
     supervisor::supervise,
 };
 
-/// A run that tells more is not kept in memory, and starts cold.
+/// A run with more output than this is not kept in memory, and starts cold.
 const TRANSCRIPT_BYTES_MAX: usize = 64 << 20;
 
-/// Why there is no snapshot of programs that do not start.
+/// The reason given when there is no snapshot because the programs do not start.
 pub(super) const ENDS_EARLY: &str = "a run that ends too early";
 
-/// How these kinds of [`Line`] begin. Decoding all lines twice would cost more than the branch itself.
-const FROZEN: &str = r#"[{"Frozen":"#;
-const POINT: &str = r#"[{"BranchPoint":"#;
-const CALLS: &str = r#"[{"Calls":"#;
-const SEEN: &str = r#"[{"Seen":"#;
+/// The prefixes of these kinds of [`Line`]. Decoding all lines twice would cost more than the branch itself.
+const FROZEN_PREFIX: &str = r#"[{"Frozen":"#;
+const POINT_PREFIX: &str = r#"[{"BranchPoint":"#;
+const CALLS_PREFIX: &str = r#"[{"Calls":"#;
+const SEEN_PREFIX: &str = r#"[{"Seen":"#;
 
 /// Branch points, each with the real microseconds that it took to get there from the one before.
 pub(super) type Costs = Vec<(usize, u64)>;
 
-/// The lines of a supervisor.
+/// The lines that the supervisor of a run has sent.
 #[derive(Clone, Default)]
 pub(super) struct Transcript(pub(super) String);
 
-/// A run that is frozen at its branch point. It ends with its socket, and the fork server then waits for it.
+/// A run that is frozen at its branch point. It ends when its socket closes, and the fork server then waits for it.
 pub(super) struct FrozenRun {
     socket: RunSocket,
     server: ForkServer,
-    so_far: Transcript,
-    /// The digest of all that it has done, and the memory that it holds.
+    prefix: Transcript,
+    /// The digest of all that the run has done, and the memory that it holds.
     pub(super) key: u64,
     pub(super) bytes: u64,
-    /// What the pool has not been told yet.
+    /// The costs that have not been reported to the pool yet.
     pub(super) costs: Costs,
-    /// Its next branch has the changes of another to roll back.
+    /// Whether the next branch must first roll back the changes of an earlier one.
     pub(super) has_branched: bool,
 }
 
 impl FrozenRun {
-    /// The error says what could not be frozen.
+    /// Starts a run and waits until it is frozen. The error says what could not be frozen.
     pub(super) fn start(key: u64, request: &RunRequest) -> Result<Self, String> {
         let server = ForkServer::start(supervise).map_err(|error| error.to_string())?;
-        let mut socket = server.begin().map_err(|error| error.to_string())?;
-        let (mut so_far, mut costs) = (Transcript::default(), Costs::new());
-        let bytes = so_far.until_frozen(&mut socket, request, &mut costs)? + so_far.0.len() as u64;
-        Ok(Self { socket, server, so_far, key, bytes, costs, has_branched: false })
+        let mut socket = server.begin_run().map_err(|error| error.to_string())?;
+        let (mut prefix, mut costs) = (Transcript::default(), Costs::new());
+        let bytes = prefix.until_frozen(&mut socket, request, &mut costs)? + prefix.0.len() as u64;
+        Ok(Self { socket, server, prefix, key, bytes, costs, has_branched: false })
     }
 
-    /// Carries out the rest of a run. After an error there is no further branch.
+    /// Performs the rest of a run. After an error, no further branch can be made.
     pub(super) fn branch(&mut self, request: &RunRequest) -> Result<Transcript, String> {
-        let (mut whole, mut costs) = (self.so_far.clone(), Costs::new());
+        let (mut transcript, mut costs) = (self.prefix.clone(), Costs::new());
         self.has_branched = true;
         self.server.resume(&mut self.socket);
-        whole.until_frozen(&mut self.socket, request, &mut costs)?;
-        // The first is the time of the rollback.
+        transcript.until_frozen(&mut self.socket, request, &mut costs)?;
+        // The first cost is the time of the rollback.
         self.costs.extend(costs.into_iter().skip(1));
-        match whole.ending() {
+        match transcript.ending() {
             Some(Ending::Broken(why)) => Err(why),
-            _ => Ok(whole),
+            _ => Ok(transcript),
         }
     }
 }
 
 impl Transcript {
-    pub(super) fn of_cold_run(request: &RunRequest) -> Option<Self> {
-        let (server, mut whole) = (ForkServer::start(supervise).ok()?, Self::default());
-        whole.extend(&mut server.begin().ok()?, request, &mut Costs::new()).ok()?;
-        (!matches!(whole.ending()?, Ending::Broken(_))).then_some(whole)
+    pub(super) fn run_cold(request: &RunRequest) -> Option<Self> {
+        let (server, mut transcript) = (ForkServer::start(supervise).ok()?, Self::default());
+        transcript.extend(&mut server.begin_run().ok()?, request, &mut Costs::new()).ok()?;
+        (!matches!(transcript.ending()?, Ending::Broken(_))).then_some(transcript)
     }
 
-    /// The digest of its lines without the detail. Only with [`Audit::Hash`] do system calls count.
+    /// Returns the digest of the lines, without the detail. System calls count only with [`Audit::Hash`].
     pub(super) fn digest(&self, audit: Audit) -> u64 {
-        let lines = self.0.lines().filter(|line| !line.starts_with(SEEN));
-        lines.filter(|line| audit == Audit::Hash || !line.starts_with(CALLS)).fold(0, digest_of)
+        let lines = self.0.lines().filter(|line| !line.starts_with(SEEN_PREFIX));
+        lines.filter(|line| audit == Audit::Hash || !line.starts_with(CALLS_PREFIX)).fold(0, digest_of)
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -94,25 +94,25 @@ impl Transcript {
 
     fn until_frozen(&mut self, socket: &mut RunSocket, request: &RunRequest, costs: &mut Costs) -> Result<u64, String> {
         let bytes = self.extend(socket, request, costs).map_err(|error| error.to_string())?;
-        socket.rest();
+        socket.release_cpu();
         bytes.ok_or_else(|| match self.ending() {
             Some(Ending::Broken(why)) => why,
             _ => ENDS_EARLY.to_owned(),
         })
     }
 
-    /// Sends a request, and adds lines until the supervisor ends, or waits with a snapshot. Returns the size of that.
+    /// Sends a request, and appends lines until the supervisor ends (`None`) or waits with a snapshot (its size in bytes).
     fn extend(&mut self, socket: &mut RunSocket, request: &RunRequest, costs: &mut Costs) -> io::Result<Option<u64>> {
         request.send(&mut socket.stream)?;
         let mut lines = BufReader::new(socket.take((TRANSCRIPT_BYTES_MAX - self.0.len()) as u64));
         let mut clock = SystemClock::default();
         while let length @ 1.. = lines.read_line(&mut self.0)? {
             let start = self.0.len() - length;
-            if self.0[start..].starts_with(POINT)
+            if self.0[start..].starts_with(POINT_PREFIX)
                 && let Line::BranchPoint(point) = Line::decode(&self.0.split_off(start))?
             {
                 costs.push((point, std::mem::take(&mut clock).now().monotonic.0));
-            } else if self.0[start..].starts_with(FROZEN)
+            } else if self.0[start..].starts_with(FROZEN_PREFIX)
                 && let Line::Frozen(bytes) = Line::decode(&self.0.split_off(start))?
             {
                 return Ok(Some(bytes));

@@ -1,11 +1,12 @@
-//! Which runs branch from a snapshot, and how branches are checked. A wrong branch is worse than a slow campaign.
+//! Decides which runs branch from a snapshot, and checks the branches. A wrong branch is worse than a slow campaign.
+//! A *branch* is a run that continues from a snapshot of another run. A *cold* run starts the programs from scratch.
 //!
-//! * `pool` chooses the snapshot. Runs that a person attends are cold. Runs in detail have snapshots of their own.
-//! * Nothing of a branch is used before it has ended. If it fails, the run starts cold, and the summary says why.
-//! * A branch is compared with its cold run, line by line: if it is in the sample or is to be verified, with all system calls;
-//!   if it does not end as planned; and if a new finding rests on it.
-//! * The sample begins with the first branch that follows a rollback, and has no fault: a restart would be paid twice.
-//! * A finding is confirmed once. Workers with an equal one wait for that, and the cold run also gives its story and its page.
+//! * `pool` chooses the snapshot. Interactive runs are cold. Detailed runs (`Audit::Detail`) have snapshots of their own.
+//! * A branch's output is used only after it has ended. If it fails, the run starts cold, and the summary says why.
+//! * A branch is compared with its cold run, line by line, if it is sampled or is to be verified (then with all system calls),
+//!   if it does not end as planned, or if a new finding depends on it.
+//! * The first sampled branch is the first that follows a rollback and has no fault, whose restart would be paid for twice.
+//! * A finding is confirmed once, while workers with an equal one wait. The cold run also supplies its story and its page.
 //! * After one difference, all runs start cold. If an unchecked branch was used until then, the campaign cannot pass.
 
 mod frozen;
@@ -26,7 +27,7 @@ use dacapo_harness::Plan;
 use self::{
     frozen::{ENDS_EARLY, FrozenRun, Transcript},
     pool::{Offer, Pool},
-    turns::Turns,
+    turns::KeyLocks,
 };
 use crate::{
     run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
@@ -34,12 +35,12 @@ use crate::{
     sources::node,
 };
 
-/// The number of the second branch in the sample, and the distance between later ones.
+/// The number of the second sampled branch, and the interval between later samples.
 const SECOND_SAMPLE: u64 = 20;
 const SAMPLE_EVERY: u64 = 200;
 
-/// Cold runs of each kind are remembered until they take so many bytes.
-const KEPT_BYTES_MAX: usize = 64 << 20;
+/// Each cache of cold runs holds at most this many bytes.
+const CACHE_BYTES_MAX: usize = 64 << 20;
 
 const DIFFERS: &str = "a branch differed from its cold run. That is a bug of Dacapo, and not of the programs.";
 const DOES_NOT_REPEAT: &str = "two cold runs of one plan differ, so no branch can be checked; --verify shows where";
@@ -48,57 +49,58 @@ const DOES_NOT_REPEAT: &str = "two cold runs of one plan differ, so no branch ca
 #[derive(Default)]
 pub(crate) struct Branches {
     state: Mutex<State>,
-    /// The marks of the findings that are being confirmed, and the digests of the requests that are being run for that.
-    confirming: Turns,
-    /// The digests of the requests that are being run in detail.
-    detailing: Turns,
+    /// Locks on the findings that are being confirmed (by mark), and on the requests that run to confirm them (by digest).
+    confirming: KeyLocks,
+    /// Locks on the requests that are being run in detail, by digest.
+    detailing: KeyLocks,
 }
 
 #[derive(Default)]
 struct State {
     pool: Pool<FrozenRun>,
-    /// Why no branch is trusted any more.
+    /// Why branches are no longer trusted, if they are not.
     distrust: Option<&'static str>,
-    /// The digests of the requests whose branches have equalled their cold runs, and the marks of findings that rest on such.
-    equal: BTreeSet<u64>,
+    /// The digests of the requests whose branches matched their cold runs.
+    matched: BTreeSet<u64>,
+    /// The marks of the findings whose branches have been checked.
     confirmed: BTreeSet<u64>,
     branched: u64,
     sampled: u64,
-    /// The real time in which the first snapshot was made.
+    /// The real time that the first snapshot took to make.
     start_us: Option<u64>,
-    /// Every branch is in the sample.
+    /// Whether every branch is sampled.
     verifies_all: bool,
     /// Some branch was used that had not been compared with its cold run.
     has_used_unchecked: bool,
-    /// The cold runs of branches that are being verified, until they are asked for.
+    /// The cold runs of branches that are being verified, stored until they are requested.
     second_runs: BTreeMap<u64, Transcript>,
-    /// Cold runs in detail, by the digests of their requests. One confirms a finding, and gives its story and its page.
-    in_detail: BTreeMap<u64, Transcript>,
+    /// Detailed cold runs, by request digest. Such a run confirms a finding, and supplies its story and its page.
+    detailed_runs: BTreeMap<u64, Transcript>,
     /// How many runs have started cold for each reason.
-    cold: BTreeMap<String, u64>,
+    cold_starts: BTreeMap<String, u64>,
     #[cfg(test)]
     forgets_contents: bool,
 }
 
-/// The content of a [`Receipt`].
+/// The content of a [`Receipt`]: what is needed to check a branch later. `digest` is that of its transcript.
 struct BranchRecord {
     request: RunRequest,
     digest: u64,
 }
 
 impl Branches {
-    /// Returns all that the supervisor of this run tells, with a receipt if that is unchecked. None if the run is to start cold.
+    /// Returns the supervisor's output for this run, with a receipt if it is unchecked. Returns `None` if the run must start cold.
     pub(super) fn run(&self, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
         let start = trunk::start(request).filter(|_| request.attendance.is_none())?;
         let checked = |cold: Transcript| (cold.0, None);
         match request.audit {
-            Audit::None => self.known(request).map(checked).or_else(|| self.branch(&start, request)),
-            Audit::Hash if !self.state().equal.contains(&key_of(request)) => self.branch(&start, request),
-            Audit::Hash => self.state().second_runs.remove(&key_of(request)).map(checked),
-            // A run that only tells stacks must not cast doubt on branches, or take the room of their snapshots.
+            Audit::None => self.cached_run(request).map(checked).or_else(|| self.branch(&start, request)),
+            Audit::Hash if !self.state().matched.contains(&request_key(request)) => self.branch(&start, request),
+            Audit::Hash => self.state().second_runs.remove(&request_key(request)).map(checked),
+            // A run that only reports stacks must not cast doubt on branches, or use up the memory for their snapshots.
             Audit::Detail if request.system.hosts.iter().any(node::has_hook) => self.in_detail(request).map(checked),
             Audit::Detail if self.state().branched > 0 => {
-                let is_cold = self.known(request).is_some() || self.state().verifies_all;
+                let is_cold = self.cached_run(request).is_some() || self.state().verifies_all;
                 let branch = if is_cold { None } else { self.branch(&start, request) };
                 branch.or_else(|| self.in_detail(request).map(checked))
             }
@@ -106,7 +108,7 @@ impl Branches {
         }
     }
 
-    /// From now on a first start is kept as a snapshot, since more runs will need it.
+    /// From this call on, a first start is kept as a snapshot, since more runs will need it.
     pub(crate) fn expect_many_runs(&self) {
         self.state().pool.expects_many = true;
     }
@@ -116,18 +118,18 @@ impl Branches {
         self.state().start_us.map(Duration::from_micros)
     }
 
-    /// The cold run of a trial that was made for its finding.
-    fn known(&self, request: &RunRequest) -> Option<Transcript> {
-        if request.allows_exits || self.state().in_detail.is_empty() {
+    /// Returns the cached cold run of a trial, if one was made to confirm its finding.
+    fn cached_run(&self, request: &RunRequest) -> Option<Transcript> {
+        if request.allows_exits || self.state().detailed_runs.is_empty() {
             return None;
         }
-        let key = key_of(request);
-        self.state().in_detail.get(&key).cloned()
+        let key = request_key(request);
+        self.state().detailed_runs.get(&key).cloned()
     }
 
     fn branch(&self, start: &RunRequest, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
-        let (keys, is_verified) = (keys_of_points(start, request), request.audit == Audit::Hash);
-        let mut frozen = self.snapshot(request, &keys, is_verified)?;
+        let (keys, is_verified) = (point_keys(start, request), request.audit == Audit::Hash);
+        let mut frozen = self.take_snapshot(request, &keys, is_verified)?;
         let start_us: u64 = frozen.costs.iter().map(|(_, us)| *us).sum();
         let is_sampled = self.state().count_branch(frozen.has_branched && request.plan.faults.is_empty());
         let request = RunRequest {
@@ -139,13 +141,13 @@ impl Branches {
             Err(why) => {
                 let mut state = self.state();
                 state.branched -= 1;
-                state.pool.give_up(frozen.key, frozen.bytes, &why);
+                state.pool.discard(frozen.key, frozen.bytes, &why);
                 return state.start_cold(&why);
             }
         };
         self.state().start_us.get_or_insert(start_us);
         for (point, us) in frozen.costs.drain(..) {
-            self.state().pool.note_cost(keys[point], us);
+            self.state().pool.record_cost(keys[point], us);
         }
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
         // Receipts are kept for long, and parsed fixtures are large.
@@ -158,7 +160,7 @@ impl Branches {
         let with_calls = (receipt.request.audit != Audit::None).then(|| branch.digest(Audit::Hash));
         let cold = self.compare(&receipt, with_calls)?;
         if is_verified && with_calls == Some(cold.digest(Audit::Hash)) {
-            remember(&mut self.state().second_runs, key_of(&receipt.request), cold);
+            cache_run(&mut self.state().second_runs, request_key(&receipt.request), cold);
             return Some((branch.0, None));
         }
         Some((cold.0, None))
@@ -167,20 +169,20 @@ impl Branches {
     /// Compares the branches on which a finding rests with their cold runs, unless that was done for an equal finding.
     /// Two are equal if they have any of their `marks` in common.
     pub(crate) fn confirm<'a>(&self, marks: &[u64], receipts: impl IntoIterator<Item = &'a Receipt>) {
-        let _finding = self.confirming.take(marks);
+        let _finding = self.confirming.lock(marks);
         if marks.iter().any(|mark| self.state().confirmed.contains(mark)) {
             return;
         }
         for receipt in receipts {
             let receipt: &BranchRecord = receipt.downcast_ref().expect("only `run` makes receipts");
-            let key = key_of(&receipt.request);
-            let _run = self.confirming.take(&[key]);
-            if !self.are_trusted() || self.state().equal.contains(&key) {
+            let key = request_key(&receipt.request);
+            let _run = self.confirming.lock(&[key]);
+            if !self.are_trusted() || self.state().matched.contains(&key) {
                 continue;
             }
             let is_trial = !receipt.request.allows_exits;
             if is_trial && self.in_detail(&receipt.request).is_some_and(|it| it.digest(Audit::None) == receipt.digest) {
-                self.state().equal.insert(key);
+                self.state().matched.insert(key);
             } else {
                 self.compare(receipt, None);
             }
@@ -188,17 +190,17 @@ impl Branches {
         self.state().confirmed.extend(marks);
     }
 
-    /// From now on each branch is compared with its cold run, also that of a baseline.
+    /// From this call on, every branch is compared with its cold run, even a baseline's.
     pub(crate) fn verify_all(&self) {
         self.state().verifies_all = true;
     }
 
-    /// Returns false once a branch has differed. What was derived from branches until then must be made again.
+    /// Returns false once a branch has differed. Whatever was derived from branches until then must be recomputed.
     pub(crate) fn are_trusted(&self) -> bool {
         self.state().distrust.is_none()
     }
 
-    /// Returns whether a wrong branch may have hidden a finding. Programs that never run alike say nothing against branches.
+    /// Returns whether a wrong branch may have hidden a finding. Programs whose cold runs differ cast no doubt on branches.
     pub(crate) fn are_in_doubt(&self) -> bool {
         let state = self.state();
         state.has_used_unchecked && state.distrust.is_some_and(|why| why != DOES_NOT_REPEAT)
@@ -214,12 +216,12 @@ impl Branches {
         let (state, mut lines) = (self.state(), Vec::new());
         if state.branched > 0 {
             let (branched, equal, megabytes) =
-                (state.branched, state.equal.len(), state.pool.peak_bytes.div_ceil(1 << 20));
+                (state.branched, state.matched.len(), state.pool.peak_bytes.div_ceil(1 << 20));
             let line =
                 format!("{branched} runs from snapshots of {megabytes} MiB; {equal} repeated from cold, and equal");
             lines.push(("branches", line));
         }
-        for (why, runs) in &state.cold {
+        for (why, runs) in &state.cold_starts {
             lines.push(("cold", format!("{runs} of the runs could not use a snapshot: {why}")));
         }
         lines
@@ -229,24 +231,25 @@ impl Branches {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the detailed cold run of a request, from the cache or by running it.
     fn in_detail(&self, request: &RunRequest) -> Option<Transcript> {
-        let key = key_of(request);
-        let _run = self.detailing.take(&[key]);
-        if let Some(known) = self.state().in_detail.get(&key) {
-            return Some(known.clone());
+        let key = request_key(request);
+        let _run = self.detailing.lock(&[key]);
+        if let Some(cached) = self.state().detailed_runs.get(&key) {
+            return Some(cached.clone());
         }
-        let cold = Transcript::of_cold_run(&RunRequest { audit: Audit::Detail, ..request.clone() })?;
-        remember(&mut self.state().in_detail, key, cold.clone());
+        let cold = Transcript::run_cold(&RunRequest { audit: Audit::Detail, ..request.clone() })?;
+        cache_run(&mut self.state().detailed_runs, key, cold.clone());
         Some(cold)
     }
 
     /// Takes a snapshot at one of a run's branch points out of the pool, or makes one.
-    fn snapshot(&self, request: &RunRequest, keys: &[u64], is_needed: bool) -> Option<FrozenRun> {
+    fn take_snapshot(&self, request: &RunRequest, keys: &[u64], is_needed: bool) -> Option<FrozenRun> {
         let mut state = self.state();
         if let Some(why) = state.distrust {
             return state.start_cold(why);
         }
-        let (point, bytes_max) = match state.pool.ask(keys, is_needed) {
+        let (point, bytes_max) = match state.pool.offer(keys, is_needed) {
             Offer::Idle(frozen) => return Some(frozen),
             Offer::Room { point, bytes_max } => (point, bytes_max),
             Offer::Nothing => return None,
@@ -276,41 +279,42 @@ impl Branches {
         }
     }
 
-    /// Makes the cold run of a branch, and returns it. `with_calls` is the branch's digest with its system calls.
+    /// Performs and returns the cold run of a branch, and compares the two. `with_calls` is the branch's digest with system calls.
     fn compare(&self, receipt: &BranchRecord, with_calls: Option<u64>) -> Option<Transcript> {
-        let Some(cold) = Transcript::of_cold_run(&receipt.request) else {
+        let Some(cold) = Transcript::run_cold(&receipt.request) else {
             self.state().distrust("the cold run that was to check a branch has failed");
             return None;
         };
         let repeats =
-            |audit| Transcript::of_cold_run(&receipt.request).is_none_or(|it| it.digest(audit) == cold.digest(audit));
+            |audit| Transcript::run_cold(&receipt.request).is_none_or(|it| it.digest(audit) == cold.digest(audit));
         if cold.digest(Audit::None) != receipt.digest {
             let why = if repeats(Audit::None) { DIFFERS } else { DOES_NOT_REPEAT };
             self.state().distrust(why);
         } else if with_calls.is_some_and(|digest| digest != cold.digest(Audit::Hash)) && repeats(Audit::Hash) {
             self.state().distrust(DIFFERS);
         } else {
-            self.state().equal.insert(key_of(&receipt.request));
+            self.state().matched.insert(request_key(&receipt.request));
         }
         Some(cold)
     }
 }
 
 impl State {
-    /// Returns whether this one is in the sample.
+    /// Counts a branch, and returns whether it is sampled.
     fn count_branch(&mut self, may_be_first: bool) -> bool {
         self.branched += 1;
-        let is_due = match self.branched {
+        let is_sampled = match self.branched {
             ..SECOND_SAMPLE => may_be_first && self.sampled == 0,
             SECOND_SAMPLE => true,
             later => later.is_multiple_of(SAMPLE_EVERY),
         };
-        self.sampled += u64::from(is_due);
-        is_due || self.verifies_all
+        self.sampled += u64::from(is_sampled);
+        is_sampled || self.verifies_all
     }
 
+    /// Counts a run that starts cold for this reason. Always returns `None`.
     fn start_cold<T>(&mut self, why: &str) -> Option<T> {
-        *self.cold.entry(why.to_owned()).or_default() += 1;
+        *self.cold_starts.entry(why.to_owned()).or_default() += 1;
         None
     }
 
@@ -321,29 +325,29 @@ impl State {
     }
 }
 
-/// Keeps a cold run if there is room. Otherwise it is made again when it is asked for.
-fn remember(kept: &mut BTreeMap<u64, Transcript>, key: u64, cold: Transcript) {
-    if kept.values().chain([&cold]).map(|run| run.0.len()).sum::<usize>() <= KEPT_BYTES_MAX {
-        kept.insert(key, cold);
+/// Caches a cold run if there is room. Otherwise it is run again when it is needed.
+fn cache_run(cache: &mut BTreeMap<u64, Transcript>, key: u64, cold: Transcript) {
+    if cache.values().chain([&cold]).map(|run| run.0.len()).sum::<usize>() <= CACHE_BYTES_MAX {
+        cache.insert(key, cold);
     }
 }
 
 /// Returns for each branch point of a run the digest of all that comes before it.
-fn keys_of_points(start: &RunRequest, whole: &RunRequest) -> Vec<u64> {
-    let mut keys = vec![digest_of(key_of(start), &(whole.audit == Audit::Detail))];
+fn point_keys(start: &RunRequest, whole: &RunRequest) -> Vec<u64> {
+    let mut keys = vec![digest_of(request_key(start), &(whole.audit == Audit::Detail))];
     for (point, leg) in trunk::legs(whole).iter().enumerate() {
         keys.push(digest_of(keys[point], &serde_json::to_string(leg).unwrap_or_default()));
     }
     keys
 }
 
-/// The least audit that tells as much as this one, and the hashes of calls.
+/// Returns the lowest audit level that includes both `audit` and the hashes of system calls.
 fn with_hashes(audit: Audit) -> Audit {
     if audit == Audit::None { Audit::Hash } else { audit }
 }
 
-/// The digest of a request, whatever it asks to be told of calls, and however strictly it is judged.
-fn key_of(request: &RunRequest) -> u64 {
+/// Returns the digest of a request, ignoring its audit level and whether its trial is strict.
+fn request_key(request: &RunRequest) -> u64 {
     let mut request = RunRequest { audit: Audit::None, ..request.clone() };
     if request.plan.trial().is_some_and(|trial| trial.is_strict) {
         let (mut plan, mut details) = (Plan::clone(&request.plan), request.plan.details().clone());

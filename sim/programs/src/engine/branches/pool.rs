@@ -1,52 +1,52 @@
-//! At which branch points snapshots are made and kept, within a bound on their memory.
+//! Decides at which *branch points* (points between a script's requests) snapshots are made and kept, within a memory limit.
 //!
-//! * A run branches from the last snapshot on its way that is not in use, and sends the requests from there on.
-//! * A snapshot takes a cold start. It is made once it would have saved earlier runs as much, so a single run is always cold.
-//!   That goes by real time, which changes no result: a log-in may cost as much as twenty other requests.
+//! * A run branches from the last idle snapshot on its path, and sends the remaining requests.
+//! * Making a snapshot costs a cold start. It is made once it would have saved earlier runs that much, so a single run is cold.
+//!   Costs are measured in real time, which changes no result: a log-in may cost as much as twenty other requests.
 //! * In a campaign, a run that has to start the programs anyway leaves a snapshot of that start, if there is room to spare.
-//! * Routes take turns in a campaign, so the snapshot that was used longest ago is needed next. One is therefore dropped only for
-//!   a point that was passed twice since it was last used.
+//! * A campaign cycles through its routes, so the least recently used snapshot is the next one needed. It is therefore evicted
+//!   only for a point that runs have passed twice since that snapshot was last used.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
 use crate::run_request::SNAPSHOTS_ARE_FULL;
 
-/// The variable that sets the bound, in MiB. With 0, all runs start cold.
-const VARIABLE: &str = "DACAPO_SNAPSHOT_MB";
+/// The environment variable that sets the memory limit, in MiB. With 0, all runs start cold.
+const LIMIT_VARIABLE: &str = "DACAPO_SNAPSHOT_MB";
 
-/// Without it, snapshots get a quarter of the memory of the machine or container, and at most so much.
+/// By default, snapshots get a quarter of the memory of the machine or container, but at most this much.
 const BYTES_MAX: u64 = 4 << 30;
 
-/// Each has processes and descriptors, of which a container allows only so many.
+/// Each snapshot holds processes and file descriptors, which a container limits.
 const SNAPSHOTS_MAX: usize = 48;
 
-/// When so many more attempts have failed than succeeded, no further run is frozen.
+/// No further run is frozen once the failed attempts exceed the successful ones by this number.
 const FAILURES_MAX: i64 = 3;
 
-/// When the demand for more points is remembered, all of it is forgotten.
+/// `demands` is cleared when it has more entries than this.
 const DEMANDS_MAX: usize = 100_000;
 
-/// At this point the programs have started, and no request of the test was sent yet.
+/// The branch point at which the programs have started, and no request of the test has been sent.
 const AFTER_START: usize = 1;
 
 pub(super) struct Pool<T> {
-    /// The runs are those of a campaign.
+    /// Whether many runs will follow, as in a campaign.
     pub(super) expects_many: bool,
     bytes_max: u64,
-    /// The variable is no number, so there are no snapshots.
+    /// Whether the environment variable is not a number. There are then no snapshots.
     is_misconfigured: bool,
-    /// The longest unused is first.
+    /// The snapshots that are not in use, least recently used first.
     idle: Vec<Idle<T>>,
     /// The number and the memory of all snapshots, also of those in use.
     count: usize,
     bytes: u64,
     pub(super) peak_bytes: u64,
-    /// The next one is expected to be no larger.
+    /// The size of the largest snapshot so far. The next one is expected to be no larger.
     largest_bytes: u64,
-    /// Counts requests, and is the time of this module.
+    /// A logical clock, which advances with each request for a snapshot.
     now: u64,
     demands: BTreeMap<u64, Demand>,
-    /// Why runs are not frozen at these points.
+    /// The points at which runs cannot be frozen, by key, each with the reason.
     refused: BTreeMap<u64, String>,
     failures: i64,
 }
@@ -56,7 +56,7 @@ pub(super) struct Pool<T> {
 struct Demand {
     runs: u64,
     last_at: u64,
-    /// The least real time in which one has come there from the point before.
+    /// The shortest real time in which a run has got to this point from the previous one.
     cost_us: Option<u64>,
 }
 
@@ -70,7 +70,7 @@ struct Idle<T> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Offer<T> {
     Idle(T),
-    /// A new snapshot is due at the point of this number.
+    /// A new snapshot should be made at the branch point with this index.
     Room {
         point: usize,
         bytes_max: u64,
@@ -81,7 +81,7 @@ pub(super) enum Offer<T> {
 }
 
 impl<T> Pool<T> {
-    pub(super) fn within(bytes_max: u64) -> Self {
+    pub(super) fn with_limit(bytes_max: u64) -> Self {
         let (idle, demands, refused) = Default::default();
         Self {
             bytes_max,
@@ -99,17 +99,17 @@ impl<T> Pool<T> {
         }
     }
 
-    fn of_variable(value: &str) -> Self {
+    fn from_setting(value: &str) -> Self {
         match value.trim().parse::<u64>() {
-            Ok(megabytes) => Self::within(megabytes.saturating_mul(1 << 20)),
-            Err(_) => Self { is_misconfigured: true, ..Self::within(0) },
+            Ok(megabytes) => Self::with_limit(megabytes.saturating_mul(1 << 20)),
+            Err(_) => Self { is_misconfigured: true, ..Self::with_limit(0) },
         }
     }
 
-    /// `keys` are those of a run's branch points. With `is_needed`, even the first run gets a snapshot.
-    pub(super) fn ask(&mut self, keys: &[u64], is_needed: bool) -> Offer<T> {
+    /// Chooses a snapshot for a run whose branch points have these `keys`. With `is_needed`, even the first run gets one.
+    pub(super) fn offer(&mut self, keys: &[u64], is_needed: bool) -> Offer<T> {
         if self.is_misconfigured {
-            return Offer::Refusal(format!("{VARIABLE} is not a whole number of MiB, such as 2048"));
+            return Offer::Refusal(format!("{LIMIT_VARIABLE} is not a whole number of MiB, such as 2048"));
         }
         if self.bytes_max == 0 {
             return Offer::Nothing;
@@ -135,17 +135,17 @@ impl<T> Pool<T> {
         {
             return Offer::Room { point, bytes_max: self.bytes_max };
         }
-        let place = base.and_then(|base| self.idle.iter().rposition(|idle| idle.key == keys[base]));
-        place.map_or(offer, |place| Offer::Idle(self.idle.remove(place).snapshot))
+        let index = base.and_then(|base| self.idle.iter().rposition(|idle| idle.key == keys[base]));
+        index.map_or(offer, |index| Offer::Idle(self.idle.remove(index).snapshot))
     }
 
-    /// Returns where a run is frozen that would start cold. A failed attempt costs a start, so none follows a failure.
+    /// Returns where to freeze a run that would start cold anyway. A failed attempt costs a start, so none follows a failure.
     fn free_point(&self, keys: &[u64]) -> Option<usize> {
         let is_free = self.expects_many && self.refused.is_empty() && self.has_room(2 * self.largest_bytes);
         is_free.then(|| AFTER_START.min(keys.len() - 1))
     }
 
-    /// Returns the point at which a snapshot pays best, if one does, and when that was last passed.
+    /// Counts a pass of the points after `base`. Returns the one where a snapshot pays best, if any, and when it was last passed.
     fn count_demand(&mut self, keys: &[u64], base: Option<usize>) -> Option<(usize, u64)> {
         if self.demands.len() > DEMANDS_MAX {
             self.demands.clear();
@@ -167,10 +167,10 @@ impl<T> Pool<T> {
         best.map(|(_, _, point, last_at)| (point, last_at))
     }
 
-    /// The error says why there is to be no snapshot at this point.
+    /// Evicts snapshots unused since `last_at` until a new one fits. The error says why there will be none at this point.
     fn make_room(&mut self, key: u64, last_at: u64) -> Result<(), String> {
-        let of_others = self.refused.values().next().filter(|_| self.failures >= FAILURES_MAX);
-        if let Some(why) = self.refused.get(&key).or(of_others) {
+        let other_reason = self.refused.values().next().filter(|_| self.failures >= FAILURES_MAX);
+        if let Some(why) = self.refused.get(&key).or(other_reason) {
             return Err(why.clone());
         }
         while !self.has_room(self.largest_bytes) {
@@ -182,8 +182,8 @@ impl<T> Pool<T> {
         Ok(())
     }
 
-    /// A run has taken so long to get to this point from the one before.
-    pub(super) fn note_cost(&mut self, key: u64, us: u64) {
+    /// Records how long a run took to get to this point from the previous one.
+    pub(super) fn record_cost(&mut self, key: u64, us: u64) {
         let least_us = self.demands.entry(key).or_default().cost_us.get_or_insert(us);
         *least_us = us.min(*least_us);
     }
@@ -206,13 +206,13 @@ impl<T> Pool<T> {
         self.idle.push(Idle { snapshot, key, bytes, used_at: self.now });
     }
 
-    /// A snapshot that was in use has failed, and is not put back.
-    pub(super) fn give_up(&mut self, key: u64, bytes: u64, why: &str) {
+    /// Writes off a snapshot that failed while in use.
+    pub(super) fn discard(&mut self, key: u64, bytes: u64, why: &str) {
         (self.count, self.bytes, self.failures) = (self.count - 1, self.bytes - bytes, self.failures + 1);
         self.refuse(key, why);
     }
 
-    /// No run is frozen at this point again.
+    /// Records that no run is to be frozen at this point again.
     pub(super) fn refuse(&mut self, key: u64, why: &str) {
         self.failures += 1;
         self.refused.insert(key, why.to_owned());
@@ -236,9 +236,9 @@ impl<T> Pool<T> {
 
 impl<T> Default for Pool<T> {
     fn default() -> Self {
-        match std::env::var(VARIABLE).ok().filter(|value| !value.is_empty()) {
-            Some(value) => Self::of_variable(&value),
-            None => Self::within((memory_bytes() / 4).min(BYTES_MAX)),
+        match std::env::var(LIMIT_VARIABLE).ok().filter(|value| !value.is_empty()) {
+            Some(value) => Self::from_setting(&value),
+            None => Self::with_limit((memory_bytes() / 4).min(BYTES_MAX)),
         }
     }
 }
@@ -261,7 +261,7 @@ mod tests {
     /// Returns a letter for each request: it has `b`ranched, has `f`rozen its trunk, or was `c`old.
     fn served(pool: &mut Pool<()>, trunks: &[u64]) -> String {
         let serve = |trunk: &u64| {
-            let letter = match pool.ask(&[*trunk], false) {
+            let letter = match pool.offer(&[*trunk], false) {
                 Offer::Idle(()) => 'b',
                 Offer::Room { .. } if pool.admit(10) => 'f',
                 _ => return 'c',
@@ -274,13 +274,13 @@ mod tests {
 
     #[test]
     fn a_campaign_keeps_each_first_start_while_it_has_room_to_spare() {
-        let pool = &mut Pool { expects_many: true, ..Pool::within(35) };
+        let pool = &mut Pool { expects_many: true, ..Pool::with_limit(35) };
         assert_eq!(served(pool, &[1, 2, 3, 1, 2, 3]), "ffcbbf");
     }
 
     #[test]
     fn a_full_pool_keeps_the_trunks_that_take_turns_and_drops_one_that_is_done() {
-        let pool = &mut Pool::within(25);
+        let pool = &mut Pool::with_limit(25);
         assert_eq!(served(pool, &[1, 2, 3, 1, 2, 3, 1, 2, 3]), "cccffcbbc");
         assert_eq!(served(pool, &[2, 3, 2, 3]), "bfbb");
         assert_eq!(pool.peak_bytes, 20);
@@ -288,35 +288,35 @@ mod tests {
 
     #[test]
     fn runs_branch_from_the_last_snapshot_on_their_way_until_a_later_one_pays() {
-        let (mut pool, keys) = (Pool::within(25), (0..=30).collect::<Vec<_>>());
-        assert_eq!(pool.ask(&keys[..=10], false), Offer::Nothing);
-        assert_eq!(pool.ask(&[0, 1, 2, 99], false), Offer::Room { point: 2, bytes_max: 25 });
-        pool.note_cost(0, 50);
+        let (mut pool, keys) = (Pool::with_limit(25), (0..=30).collect::<Vec<_>>());
+        assert_eq!(pool.offer(&keys[..=10], false), Offer::Nothing);
+        assert_eq!(pool.offer(&[0, 1, 2, 99], false), Offer::Room { point: 2, bytes_max: 25 });
+        pool.record_cost(0, 50);
         for _ in 0..3 {
             pool.put_back(2, 0, "early");
-            assert_eq!(pool.ask(&keys, false), Offer::Idle("early"));
+            assert_eq!(pool.offer(&keys, false), Offer::Idle("early"));
         }
         pool.put_back(2, 0, "early");
-        assert_eq!(pool.ask(&keys, false), Offer::Room { point: 30, bytes_max: 25 });
+        assert_eq!(pool.offer(&keys, false), Offer::Room { point: 30, bytes_max: 25 });
         pool.put_back(30, 0, "late");
-        assert_eq!(pool.ask(&keys, false), Offer::Idle("late"));
+        assert_eq!(pool.offer(&keys, false), Offer::Idle("late"));
     }
 
     #[test]
     fn a_bound_that_is_no_number_is_named_as_the_reason() {
-        let offer = |value: &str| Pool::<()>::of_variable(value).ask(&[1], true);
+        let offer = |value: &str| Pool::<()>::from_setting(value).offer(&[1], true);
         assert_eq!([offer("0"), offer("2\r")], [Offer::Nothing, Offer::Room { point: 0, bytes_max: 2 << 20 }]);
-        assert!(matches!(offer("2G"), Offer::Refusal(why) if why.starts_with(VARIABLE)));
+        assert!(matches!(offer("2G"), Offer::Refusal(why) if why.starts_with(LIMIT_VARIABLE)));
     }
 
     #[test]
     fn nothing_is_frozen_without_memory_or_after_several_failures() {
-        assert_eq!(served(&mut Pool::within(0), &[1, 1]), "cc");
-        let mut pool = Pool::<()>::within(25);
+        assert_eq!(served(&mut Pool::with_limit(0), &[1, 1]), "cc");
+        let mut pool = Pool::<()>::with_limit(25);
         for trunk in 1..=3 {
-            assert_eq!(pool.ask(&[trunk], true), Offer::Room { point: 0, bytes_max: 25 });
+            assert_eq!(pool.offer(&[trunk], true), Offer::Room { point: 0, bytes_max: 25 });
             pool.refuse(trunk, "inotify");
         }
-        assert_eq!(pool.ask(&[4], true), Offer::Refusal("inotify".to_owned()));
+        assert_eq!(pool.offer(&[4], true), Offer::Refusal("inotify".to_owned()));
     }
 }

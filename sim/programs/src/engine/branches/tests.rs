@@ -39,11 +39,11 @@ fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {
         let what = Harm::Crash { host, silent: false };
         plan.faults.push(Fault { id: 1, family: Family::CrashInstance, trigger, duration_us: 1_000, what });
     }
-    Some(engine.request(ParsedPlan::new(plan), &RunOptions::default()))
+    Some(engine.build_request(ParsedPlan::new(plan), &RunOptions::default()))
 }
 
 fn branches(bytes_max: u64, forgets_contents: bool) -> Branches {
-    let state = Mutex::new(State { pool: Pool::within(bytes_max), forgets_contents, ..State::default() });
+    let state = Mutex::new(State { pool: Pool::with_limit(bytes_max), forgets_contents, ..State::default() });
     Branches { state, ..Branches::default() }
 }
 
@@ -55,9 +55,9 @@ fn verified(request: &RunRequest) -> RunRequest {
 fn each_branch_equals_its_cold_run_whatever_the_one_before_has_destroyed() {
     let Some((baseline, killed)) = trial("", None).zip(trial("", Some(2))) else { return };
     let (baseline, killed) = (verified(&baseline), verified(&killed));
-    let [keys, others] = [&baseline, &killed].map(|request| keys_of_points(&trunk::start(request).unwrap(), request));
+    let [keys, others] = [&baseline, &killed].map(|request| point_keys(&trunk::start(request).unwrap(), request));
     assert_eq!((keys.len(), keys), (3, others));
-    let colds = [&baseline, &killed].map(|request| (request, Transcript::of_cold_run(request).unwrap()));
+    let colds = [&baseline, &killed].map(|request| (request, Transcript::run_cold(request).unwrap()));
     assert!(colds[0].1.0.contains("found plain") && colds[1].1.0.contains("killed"), "{}", colds[0].1.0);
     for point in [1, 2] {
         let freeze = Some(Freeze { point, bytes_max: 100 << 20, forgets_contents: false });
@@ -134,9 +134,9 @@ fn workers_with_equal_findings_confirm_one_and_its_strict_story_takes_no_further
             workers.spawn(|| branches.confirm(&[1], Some(&*receipt)));
         }
     });
-    assert_eq!(branches.state().equal.len(), 1);
+    assert_eq!(branches.state().matched.len(), 1);
     let strict = trials.map(|it| RunRequest { plan: ParsedPlan::new(Plan::clone(&it.plan).with_strict_trial()), ..it });
-    assert_eq!(strict.iter().filter_map(|request| branches.known(request)).count(), 1);
+    assert_eq!(strict.iter().filter_map(|request| branches.cached_run(request)).count(), 1);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn a_branch_in_detail_tells_all_that_its_cold_run_does() {
     branches.state().branched = SAMPLE_EVERY;
     branches.run(&plain).unwrap();
     let request = RunRequest { audit: Audit::Detail, ..plain };
-    let cold = Transcript::of_cold_run(&request).unwrap();
+    let cold = Transcript::run_cold(&request).unwrap();
     for _ in 0..2 {
         let (lines, receipt) = branches.run(&request).unwrap();
         assert!(receipt.is_some());
@@ -157,8 +157,8 @@ fn a_branch_in_detail_tells_all_that_its_cold_run_does() {
 #[test]
 fn cold_runs_that_nobody_asks_for_stay_within_their_bound() {
     let mut kept = BTreeMap::new();
-    remember(&mut kept, 1, Transcript(" ".repeat(KEPT_BYTES_MAX)));
-    remember(&mut kept, 2, Transcript(" ".to_owned()));
+    cache_run(&mut kept, 1, Transcript(" ".repeat(CACHE_BYTES_MAX)));
+    cache_run(&mut kept, 2, Transcript(" ".to_owned()));
     assert!(kept.into_keys().eq([1]));
 }
 

@@ -1,7 +1,7 @@
-//! What programs send to providers by HTTP, and to any service by SMTP.
+//! Records the calls that programs make to providers by HTTP, and the mails that they send to any service by SMTP.
 //!
-//! A call is in doubt if its sender may be unable to note that it has made it. That is the call that a trial makes fail or
-//! slow, the last one before a fault, and one that is made after a fault by a host that has yet to find its connection broken.
+//! A call is *in doubt* if its sender may be unable to record that it made the call. This applies to the call that a trial fails or
+//! slows, the last one before a fault, and one made after a fault by a host that has not yet noticed its broken connection.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -28,7 +28,7 @@ use crate::{
 
 const CALLS_MAX: usize = 10_000;
 
-/// Of a longer body, the start and the length are compared.
+/// Of a longer body, only the start and the length are compared.
 const BODY_BYTES_MAX: usize = 256 << 10;
 
 const JSON: &str = "application/json";
@@ -37,18 +37,18 @@ const JSON: &str = "application/json";
 #[derive(Default)]
 pub(crate) struct Calls {
     all: Vec<TrackedCall>,
-    /// The connection that a trial has ended for its provider. What the provider says to that is no response.
+    /// The connection that a trial has cut off from its provider. What the provider then sends does not count as a response.
     pub(crate) cut_off: Option<u64>,
     /// The caller and the listener of all connections so far.
     pub(super) peers: BTreeSet<[usize; 2]>,
-    /// Those whose connection a fault has broken, and that have made no new one.
+    /// The pairs of caller and listener whose connection a fault has broken, and that have not reconnected.
     unaware: BTreeSet<[usize; 2]>,
 }
 
 struct TrackedCall {
     call: Call,
     connection: u64,
-    /// How many bytes its connection has carried at its end; none until all of it is sent.
+    /// How many bytes the caller had sent on the connection when this call ended. `None` until the whole call is sent.
     end: Option<usize>,
 }
 
@@ -56,7 +56,7 @@ struct TrackedCall {
 pub(crate) struct CallReader {
     wire: Wire,
     is_sending: bool,
-    /// The places of the calls without a response. Those outside of the script have none.
+    /// The indices of the calls that await a response. `None` stands for a call that is not recorded, as outside the script.
     unanswered: VecDeque<Option<usize>>,
 }
 
@@ -66,23 +66,23 @@ enum Wire {
 }
 
 impl Calls {
-    /// A fault has struck these hosts during a tried request. It has killed them, or else reset what connects them.
-    pub(crate) fn note_fault(&mut self, hosts: &[usize], kills: bool) {
-        if let Some(made) = self.all.last_mut().filter(|made| matches!(made.call.request.0, Part::Tried(_))) {
-            made.call.is_in_doubt = true;
+    /// Records a fault during a tried request. It has killed these hosts if `kills`, or else reset the connections between them.
+    pub(crate) fn record_fault(&mut self, hosts: &[usize], kills: bool) {
+        if let Some(tracked) = self.all.last_mut().filter(|tracked| matches!(tracked.call.request.0, Part::Tried(_))) {
+            tracked.call.is_in_doubt = true;
         }
         let is_broken = |[caller, listener]: &[usize; 2]| hosts.contains(listener) && hosts.contains(caller) != kills;
         self.unaware = self.peers.iter().copied().filter(is_broken).collect();
     }
 
-    /// The call that has just begun on a connection is in doubt.
-    pub(crate) fn doubt(&mut self, connection: u64) {
-        if let Some(made) = self.all.last_mut().filter(|made| made.connection == connection) {
-            made.call.is_in_doubt = true;
+    /// Marks the call that has just begun on a connection as in doubt.
+    pub(crate) fn mark_in_doubt(&mut self, connection: u64) {
+        if let Some(tracked) = self.all.last_mut().filter(|tracked| tracked.connection == connection) {
+            tracked.call.is_in_doubt = true;
         }
     }
 
-    /// The calls that were sent whole, where so many bytes of each connection have arrived.
+    /// Returns the calls that were sent completely. `arrived_bytes` has the number of bytes that arrived on each connection.
     pub(crate) fn finish(self, arrived_bytes: &BTreeMap<u64, usize>) -> Vec<Call> {
         let finished = |TrackedCall { call, connection, end }| {
             Some(Call { has_arrived: arrived_bytes.get(&connection).copied().unwrap_or(0) >= end?, ..call })
@@ -90,7 +90,7 @@ impl Calls {
         self.all.into_iter().filter_map(finished).collect()
     }
 
-    pub(super) fn connects(&mut self, hosts: [usize; 2]) {
+    pub(super) fn on_connect(&mut self, hosts: [usize; 2]) {
         self.peers.insert(hosts);
         self.unaware.remove(&hosts);
     }
@@ -120,7 +120,7 @@ impl Calls {
 }
 
 impl CallReader {
-    pub(crate) const fn is_of_mail(&self) -> bool {
+    pub(crate) const fn is_smtp(&self) -> bool {
         matches!(self.wire, Wire::Smtp(_))
     }
 
@@ -129,8 +129,8 @@ impl CallReader {
         self.is_sending
     }
 
-    /// The reader for a connection that begins with this packet, if it carries calls.
-    pub(super) fn of(first: &Packet, journal: &mut Journal) -> Option<Self> {
+    /// Creates the reader for a connection that begins with this packet, if the connection carries calls.
+    pub(super) fn detect(first: &Packet, journal: &mut Journal) -> Option<Self> {
         let listener = &mut journal.programs[first.hosts[1]];
         let wire = match (first.way, &first.bytes[..]) {
             (1, [b'2', b'2', b'0', b' ' | b'-', ..]) => {
@@ -149,8 +149,8 @@ impl CallReader {
         Some(Self { wire, is_sending: false, unanswered: VecDeque::new() })
     }
 
-    /// Takes a packet, after which the caller has sent so many bytes. Returns the event of the call that it begins.
-    pub(super) fn take(
+    /// Processes a packet. `end` is how many bytes the caller has sent so far. Returns the event of a call that begins with it.
+    pub(super) fn feed(
         &mut self,
         packet: &Packet,
         end: usize,
@@ -170,7 +170,7 @@ impl CallReader {
                 for mut message in messages {
                     message.decompress(BODY_BYTES_MAX);
                     if packet.way == 1 {
-                        self.answer(message.status, text_of(&message.body, false), calls);
+                        self.set_response(message.status, text_of(&message.body, false), calls);
                         continue;
                     }
                     // A packet may hold several requests.
@@ -184,7 +184,7 @@ impl CallReader {
                 for progress in smtp.feed(packet.way, &packet.bytes) {
                     match progress {
                         Progress::Begun => event = self.begin(packet, calls, journal),
-                        Progress::Answered(code, text) => self.answer(code, text, calls),
+                        Progress::Answered(code, text) => self.set_response(code, text, calls),
                         Progress::Sent(mail) => {
                             let Some(call) = self.end(end, calls) else { continue };
                             (call.method, call.body) = ("MAIL".to_owned(), serde_json::json!(mail).to_string());
@@ -196,7 +196,7 @@ impl CallReader {
         event
     }
 
-    /// A call begins with this packet, unless one is being sent.
+    /// Begins a call with this packet, unless one is still being sent.
     fn begin(&mut self, packet: &Packet, calls: &mut Calls, journal: &mut Journal) -> Option<EventId> {
         if std::mem::replace(&mut self.is_sending, true) {
             return None;
@@ -204,7 +204,7 @@ impl CallReader {
         self.unanswered.push_back(calls.begin(packet, journal));
         let [caller, listener] = packet.hosts;
         let provider = journal.programs[listener].service.clone();
-        let (name, verb) = if self.is_of_mail() {
+        let (name, verb) = if self.is_smtp() {
             (format!("mail to {provider}"), "MAIL".to_owned())
         } else {
             let mut words = packet.bytes.split(|byte| b" ?\r".contains(byte)).map(String::from_utf8_lossy);
@@ -217,20 +217,20 @@ impl CallReader {
         journal.add(Entry { verb, step, ..Entry::new(caller, Target::Provider(listener), name, &event) })
     }
 
-    /// All of a call is sent. Returns it, to be filled in.
+    /// Marks the current call as completely sent. Returns it, to be filled in.
     fn end<'a>(&mut self, end: usize, calls: &'a mut Calls) -> Option<&'a mut Call> {
         self.is_sending = false;
-        let made = &mut calls.all[(*self.unanswered.back()?)?];
-        made.end = Some(end);
-        Some(&mut made.call)
+        let tracked = &mut calls.all[(*self.unanswered.back()?)?];
+        tracked.end = Some(end);
+        Some(&mut tracked.call)
     }
 
-    fn answer(&mut self, status: u16, response: String, calls: &mut Calls) {
-        // A provider may respond before it has read all.
+    fn set_response(&mut self, status: u16, response: String, calls: &mut Calls) {
+        // A provider may respond before it has read the whole request.
         let is_early = self.is_sending && self.unanswered.len() == 1;
-        let place = if is_early { self.unanswered.front().copied() } else { self.unanswered.pop_front() };
-        if let Some(Some(place)) = place {
-            let call = &mut calls.all[place].call;
+        let index = if is_early { self.unanswered.front().copied() } else { self.unanswered.pop_front() };
+        if let Some(Some(index)) = index {
+            let call = &mut calls.all[index].call;
             (call.status, call.response) = (status, response);
         }
     }
@@ -245,7 +245,7 @@ fn note_unreadable(packet: &Packet, journal: &mut Journal) {
 
 fn describe(request: &Message, call: &mut Call) {
     (call.method, call.path) = (request.method.clone(), request.target.clone());
-    // The boundary of a form is drawn anew each time.
+    // A form is stored by its fields, since its multipart boundary is random.
     if let Some(fields) = multipart::fields(&request.body) {
         let mut form = Map::new();
         for (name, value) in fields {

@@ -1,4 +1,4 @@
-//! Makes events of the calls on files that the library tells, and counts their steps as it does.
+//! Turns the file calls that the preloaded library reports into events, and counts steps in the same way as the library.
 
 use std::collections::BTreeMap;
 
@@ -21,26 +21,26 @@ const KINDS: [StepKind; FILE_CALLS.len()] = {
     [Open, Create, Write, Rename, Delete, Lock, Unlock, Transfer, Wake]
 };
 
-/// The count of waits changes with any detail of a run. So a wait is a thread's stop only if it had none for so long.
+/// The count of waits changes with any detail of a run. So a wait becomes a thread's stop only if its last one is this old.
 const STALE_NS: u64 = 100_000_000;
 
 #[derive(Default)]
 pub(super) struct Files {
     databases: Databases,
-    /// For each host and thread: the last step at which it had no lock of SQLite, and when that was.
+    /// The *stop* of each host's thread: the last step at which it can be paused while it has no SQLite lock, and its time.
     stops: BTreeMap<(usize, u32), (Step, u64)>,
 }
 
-/// The kind of call and the extension that a step names; none if it is a message.
+/// Returns the kind of file call and the extension that a step names, or `None` if the step is a message.
 pub(crate) fn call_of(step: &Step) -> Option<(StepKind, String)> {
     if let Ok(Point::File { call, extension }) = step.point.parse() { Some((KINDS[call], extension)) } else { None }
 }
 
 impl Files {
-    pub(super) fn take(&mut self, host: usize, call: &StepCall<'_>, journal: &mut Journal) {
-        let (file, thread) = (FileCall::of_step(call), (host, call.thread));
+    pub(super) fn on_call(&mut self, host: usize, call: &StepCall<'_>, journal: &mut Journal) {
+        let (file, thread) = (FileCall::from_step(call), (host, call.thread));
         let mut step = point_of(call).and_then(|point| journal.step(host, &point));
-        if is_nobodys_data(&file.path) {
+        if is_ignored_path(&file.path) {
             return;
         }
         let is_stop = match call.kind {
@@ -55,7 +55,7 @@ impl Files {
                 step.clone_from(stop);
             }
         }
-        if !self.databases.take(host, &file, call, step.as_ref(), journal) {
+        if !self.databases.on_call(host, &file, call, step.as_ref(), journal) {
             add(host, &file, call, step, journal);
         }
     }
@@ -66,21 +66,21 @@ fn point_of(call: &StepCall<'_>) -> Option<Point> {
     Some(Point::File { call: KINDS.iter().position(|kind| *kind == call.kind)?, extension })
 }
 
-/// Whether a path is one of the system, of Python's compiled modules, or of a file that has lost its name.
-pub(crate) fn is_nobodys_data(path: &str) -> bool {
+/// Whether a path holds no application data: it belongs to the system, to Python's compiled modules, or to a deleted file.
+pub(crate) fn is_ignored_path(path: &str) -> bool {
     let is_of_system = ["/proc/", "/sys/", "/dev/"].iter().any(|folder| path.starts_with(folder));
     (is_of_system && !path.starts_with("/dev/shm/")) || path.contains("/__pycache__") || path.ends_with(" (deleted)")
 }
 
-/// Takes a call on a plain file.
+/// Adds a call on an ordinary file to the journal.
 fn add(host: usize, file: &FileCall<'_>, call: &StepCall<'_>, step: Option<Step>, journal: &mut Journal) {
     let (event, thread) = (file.event(), Some(call.thread));
     if !event.reads.is_empty() || call.kind == StepKind::Sync {
         journal.data_files.insert(Resource::File(file.path.to_string()));
     }
-    let goes_on = |last: &Entry| last.thread == thread && last.reads.contains(&event.reads[0]);
+    let continues = |last: &Entry| last.thread == thread && last.reads.contains(&event.reads[0]);
     let (verb, words) = match event.operation {
-        Operation::Read if journal.last_event(host).is_some_and(|last| goes_on(&journal.events[last])) => return,
+        Operation::Read if journal.last_event(host).is_some_and(|last| continues(&journal.events[last])) => return,
         Operation::Open | Operation::Read => ("read", "read of"),
         Operation::Insert | Operation::Change => ("write", "write to"),
         Operation::Rename => ("rename", "rename to"),

@@ -1,4 +1,4 @@
-//! All that the programs of a run have done since its first request, in order.
+//! The journal: everything that the programs of a run have done since its first request, in order.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,23 +18,23 @@ use crate::{
     script::{AccessKind, Moment, Part, Resource, databases::Clarity},
 };
 
-/// Of events, and of moments. So many take about 150 MB.
+/// The limit for events, and for moments. This many take about 150 MB.
 const ENTRIES_MAX: usize = 400_000;
 
-/// A connection that stays open for so long after its last message is kept for other requests.
-const KEPT_NS: u64 = 500_000_000;
+/// A connection that stays open this long after its last message counts as kept alive for other requests.
+const KEEP_ALIVE_NS: u64 = 500_000_000;
 
 /// What is known of the program of a host.
 pub(crate) struct Program {
     pub(crate) name: NodeName,
     pub(crate) service: ServiceName,
-    /// It stands in for a public name.
+    /// Whether it stands in for a public host.
     pub(crate) is_provider: bool,
-    /// It serves SQL, Redis or SMTP to another host. What it does for that is its own affair.
+    /// Whether it serves SQL, Redis or SMTP to another host. What it does internally for that is not the application's work.
     pub(crate) is_server: bool,
 }
 
-/// What an event is done to. Numbers are the places of hosts.
+/// What an event accesses. The numbers are host indices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Database(usize),
@@ -45,11 +45,11 @@ pub(super) enum Target {
     File(Operation),
 }
 
-/// An event as it counts for a footprint.
+/// An event, reduced to what matters for an access set.
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub(super) host: usize,
-    /// It is known only for calls on files.
+    /// Known only for file calls.
     pub(super) thread: Option<u32>,
     pub(super) target: Target,
     pub(super) name: String,
@@ -58,15 +58,15 @@ pub(super) struct Entry {
     pub(super) reads: Rc<[Resource]>,
     pub(super) writes: Vec<Resource>,
     pub(super) clarity: Clarity,
-    /// The names in a statement that only the catalogue can explain. None if it is no statement.
+    /// The names in a statement that only the database's catalogue can resolve. `None` if the event is not a statement.
     pub(super) names: Option<Vec<String>>,
     pub(super) is_in_transaction: bool,
     pub(super) step: Option<Step>,
-    /// It is the same for events that differ only in their values.
+    /// A digest that is equal for events that differ only in their values.
     pub(super) shape: u64,
-    /// It has found nothing, or has no reply.
+    /// Whether it has found nothing, or has no reply.
     pub(super) is_empty: bool,
-    /// The first event of its transaction, if that is another.
+    /// The first event of its transaction, unless that is this event.
     pub(super) transaction: Option<EventId>,
     pub(super) stamp: Stamp,
 }
@@ -75,11 +75,11 @@ pub(super) struct Entry {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Stamp {
     pub(super) at_ns: u64,
-    /// The place of the request that was sent last.
+    /// The index of the request that was sent last.
     pub(super) request: usize,
     /// How many moments came before.
     pub(super) moments: usize,
-    /// That request has led to a message to its host. A worker gets none: it asks for its jobs.
+    /// Whether that request has caused a message to this host. A worker gets none, since it polls for its jobs.
     pub(super) is_asked: bool,
 }
 
@@ -91,7 +91,7 @@ pub(super) struct Request {
     is_answered: bool,
 }
 
-/// A moment, and the event that has led to it.
+/// A moment (a point at which a trial can inject a fault), and the event that led to it.
 pub(super) struct CausedMoment {
     pub(super) moment: Moment,
     pub(super) host: usize,
@@ -108,27 +108,28 @@ pub(crate) struct Journal {
     pub(super) requests: Vec<Request>,
     pub(super) events: Vec<Entry>,
     pub(super) moments: Vec<CausedMoment>,
-    /// The files that somebody has read or synced, also while starting. They are no logs.
+    /// The files that a program has read or synced, even while starting. Such files are not logs.
     pub(super) data_files: BTreeSet<Resource>,
     /// When the last request got its response.
     pub(crate) quiet_since_ns: u64,
-    /// When the script has ended. What follows only shows what programs do when idle.
+    /// When the script ended. Later events only show what programs do when idle.
     pub(crate) ended_ns: Option<u64>,
-    /// The run looks for scheduled jobs, so polls and late work are accesses too.
-    pub(crate) keeps_habits: bool,
+    /// Whether the run looks for scheduled jobs, so that periodic and late work count as accesses too.
+    pub(crate) keeps_periodic: bool,
     pub(crate) keeps_stacks: bool,
-    /// The stacks that each host has had at each time.
+    /// The stacks, by host and time.
     pub(super) stacks: BTreeMap<(usize, u64), Vec<Stack>>,
-    /// The hosts that customers have asked. They are applications, whatever else they serve.
+    /// The hosts that customers have sent requests to. They are applications, whatever else they serve.
     pub(crate) fronts: BTreeSet<usize>,
-    /// The hosts that serve SQL, or pass it on.
+    /// The hosts that serve SQL, or forward it.
     pub(crate) sql_servers: BTreeSet<usize>,
     /// The ids of the requests that have reached each host before their response.
     pub(crate) asked_by: BTreeMap<usize, BTreeSet<u32>>,
+    /// The hosts that the last request has reached.
     asked: BTreeSet<usize>,
-    /// The places of the requests that have closed a connection after using it, each with its two hosts.
+    /// The connections that a request closed after using them: the request's index, and the two hosts.
     closed: BTreeSet<(usize, [usize; 2])>,
-    /// The last event that each host has done or served.
+    /// The last event that each host has caused or served.
     last_events: BTreeMap<usize, EventId>,
     /// How often each host has reached each point since the first tried request was sent.
     steps: BTreeMap<(usize, String), u64>,
@@ -216,13 +217,13 @@ impl Journal {
         self.events.len()
     }
 
-    /// The name of an event, if it has this step.
+    /// Returns the name of an event, if it has this step.
     pub(crate) fn name_at(&self, event: EventId, step: &Step) -> Option<&str> {
         let event = &self.events[event];
         (event.step.as_ref() == Some(step)).then_some(&event.name)
     }
 
-    /// The event that a call on a file belongs to.
+    /// Returns the last event of a host, to which its next file call belongs.
     pub(crate) fn last_event(&self, host: usize) -> Option<EventId> {
         self.last_events.get(&host).copied()
     }
@@ -264,21 +265,21 @@ impl Journal {
         }
     }
 
-    /// A connection between these hosts is closed, whose last event was this.
+    /// Records that a connection between these hosts has closed. `last` is its last event.
     pub(super) fn close_after(&mut self, last: EventId, hosts: [usize; 2]) {
         let stamp = self.events[last].stamp;
-        if self.now_ns < stamp.at_ns + KEPT_NS && self.late_us(last).is_none_or(|us| us * 1_000 < KEPT_NS) {
+        if self.now_ns < stamp.at_ns + KEEP_ALIVE_NS && self.late_us(last).is_none_or(|us| us * 1_000 < KEEP_ALIVE_NS) {
             self.closed.insert((stamp.request, hosts));
         }
     }
 
-    /// The hosts of an event's connection, if requests may share that.
+    /// Returns the hosts of an event's connection, if several requests may share that connection.
     pub(super) fn link(&self, event: &Entry) -> Option<[usize; 2]> {
         let hosts = [event.host, event.target.host()?];
         (!self.closed.contains(&(event.stamp.request, hosts))).then_some(hosts)
     }
 
-    /// Counts that a host has reached a point.
+    /// Counts that a host has reached a point, and returns that step. Returns `None` outside a tried request.
     pub(super) fn step(&mut self, host: usize, point: &Point) -> Option<Step> {
         if !self.counts_steps() {
             return None;
@@ -288,7 +289,7 @@ impl Journal {
         Some(Step::new(self.programs[host].name.clone(), point.to_string(), *nth))
     }
 
-    /// Keeps an event that happens now, unless no request was sent yet or the journal is full.
+    /// Adds an event at the current time, unless no request has been sent yet or the journal is full.
     pub(super) fn add(&mut self, event: Entry) -> Option<EventId> {
         let id = self.events.len();
         let stamp = self.stamp(event.host, id)?;
@@ -298,7 +299,7 @@ impl Journal {
         Some(id)
     }
 
-    /// How long after the response an event came. What a worker does is background work even before.
+    /// Returns how long after the response an event came, if it is background work. A worker's events always are, even before it.
     pub(super) fn late_us(&self, id: EventId) -> Option<u64> {
         let stamp = self.events[id].stamp;
         match self.requests[stamp.request].response {
@@ -307,7 +308,7 @@ impl Journal {
         }
     }
 
-    /// The stamp for the next entry of a list that has so many.
+    /// Returns the stamp for the next entry of a list whose length is `entries`.
     fn stamp(&mut self, host: usize, entries: usize) -> Option<Stamp> {
         if entries >= ENTRIES_MAX {
             self.gaps.insert(format!("all after the first {} accesses of a run", grouped(ENTRIES_MAX as u64)));

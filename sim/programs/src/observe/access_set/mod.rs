@@ -1,16 +1,16 @@
-//! Learns from the traffic and the file calls of a trial's run what its requests use, and what they send to providers.
-//! It only watches. The supervisor feeds it, and carries out the aim of a trial at the step that it names.
+//! Learns, from the traffic and file calls of a run, what each request accesses (its *access set*) and sends to providers.
+//! This module only observes. The supervisor feeds it, and injects a trial's fault at the step that this module reports.
 //!
 //! | module | content |
 //! |---|---|
 //! | `journal` | all that programs have done, in order, with steps and moments |
 //! | `services` | statements, commands and other messages to the application's own services |
-//! | `calls` | HTTP to providers, and mails |
-//! | `files`, `sqlite` | calls on files; those of SQLite as transactions |
-//! | `overlap` | whether the requests of a race have met |
-//! | `timers` | what applications write while no request comes |
+//! | `calls` | HTTP requests to providers, and mails |
+//! | `files`, `sqlite` | file calls; those of SQLite are grouped into transactions |
+//! | `overlap` | whether the requests of a race have overlapped |
+//! | `timers` | what applications write while they handle no request |
 //! | `roles` | which hosts are applications, and which are their stores |
-//! | `sieve` | which of all that belongs to a footprint |
+//! | `sieve` | which of the events belong to an access set |
 
 mod calls;
 mod files;
@@ -30,7 +30,7 @@ use dacapo_preload::observed::steps::StepCall;
 
 pub(crate) use self::{
     calls::CallReader,
-    files::{call_of, is_nobodys_data},
+    files::{call_of, is_ignored_path},
     journal::{Journal, Program},
     overlap::{HoldTarget, Race},
     sieve::{HeldStep, QUIET_NS, Sieve},
@@ -39,14 +39,14 @@ use self::{calls::Calls, files::Files};
 pub(crate) use super::event::EventId;
 use super::{Packet, protocols::conversation::Pipelines, session::Session};
 
-/// Follows one run.
+/// Observes one run.
 pub(crate) struct Probe {
     pub(crate) journal: Journal,
     pub(crate) calls: Calls,
-    /// Without this, only calls to providers are read.
+    /// Whether all connections are parsed. If not, only calls to providers are.
     pub(crate) reads_all: bool,
     pub(crate) pipelines: Pipelines,
-    /// Only a run with a race has one.
+    /// `None` unless the run has a race.
     pub(crate) race: Option<Race>,
     connections: BTreeMap<u64, Connection>,
     files: Files,
@@ -54,7 +54,7 @@ pub(crate) struct Probe {
 
 struct Connection {
     reader: Reader,
-    /// What the caller has sent.
+    /// How many bytes the caller has sent.
     sent_bytes: usize,
     is_closed: [bool; 2],
     last_event: Option<EventId>,
@@ -80,11 +80,11 @@ impl Probe {
         }
     }
 
-    /// Takes what was sent just now. Returns the event that it begins or belongs to.
-    pub(crate) fn take_packet(&mut self, packet: &Packet) -> Option<EventId> {
+    /// Processes a packet that was just sent. Returns the event that it begins or belongs to.
+    pub(crate) fn on_packet(&mut self, packet: &Packet) -> Option<EventId> {
         self.journal.follow(packet);
         if let Some(race) = &mut self.race {
-            race.take_packet(packet, packet.hosts[0] >= self.journal.programs.len());
+            race.on_packet(packet, packet.hosts[0] >= self.journal.programs.len());
         }
         if packet.hosts.iter().any(|host| *host >= self.journal.programs.len()) {
             return None;
@@ -95,8 +95,8 @@ impl Probe {
         }
         let event = match &mut connection.reader {
             Reader::Unread => None,
-            Reader::Service(session) => services::take(session, packet, &mut self.journal),
-            Reader::Provider(reader) => reader.take(packet, connection.sent_bytes, &mut self.calls, &mut self.journal),
+            Reader::Service(session) => services::on_packet(session, packet, &mut self.journal),
+            Reader::Provider(reader) => reader.feed(packet, connection.sent_bytes, &mut self.calls, &mut self.journal),
         };
         let event = event.or(connection.last_event);
         connection.last_event = event;
@@ -110,8 +110,8 @@ impl Probe {
         event
     }
 
-    pub(crate) fn take_file_call(&mut self, host: usize, call: &StepCall<'_>) {
-        self.files.take(host, call, &mut self.journal);
+    pub(crate) fn on_file_call(&mut self, host: usize, call: &StepCall<'_>) {
+        self.files.on_call(host, call, &mut self.journal);
     }
 
     /// How many bytes the caller of a connection has sent.
@@ -129,10 +129,10 @@ impl Probe {
 
     /// Chooses the reader of a connection by its first packet.
     fn connect(&mut self, packet: &Packet) -> Connection {
-        self.calls.connects(packet.hosts);
+        self.calls.on_connect(packet.hosts);
         let reader = if self.journal.programs[packet.hosts[0]].is_provider || packet.bytes.is_empty() {
             Reader::Unread
-        } else if let Some(reader) = CallReader::of(packet, &mut self.journal) {
+        } else if let Some(reader) = CallReader::detect(packet, &mut self.journal) {
             Reader::Provider(Box::new(reader))
         } else if self.reads_all {
             let mut session = Box::<Session<()>>::default();
@@ -145,13 +145,13 @@ impl Probe {
     }
 }
 
-/// A key or a path with a `*` for each word that may be an id or a secret.
+/// Returns a key or a path in which each word that may be an id or a secret is replaced by `*`.
 fn without_values(text: &str) -> String {
     const WORD_BYTES_MAX: usize = 15;
-    let is_between = |letter: char| !letter.is_alphanumeric() && !matches!(letter, '-' | '_' | '@' | '%');
+    let is_separator = |letter: char| !letter.is_alphanumeric() && !matches!(letter, '-' | '_' | '@' | '%');
     let mut shown = String::new();
-    for piece in text.split_inclusive(is_between) {
-        let word = piece.trim_end_matches(is_between);
+    for piece in text.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
         let is_plain = |part: &str| part.len() <= WORD_BYTES_MAX && part.chars().all(char::is_lowercase);
         let is_version = matches!(word.as_bytes(), [b'v', _]);
         shown.push_str(if is_version || word.split(['-', '_']).all(is_plain) { word } else { "*" });

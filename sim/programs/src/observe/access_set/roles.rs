@@ -1,4 +1,4 @@
-//! Tells applications from their stores, by who calls whom.
+//! Distinguishes applications from their stores, by who calls whom.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl Probe {
         connections.map(|[caller, _]| *caller).collect()
     }
 
-    /// Whether the test asks it, and it speaks nothing but HTTP to other services.
+    /// Whether the test sends requests to this host, and the host speaks only HTTP to other services.
     fn is_proxy(&self, host: usize) -> bool {
         let mut targets = self.targets_of(host).filter(|target| !matches!(target, Target::File(_))).peekable();
         self.journal.fronts.contains(&host)

@@ -1,6 +1,6 @@
-//! Enters the messages to one of the application's own services into the journal.
+//! Adds the messages to one of the application's own services to the journal.
 //!
-//! All that one packet asks has one step, since it can only be held as a whole.
+//! All calls in one packet share one step, since a packet can only be held back as a whole.
 
 use super::{
     journal::{Entry, Journal, Target},
@@ -19,8 +19,8 @@ use crate::{
     script::Resource,
 };
 
-/// Returns the main event that the packet begins.
-pub(super) fn take(session: &mut Session<()>, packet: &Packet, journal: &mut Journal) -> Option<EventId> {
+/// Processes a packet, and returns the main event that it begins.
+pub(super) fn on_packet(session: &mut Session<()>, packet: &Packet, journal: &mut Journal) -> Option<EventId> {
     let (&Packet { hosts, way, ref bytes, .. }, conversation) = (packet, &mut session.conversation);
     let was_sql = conversation.protocol == Protocol::Sql;
     let messages = if bytes.is_empty() { conversation.end(way) } else { conversation.feed(way, bytes) };
@@ -29,22 +29,22 @@ pub(super) fn take(session: &mut Session<()>, packet: &Packet, journal: &mut Jou
     let link = Link { hosts, protocol, peer: Peer { service: listener.service.clone(), is_provider: false } };
     journal.sql_servers.extend((protocol == Protocol::Sql && hosts[0] != hosts[1]).then_some(hosts[1]));
     let is_upkeep =
-        journal.sql_servers.contains(&hosts[1]) && (is_upkeep_of_tls(bytes) || was_sql && asks_for_tls(bytes));
+        journal.sql_servers.contains(&hosts[1]) && (is_tls_overhead(bytes) || was_sql && asks_for_tls(bytes));
     let messages = messages.into_iter().filter(|message| !message.is_alone);
     match (matches!(protocol, Protocol::Sql | Protocol::Redis | Protocol::Http), way) {
-        (true, 0) => link.ask(session, messages, journal),
-        (true, _) => messages.fold(None, |renewed, reply| link.answer(session, &reply, journal).or(renewed)),
+        (true, 0) => link.add_calls(session, messages, journal),
+        (true, _) => messages.fold(None, |renewed, reply| link.add_reply(session, &reply, journal).or(renewed)),
         (false, 0) if !bytes.is_empty() => link.add_unknown(bytes.len() as u64, is_upkeep, journal),
         (false, _) => None,
     }
 }
 
-/// Whether the first record of TLS belongs to the handshake, or all are too short for a statement. Their heads are not encrypted.
-const fn is_upkeep_of_tls(bytes: &[u8]) -> bool {
-    /// A log-out, and the alert that closes the connection.
-    const FAREWELL_BYTES: usize = 51;
+/// Whether the first TLS record is part of the handshake, or all are too short for a statement. Record headers are not encrypted.
+const fn is_tls_overhead(bytes: &[u8]) -> bool {
+    /// The size of a log-out and of the alert that closes the connection, together.
+    const CLOSING_BYTES: usize = 51;
     matches!(bytes, [20..=22, 3, 0..=3, ..])
-        || matches!(bytes, [23, 3, 3, 0, ..=22, ..]) && bytes.len() <= FAREWELL_BYTES
+        || matches!(bytes, [23, 3, 3, 0, ..=22, ..]) && bytes.len() <= CLOSING_BYTES
 }
 
 /// Whether a client of `MySQL` answers the greeting with the short packet that begins TLS.
@@ -52,7 +52,7 @@ const fn asks_for_tls(bytes: &[u8]) -> bool {
     matches!(bytes, [32, 0, 0, 1, ..])
 }
 
-/// Who speaks what with whom.
+/// The two hosts of a connection, and its protocol.
 struct Link {
     hosts: [usize; 2],
     protocol: Protocol,
@@ -60,7 +60,7 @@ struct Link {
 }
 
 impl Link {
-    fn ask(
+    fn add_calls(
         &self,
         session: &mut Session<()>,
         calls: impl Iterator<Item = Message>,
@@ -69,7 +69,7 @@ impl Link {
         let calls: Vec<_> = calls.map(|mut call| (self.peer.events(&mut call, false), call.body)).collect();
         // The first write names the step, or else the first read.
         let all = calls.iter().flat_map(|(events, _)| events).enumerate();
-        let (place, main) = all.min_by_key(|(_, event)| (event.writes.is_empty(), event.reads.is_empty()))?;
+        let (index, main) = all.min_by_key(|(_, event)| (event.writes.is_empty(), event.reads.is_empty()))?;
         let (step, mut ids) = (journal.step(self.hosts[0], &self.point(main)), Vec::new());
         for (mut events, body) in calls {
             for event in &mut events {
@@ -78,18 +78,18 @@ impl Link {
             }
             session.calls.push_back(((), events));
         }
-        ids[place]
+        ids[index]
     }
 
-    /// Returns the event of a command that has waited since before the last request, as for a job. It happens only now.
-    fn answer(&self, session: &mut Session<()>, reply: &Message, journal: &mut Journal) -> Option<EventId> {
+    /// Records a reply. A Redis command that has blocked since before the last request, as for a job, gets a new event: returns that.
+    fn add_reply(&self, session: &mut Session<()>, reply: &Message, journal: &mut Journal) -> Option<EventId> {
         let (command, mut renewed) = (session.calls.front_mut()?.1.first_mut()?, None);
         let has_waited = command.id.is_none_or(|id| journal.events[id].stamp.request + 1 < journal.requests.len());
         if has_waited && reply.outcomes == [Outcome::Done] && self.protocol == Protocol::Redis {
             renewed = journal.add(self.entry(command, &reply.body));
             command.id = renewed;
         }
-        for event in session.answer(reply)?.1 {
+        for event in session.match_reply(reply)?.1 {
             if let Some(id) = event.id {
                 journal.events[id].update(&event);
             }
@@ -97,7 +97,7 @@ impl Link {
         renewed
     }
 
-    /// Only its length tells a heartbeat from another message.
+    /// Adds a message in an unknown protocol. Only its length distinguishes a heartbeat from other messages.
     fn add_unknown(&self, bytes: u64, is_upkeep: bool, journal: &mut Journal) -> Option<EventId> {
         let mut message = Message { body: Body::Unknown(bytes), ..Message::default() };
         let event = if is_upkeep { Event::default() } else { self.peer.events(&mut message, false).pop()? };

@@ -1,15 +1,15 @@
-//! Decides at the end of a run which events are accesses, and which moments are worth a crash.
+//! Decides at the end of a run which events count as accesses of a request, and which moments are worth a crash.
 //!
-//! 1. What a database, a mail server or a provider does itself is no access.
-//! 2. A *habit* is what a host still does, again and again, when no request has come for a minute: polls, heartbeats and health
-//!    checks. Habits are left out all through the run, but for one in a transaction with other work, and for the poll that finds
-//!    a job. Calls on files and opaque messages look too much alike, so they stay while a request waits for their host.
-//! 3. A file that nobody changes is code, and one that is only added to, and never read or synced, is a log. Both are left out.
-//!    Writes to a file that the same request makes and removes do not last.
-//! 4. A message to a service that uses stores itself is only passed on. Any other service is a store.
-//! 5. Background work ends with its last read or write, and after the long rest at the latest.
-//! 6. A moment counts if the request has reached its host, and no habit has led to it.
-//! 7. The frames of a request are those that a host has had at the instant of any of its accesses.
+//! 1. What a database, a mail server or a provider does internally is not an access.
+//! 2. *Periodic work* is what a host keeps repeating when no request has come for a minute: polls, heartbeats and health checks.
+//!    It is ignored throughout the run, except in a transaction with other work, and except for the poll that finds a job. File
+//!    calls and opaque messages look too much alike, so they are kept while a request waits for their host.
+//! 3. A file that nobody changes is code. One that is only appended to, and never read or synced, is a log. Both are ignored.
+//!    Writes to a file that the same request creates and removes do not persist.
+//! 4. A message to a service that uses stores itself is only forwarded. Any other service counts as a store.
+//! 5. Background work ends with its last read or write, and after `LONG_REST_US` at the latest.
+//! 6. A moment counts if the request has reached its host, and periodic work has not caused it.
+//! 7. The frames of a request are the stack frames that a host had at the instant of any of its accesses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,17 +20,17 @@ use crate::script::{
     databases::{Clarity, HiddenUse},
 };
 
-/// For so long idle programs are watched. What they do each minute is seen twice.
+/// How long idle programs are observed. Something that they do every minute is seen twice.
 pub(crate) const QUIET_NS: u64 = 125_000_000_000;
 
-/// What is repeated only within this time is a loop of a job, and no habit.
+/// Work that repeats only within this time is a loop inside one job, and not periodic.
 const BURST_NS: u64 = 30_000_000_000;
 
-/// What the aim of a trial has met.
+/// What a trial has paused when it reached its target step.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum HeldStep {
     Message(EventId),
-    /// A thread, when the journal had so many events.
+    /// A thread. `events` is the length of the journal at that time.
     Thread {
         host: usize,
         thread: u32,
@@ -41,55 +41,56 @@ pub(crate) enum HeldStep {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Class {
     Access,
-    /// It is done for a request, and concerns no other.
+    /// The event is done for a request, but cannot affect another request.
     Private,
     Idle,
 }
 
-/// A host, the shape of an event, whether it writes, and whether it does so without finding anything.
-type Habit = (usize, u64, bool, bool);
+/// Identifies events that repeat: the host, the event's shape, whether it writes, and whether it writes with an empty outcome.
+type Pattern = (usize, u64, bool, bool);
 
 /// A journal with the class of each event.
 pub(crate) struct Sieve<'a> {
     journal: &'a Journal,
     classes: Vec<Class>,
-    /// The files that a request makes and removes, each with the place of that request.
+    /// The files that a request creates and removes, each with the index of that request.
     temporary: BTreeSet<(usize, &'a Resource)>,
-    /// The hosts that use databases or providers, and those that use anything.
+    /// The hosts that use databases or providers.
     applications: BTreeSet<usize>,
-    users: BTreeSet<usize>,
+    /// The hosts that have any access.
+    accessors: BTreeSet<usize>,
 }
 
 impl Journal {
-    /// Whether anything has happened outside of a request. Only then are there habits to learn.
+    /// Whether anything has happened outside a request. Only then can there be periodic work to detect.
     pub(crate) fn has_late_events(&self) -> bool {
         let is_late =
             |(id, event): (EventId, &Entry)| !self.programs[event.host].is_server && self.late_us(id).is_some();
         self.events.iter().enumerate().any(is_late)
     }
 
-    fn habits(&self) -> BTreeSet<Habit> {
-        let (mut first_times, mut habits) = (BTreeMap::new(), BTreeSet::new());
+    fn periodic_patterns(&self) -> BTreeSet<Pattern> {
+        let (mut first_times, mut periodic) = (BTreeMap::new(), BTreeSet::new());
         for event in &self.events {
             let Some(quiet_ns) = event.stamp.at_ns.checked_sub(self.quiet_since_ns) else { continue };
-            let first_ns = *first_times.entry(event.habit()).or_insert(quiet_ns);
+            let first_ns = *first_times.entry(event.pattern()).or_insert(quiet_ns);
             if quiet_ns >= (first_ns + BURST_NS).max(QUIET_NS / 2) {
-                habits.insert(event.habit());
+                periodic.insert(event.pattern());
             }
         }
-        habits
+        periodic
     }
 }
 
 impl Entry {
-    /// A statement without any table may call a function.
+    /// Even a statement without a table may use data, by calling a function.
     fn may_use_data(&self) -> bool {
         self.kind != AccessKind::Control
             || self.clarity != Clarity::Parsed
             || self.names.as_ref().is_some_and(|names| !names.is_empty())
     }
 
-    fn habit(&self) -> Habit {
+    fn pattern(&self) -> Pattern {
         let writes = !self.writes.is_empty();
         (self.host, self.shape, writes, writes && self.is_empty)
     }
@@ -97,42 +98,42 @@ impl Entry {
 
 impl<'a> Sieve<'a> {
     pub(crate) fn of(journal: &'a Journal) -> Self {
-        let (temporary, applications, users) = Default::default();
+        let (temporary, applications, accessors) = Default::default();
         let mut sieve =
-            Self { journal, classes: vec![Class::Access; journal.events.len()], temporary, applications, users };
-        let is_of_application =
+            Self { journal, classes: vec![Class::Access; journal.events.len()], temporary, applications, accessors };
+        let uses_store =
             |event: &&Entry| matches!(event.target, Target::Database(_) | Target::Provider(_) | Target::Sqlite);
-        sieve.applications = journal.events.iter().filter(is_of_application).map(|event| event.host).collect();
+        sieve.applications = journal.events.iter().filter(uses_store).map(|event| event.host).collect();
         sieve.leave_out_servers();
         sieve.leave_out_code_and_logs();
-        if !journal.keeps_habits {
-            sieve.leave_out_habits();
+        if !journal.keeps_periodic {
+            sieve.leave_out_periodic_work();
             sieve.end_background_work();
         }
-        sieve.users = sieve.accesses().map(|(_, event)| event.host).collect();
+        sieve.accessors = sieve.accesses().map(|(_, event)| event.host).collect();
         sieve
     }
 
-    /// The accesses, and up to so many moments.
+    /// Returns the accesses, and at most `moments_max` moments.
     pub(crate) fn finish(&self, moments_max: usize) -> (Vec<Access>, Vec<Moment>) {
         let mut reached = BTreeSet::new();
         for (_, event) in self.accesses() {
             reached.insert((event.stamp.request, event.host));
             reached.extend(event.target.host().map(|host| (event.stamp.request, host)));
         }
-        let (mut moments, mut places, mut own_moments) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let (mut moments, mut indices, mut own_moments) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (place, CausedMoment { moment, host, cause, stamp }) in self.journal.moments.iter().enumerate() {
             let is_work = cause.map_or(!moment.is_late, |cause| self.classes[cause] != Class::Idle);
             if is_work && (stamp.is_asked || reached.contains(&(stamp.request, *host))) && moments.len() < moments_max {
                 own_moments.entry(*cause).or_insert(moments.len());
-                places.push(place);
+                indices.push(place);
                 moments.push(moment.clone());
             }
         }
         let mut accesses = Vec::new();
         for (id, event) in self.accesses() {
-            let earlier = places.partition_point(|place| *place < event.stamp.moments);
-            // The messages of a turn become moments only at its end.
+            let earlier = indices.partition_point(|place| *place < event.stamp.moments);
+            // The messages that a thread sends in one turn become moments only when that turn ends.
             let own = own_moments.get(&Some(id)).filter(|_| event.step.is_some() && event.target.host().is_some());
             accesses.push(self.access(id, own.copied().unwrap_or(earlier)));
         }
@@ -159,7 +160,7 @@ impl<'a> Sieve<'a> {
             .collect()
     }
 
-    /// Names what was held, and what came before it.
+    /// Names the access that was paused, and the one before it.
     pub(crate) fn hit(&self, held: HeldStep) -> Hit {
         let (host, before, event) = match held {
             HeldStep::Message(id) => (self.journal.events[id].host, id, Some(&self.journal.events[id])),
@@ -184,7 +185,7 @@ impl<'a> Sieve<'a> {
         }
     }
 
-    /// The next access of a thread; of a transaction of SQLite, its write.
+    /// Returns the next access of a thread. For an SQLite transaction, that is its write.
     fn next_of_thread(&self, host: usize, thread: u32, from: EventId) -> Option<&'a Entry> {
         let mut later = self.accesses().filter(|(id, event)| *id >= from && event.host == host);
         let (id, first) = later.find(|(_, event)| event.thread == Some(thread))?;
@@ -212,11 +213,11 @@ impl<'a> Sieve<'a> {
             verb: event.verb.clone(),
             statement: (uses_table && matches!(event.target, Target::Database(_))).then_some(event.shape),
         };
-        let lasts = |file: &Resource| !self.temporary.contains(&(event.stamp.request, file));
-        if self.is_passed_on(event) {
+        let persists = |file: &Resource| !self.temporary.contains(&(event.stamp.request, file));
+        if self.is_forwarded(event) {
             (access.kind, access.reads, access.writes) = (AccessKind::Control, BTreeSet::new(), BTreeSet::new());
-        } else if access.writes.iter().any(lasts) {
-            access.writes.retain(lasts);
+        } else if access.writes.iter().any(persists) {
+            access.writes.retain(persists);
         } else if !access.writes.is_empty() {
             access.kind = AccessKind::PendingWrite;
         }
@@ -226,7 +227,7 @@ impl<'a> Sieve<'a> {
     fn unseen(&self, event: &Entry) -> HiddenUse {
         let (host, is_sql) = match event.target {
             Target::Database(host) => (host, event.names.is_some()),
-            Target::Opaque(host) if !self.is_passed_on(event) => (host, self.journal.sql_servers.contains(&host)),
+            Target::Opaque(host) if !self.is_forwarded(event) => (host, self.journal.sql_servers.contains(&host)),
             _ => return HiddenUse::default(),
         };
         HiddenUse {
@@ -239,10 +240,10 @@ impl<'a> Sieve<'a> {
         }
     }
 
-    fn is_passed_on(&self, event: &Entry) -> bool {
+    fn is_forwarded(&self, event: &Entry) -> bool {
         match event.target {
-            Target::Http(listener) => self.users.contains(&listener),
-            // What a pooler sends on is left out, as that of any server.
+            Target::Http(listener) => self.accessors.contains(&listener),
+            // What a connection pooler forwards is ignored, like the traffic of any server.
             Target::Opaque(listener) if self.journal.sql_servers.contains(&listener) => listener == event.host,
             Target::Opaque(listener) => listener == event.host || self.applications.contains(&listener),
             _ => false,
@@ -253,7 +254,7 @@ impl<'a> Sieve<'a> {
         let Journal { programs, events, .. } = self.journal;
         let mut servers: BTreeSet<usize> = (0..programs.len()).filter(|host| programs[*host].is_server).collect();
         for event in events {
-            if matches!(event.target, Target::Opaque(_)) && !self.is_passed_on(event) {
+            if matches!(event.target, Target::Opaque(_)) && !self.is_forwarded(event) {
                 servers.extend(event.target.host());
             }
         }
@@ -266,7 +267,7 @@ impl<'a> Sieve<'a> {
 
     fn leave_out_code_and_logs(&mut self) {
         let journal = self.journal;
-        let (mut changed, mut made) = (BTreeSet::new(), BTreeSet::new());
+        let (mut changed, mut created) = (BTreeSet::new(), BTreeSet::new());
         for event in &journal.events {
             let (Target::File(kind), Some(file)) = (event.target, event.writes.first()) else { continue };
             if kind != Operation::Change || journal.data_files.contains(file) {
@@ -274,9 +275,9 @@ impl<'a> Sieve<'a> {
             }
             let own = (event.stamp.request, file);
             if kind == Operation::Insert {
-                made.insert(own);
+                created.insert(own);
                 self.temporary.remove(&own);
-            } else if kind != Operation::Change && made.contains(&own) {
+            } else if kind != Operation::Change && created.contains(&own) {
                 self.temporary.insert(own);
             }
         }
@@ -288,13 +289,13 @@ impl<'a> Sieve<'a> {
         }
     }
 
-    fn leave_out_habits(&mut self) {
-        let (journal, habits) = (self.journal, self.journal.habits());
-        // The transactions that do any work, and for each host the request for which it works next.
+    fn leave_out_periodic_work(&mut self) {
+        let (journal, periodic) = (self.journal, self.journal.periodic_patterns());
+        // The transactions that do real work, and for each host the request that it works for next.
         let (mut working, mut next_work) = (BTreeSet::new(), BTreeMap::new());
         for (id, event) in journal.events.iter().enumerate().rev() {
-            let is_vague = matches!(event.target, Target::File(_) | Target::Sqlite | Target::Opaque(_));
-            let mut is_work = !habits.contains(&event.habit()) || (is_vague && journal.late_us(id).is_none());
+            let is_ambiguous = matches!(event.target, Target::File(_) | Target::Sqlite | Target::Opaque(_));
+            let mut is_work = !periodic.contains(&event.pattern()) || (is_ambiguous && journal.late_us(id).is_none());
             if event.kind != AccessKind::Control && self.classes[id] == Class::Access {
                 let next = next_work.insert(event.host, is_work.then_some(event.stamp.request)).flatten();
                 is_work |= event.kind == AccessKind::Read && !event.is_empty && next == Some(event.stamp.request);

@@ -1,7 +1,7 @@
-//! Enters the transactions of SQLite into the journal.
+//! Adds SQLite's transactions to the journal.
 //!
-//! A transaction counts as a read of all tables of its file, since pages come from a cache unseen. If it commits, a write of the
-//! tables whose pages it has changed follows. Both have one step, which lies before the first lock.
+//! A transaction counts as a read of all tables of its file, since reads from the page cache are invisible. If it commits, a write
+//! of the tables whose pages it changed follows. Both share one step, which comes before the first lock.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,7 @@ use crate::{
     script::{AccessKind, Resource},
 };
 
-/// By host and path.
+/// The SQLite databases, by host and path.
 #[derive(Default)]
 pub(super) struct Databases(BTreeMap<(usize, String), Database>);
 
@@ -33,16 +33,16 @@ struct Database {
     host: usize,
     path: String,
     real_path: String,
-    /// None if they have to be read anew.
+    /// The cached list of tables. `None` if it has to be read again.
     tables: Option<Rc<[Resource]>>,
     fold: Fold,
-    /// The read with which the open transaction of each process has begun.
+    /// For each process, the read event that began its open transaction.
     transactions: BTreeMap<u32, Option<EventId>>,
 }
 
 impl Databases {
-    /// Takes a call if it is SQLite's, and returns whether it is.
-    pub(super) fn take(
+    /// Processes a call if it is on an SQLite database, and returns whether it is.
+    pub(super) fn on_call(
         &mut self,
         host: usize,
         file: &FileCall<'_>,
@@ -57,7 +57,7 @@ impl Databases {
             self.0.insert(key.clone(), Database { host, path: name.to_owned(), real_path, ..Database::default() });
         }
         let Some(database) = self.0.get_mut(&key) else { return false };
-        match database.fold.take(file) {
+        match database.fold.on_call(file) {
             Some(Progress::Begins) if !database.transactions.contains_key(&call.process) => {
                 let read = database.begin(call, step, journal);
                 database.transactions.insert(call.process, read);
@@ -84,7 +84,7 @@ impl Database {
         if written.is_empty() || journal.requests.is_empty() {
             return;
         }
-        // The first page counts the changes of the schema.
+        // The schema's change counter is on the first page, so a write to it invalidates the list of tables.
         self.tables.take_if(|_| written.contains(&1));
         let changed = Vec::from_iter(Snapshot::latest(&self.real_path).unwrap_or_default().tables(Some(&written)));
         let (object, writes) = if changed.is_empty() {
@@ -104,7 +104,7 @@ impl Database {
         Entry { thread: Some(call.thread), kind, ..Entry::new(self.host, Target::Sqlite, name, &event) }
     }
 
-    /// All its tables; the file itself if they cannot be read.
+    /// Returns all tables of the database, or the file itself if they cannot be read.
     fn tables(&mut self) -> Rc<[Resource]> {
         if self.tables.is_none() {
             self.tables =

@@ -1,4 +1,4 @@
-//! Made-up traffic between an application, a worker, a database and a provider, and the footprints that it gives.
+//! Made-up traffic between an application, a worker, a database and a provider, and the access sets that it gives.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ fn framed(tag: u8, body: &str) -> Vec<u8> {
 impl Probe {
     fn send(&mut self, hosts: [usize; 2], way: usize, bytes: impl Into<Vec<u8>>) -> Option<EventId> {
         let connection = (10 * hosts[0] + hosts[1]) as u64;
-        self.take_packet(&Packet { connection, hosts, ports: [1, 80], way, bytes: bytes.into() })
+        self.on_packet(&Packet { connection, hosts, ports: [1, 80], way, bytes: bytes.into() })
     }
 
     fn request(&mut self, work: impl FnOnce(&mut Self)) {
@@ -239,9 +239,9 @@ fn calls_have_their_keys_and_those_around_a_fault_are_in_doubt() {
         probe.send([WORKER, PROVIDER], 0, "\x16\x03\x01");
         probe.send([APP, PROVIDER], 0, "POST /b HTTP/1.1\r\nContent-Length: 22\r\n\r\n");
         probe.send([APP, PROVIDER], 0, r#"{"idempotencyKey":"l"}"#);
-        probe.calls.note_fault(&[STORE], true);
+        probe.calls.record_fault(&[STORE], true);
         probe.send([APP, PROVIDER], 0, "POST /c HTTP/1.1\r\n\r\n");
-        probe.calls.connects([APP, STORE]);
+        probe.calls.on_connect([APP, STORE]);
         probe.send([APP, PROVIDER], 0, "POST /d HTTP/1.1\r\n\r\n");
     });
     assert!(probe.journal.gaps.first().is_some_and(|gap| gap.starts_with("calls to pay:80")));
@@ -258,7 +258,7 @@ fn code_logs_and_temporary_files_are_no_state() {
     let mut probe = probe();
     let call = |probe: &mut Probe, kind, paths: &str| {
         let numbers = [kind as i64, 1, 1, 0, 0, -1, 1].map(i64::to_ne_bytes);
-        probe.take_file_call(APP, &StepCall::decode(&[numbers.as_flattened(), paths.as_bytes()].concat()).unwrap());
+        probe.on_file_call(APP, &StepCall::decode(&[numbers.as_flattened(), paths.as_bytes()].concat()).unwrap());
     };
     call(&mut probe, Open, "j");
     probe.request(|probe| {

@@ -1,4 +1,4 @@
-//! What the journal says of applications while no request comes.
+//! Queries of the journal about what applications do while they handle no request.
 
 use super::{
     EventId,
@@ -13,14 +13,14 @@ impl Journal {
         !program.is_provider && (!program.is_server || self.fronts.contains(&host))
     }
 
-    /// The shape and the time of each query that has found something, from this event on.
+    /// Returns the shape and time of each query that has found something, from the event `first` on.
     pub(crate) fn finds_since(&self, first: EventId) -> impl Iterator<Item = (u64, u64)> {
         let queries = self.events[first..].iter().filter(|event| matches!(event.target, Target::Database(_)));
         let finds = queries.filter(|event| event.kind == AccessKind::Read && !event.is_empty);
         finds.map(|event| (event.shape, event.stamp.at_ns))
     }
 
-    /// The shape and the time of each write of an application from this event on. A line in a log is none.
+    /// Returns the shape and time of each write by an application, from the event `first` on. Writes to logs do not count.
     pub(crate) fn writes_since(&self, first: EventId) -> impl Iterator<Item = (u64, u64)> {
         let is_write = |event: &&Entry| {
             let may_be_log = event.target == Target::File(Operation::Change);

@@ -1,24 +1,24 @@
-//! Recognises the protocol of a connection by its first bytes, and reads its messages.
+//! Recognises the protocol of a connection by its first bytes, and reads its messages. `way` is 0 from the caller, and 1 to it.
 
 use dacapo_picture::words::{clipped, count};
 
 pub(crate) use super::postgres::Pipelines;
 use super::{lines::Lines, message::Message, mysql::MySql, postgres::Postgres, redis::Redis, web::Web};
 
-/// Of one value, such as a parameter or a column.
+/// The limit for one value, such as a parameter or a column.
 const VALUE_CHARS_MAX: usize = 200;
 
-/// A first line that is longer is no request of HTTP.
+/// A first line that is longer than this is not an HTTP request.
 const UNDECIDED_BYTES_MAX: usize = 16 << 10;
 
 /// The reader of one protocol.
 pub(super) trait Reader {
-    /// Reads a unit from the start of the bytes of a way. Returns its length, 0 if more bytes are needed, and none if the
-    /// rest of the connection cannot be read.
+    /// Reads one protocol unit from the start of `bytes`, sent in the direction `way`. Returns its length, 0 if more bytes are
+    /// needed, or `None` if the rest of the connection cannot be read.
     fn read(&mut self, way: usize, bytes: &[u8], messages: &mut Vec<Message>) -> Option<usize>;
 
-    /// A way has ended.
-    fn end(&mut self, _way: usize, _said: &mut Vec<Message>) {}
+    /// Called when one direction has closed.
+    fn end(&mut self, _way: usize, _messages: &mut Vec<Message>) {}
 }
 
 /// What a connection speaks.
@@ -30,7 +30,7 @@ pub(crate) enum Protocol {
     Sql,
     Redis,
     Lines,
-    /// Only sizes can be told.
+    /// The protocol is unknown, so only sizes can be reported.
     Opaque,
 }
 
@@ -45,13 +45,13 @@ pub(crate) struct Conversation {
 }
 
 impl Conversation {
-    /// Takes the next bytes of a way, and returns the messages that they complete.
+    /// Takes the next bytes in one direction, and returns the messages that they complete.
     pub(crate) fn feed(&mut self, way: usize, bytes: &[u8]) -> Vec<Message> {
         let mut messages = Vec::new();
         if self.protocol == Protocol::Opaque {
             return messages;
         }
-        // Text without an end of line is whole when the other side speaks.
+        // Text without a line ending is complete when the other side sends something.
         if matches!(self.protocol, Protocol::Undecided | Protocol::Lines) {
             messages = self.end(1 - way);
         }
@@ -76,13 +76,13 @@ impl Conversation {
         messages
     }
 
-    /// All bytes of a way have been read. Where no line has ever ended, they are a message, unless they may begin one of HTTP.
-    pub(crate) fn was_read(&mut self, way: usize) -> Vec<Message> {
+    /// Called when the receiver has read all bytes. Text without any line ending then is a message, unless it may begin a request.
+    pub(crate) fn on_read(&mut self, way: usize) -> Vec<Message> {
         let is_whole =
             !self.has_line_ends && as_text(&self.unread[way]).is_some_and(|it| !it.is_empty() && !it.contains(" /"));
         if is_whole
             && matches!(self.protocol, Protocol::Undecided | Protocol::Lines)
-            && !may_be_start(&self.unread[way])
+            && !may_begin_request(&self.unread[way])
         {
             self.end(way)
         } else {
@@ -90,7 +90,7 @@ impl Conversation {
         }
     }
 
-    /// A way has ended. Returns the messages that this completes.
+    /// Called when one direction has closed. Returns the messages that this completes.
     pub(crate) fn end(&mut self, way: usize) -> Vec<Message> {
         let mut messages = Vec::new();
         if matches!(self.protocol, Protocol::Undecided | Protocol::Lines) && !self.unread[way].is_empty() {
@@ -105,7 +105,7 @@ impl Conversation {
         messages
     }
 
-    /// Nothing more is read.
+    /// Stops parsing the connection.
     pub(crate) fn give_up(&mut self) {
         *self = Self { protocol: Protocol::Opaque, ..Self::default() };
     }
@@ -131,7 +131,7 @@ impl Conversation {
     }
 }
 
-fn may_be_start(bytes: &[u8]) -> bool {
+fn may_begin_request(bytes: &[u8]) -> bool {
     ["GET ", "HEAD ", "POST ", "PUT ", "PATCH ", "DELETE ", "OPTIONS ", "*"]
         .iter()
         .any(|it| it.as_bytes().starts_with(bytes))
@@ -147,7 +147,7 @@ pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
     (!text.contains(|letter: char| letter.is_control() && !matches!(letter, '\n' | '\r' | '\t'))).then_some(text)
 }
 
-/// A value in short: its text, or its size.
+/// Returns a short form of a value: its clipped text, or its size if it is binary.
 pub(super) fn value(bytes: &[u8]) -> String {
     as_text(bytes).map_or_else(|| size(bytes.len() as u64), |text| clipped(text, VALUE_CHARS_MAX))
 }
@@ -156,7 +156,7 @@ pub(crate) fn size(bytes: u64) -> String {
     format!("({})", count(bytes, "byte", "bytes"))
 }
 
-/// Takes a text that ends with a zero off the bytes.
+/// Removes a NUL-terminated string from the start of the bytes, and returns it.
 pub(super) fn take_text(bytes: &mut &[u8]) -> Option<String> {
     let end = bytes.iter().position(|byte| *byte == 0)?;
     Some(String::from_utf8_lossy(&bytes.split_off(..=end)?[..end]).into_owned())

@@ -1,4 +1,4 @@
-//! Reads both directions of a connection of HTTP/1, in whatever pieces they come.
+//! Parses both directions of an HTTP/1 connection, however the bytes are split into packets.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -11,17 +11,17 @@ const HEADERS_MAX: usize = 256;
 /// The longest line between two chunks.
 const LINE_BYTES_MAX: usize = 8 << 10;
 
-/// A request or an answer.
+/// A request or a response.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Message {
-    /// Both are empty in an answer.
+    /// The method and the target are empty in a response.
     pub(crate) method: String,
     pub(crate) target: String,
     /// 0 in a request.
     pub(crate) status: u16,
-    /// Names are in small letters.
+    /// The names are in lower case.
     pub(crate) headers: Vec<(String, String)>,
-    /// The names that a request has sent with capitals.
+    /// The original spelling of those header names in a request that have capitals.
     pub(crate) spellings: BTreeSet<String>,
     /// Without the framing of chunks, and cut at the parser's limit.
     pub(crate) body: Vec<u8>,
@@ -29,18 +29,18 @@ pub(crate) struct Message {
     pub(crate) body_bytes: u64,
 }
 
-/// The state of one connection. Way 0 is from the caller, and way 1 to it.
+/// The state of one connection. `way` is the direction: 0 from the caller, and 1 to it.
 #[derive(Debug)]
 pub(crate) struct Parser {
-    ways: [Way; 2],
-    /// Whether each request that has no answer yet is a `HEAD`.
+    ways: [Stream; 2],
+    /// For each request that has no response yet, whether it is a `HEAD`.
     asked: VecDeque<bool>,
     body_bytes_max: usize,
     is_foreign: bool,
 }
 
 #[derive(Debug, Default)]
-struct Way {
+struct Stream {
     unread: Vec<u8>,
     awaits: Awaits,
     message: Message,
@@ -57,7 +57,7 @@ enum Awaits {
     Close,
 }
 
-/// The bytes are no HTTP.
+/// The bytes are not HTTP.
 struct Foreign;
 
 impl Message {
@@ -74,7 +74,7 @@ impl Message {
         self.spellings.iter().find(|sent| sent.eq_ignore_ascii_case(name)).map_or(name, String::as_str)
     }
 
-    /// Undoes its `Content-Encoding`, and keeps up to so many bytes. It stays as it is if that fails.
+    /// Undoes the body's `Content-Encoding`, and keeps at most `bytes_max` bytes. If that fails, the body is unchanged.
     pub(crate) fn decompress(&mut self, bytes_max: usize) {
         let packed = self.body.as_slice();
         let reader: Box<dyn Read> = match self.header("content-encoding").map(str::to_ascii_lowercase).as_deref() {
@@ -99,33 +99,33 @@ impl Message {
 }
 
 impl Parser {
-    /// It keeps so many bytes of each body.
+    /// Creates a parser that keeps at most `body_bytes_max` bytes of each body.
     pub(crate) fn new(body_bytes_max: usize) -> Self {
         Self { ways: Default::default(), asked: VecDeque::new(), body_bytes_max, is_foreign: false }
     }
 
-    /// Whether the connection carries something else, from its start or since an upgrade.
+    /// Whether the connection carries something other than HTTP, from its start or since an upgrade.
     pub(crate) const fn is_foreign(&self) -> bool {
         self.is_foreign
     }
 
-    /// The message of a way whose head is read, and whose body is not whole yet.
+    /// Returns the message in this direction whose head has been read, but whose body is incomplete.
     pub(crate) fn unfinished(&self, way: usize) -> Option<&Message> {
         (self.ways[way].awaits != Awaits::Head).then_some(&self.ways[way].message)
     }
 
-    /// Takes the next bytes of a way, or none at its end. Returns the messages that they complete, without interim answers.
+    /// Takes the next bytes in one direction (empty at its end). Returns the messages that they complete, but no interim responses.
     pub(crate) fn feed(&mut self, way: usize, bytes: &[u8]) -> Vec<Message> {
-        let (mut unread, mut at, mut whole) = (std::mem::take(&mut self.ways[way].unread), 0, Vec::new());
+        let (mut unread, mut at, mut complete) = (std::mem::take(&mut self.ways[way].unread), 0, Vec::new());
         unread.extend_from_slice(bytes);
         if bytes.is_empty() && self.ways[way].awaits == Awaits::Close {
             self.ways[way].awaits = Awaits::Body(0);
         }
         while !self.is_foreign {
             if self.ways[way].awaits == Awaits::Body(0) {
-                let Way { message, .. } = std::mem::take(&mut self.ways[way]);
+                let Stream { message, .. } = std::mem::take(&mut self.ways[way]);
                 self.is_foreign = message.status == 101;
-                whole.extend((!matches!(message.status, 100 | 102..200)).then_some(message));
+                complete.extend((!matches!(message.status, 100 | 102..200)).then_some(message));
                 continue;
             }
             match self.read(way, &unread[at..]) {
@@ -137,12 +137,12 @@ impl Parser {
                 Err(Foreign) => self.is_foreign = true,
             }
         }
-        whole
+        complete
     }
 
     /// Reads the next part of a message, and returns its length; 0 if more bytes are needed.
     fn read(&mut self, way: usize, bytes: &[u8]) -> Result<usize, Foreign> {
-        let Way { awaits, message, .. } = &mut self.ways[way];
+        let Stream { awaits, message, .. } = &mut self.ways[way];
         let left = match *awaits {
             Awaits::Head => return self.read_head(way, bytes),
             Awaits::Body(left) | Awaits::Chunk(left) => left,
@@ -154,7 +154,7 @@ impl Parser {
                 let line = String::from_utf8_lossy(&bytes[..end]);
                 *awaits = match (*awaits, line.split(';').next().unwrap_or_default().trim()) {
                     (Awaits::Trailer, "") => Awaits::Body(0),
-                    // An empty line ends the chunk before.
+                    // An empty line ends the previous chunk.
                     (Awaits::Trailer, _) | (_, "") => *awaits,
                     (_, size) => match u64::from_str_radix(size, 16).map_err(|_| Foreign)? {
                         0 => Awaits::Trailer,
@@ -185,9 +185,9 @@ impl Parser {
             [message.method, message.target] = [request.method, request.path].map(|it| it.unwrap_or("").to_owned());
             parsed
         } else {
-            let mut answer = httparse::Response::new(&mut headers);
-            let parsed = answer.parse(bytes);
-            message.status = answer.code.unwrap_or_default();
+            let mut response = httparse::Response::new(&mut headers);
+            let parsed = response.parse(bytes);
+            message.status = response.code.unwrap_or_default();
             parsed
         };
         let httparse::Status::Complete(length) = parsed.map_err(|_| Foreign)? else {

@@ -1,4 +1,4 @@
-//! Any protocol of text, line by line.
+//! Reads any text protocol line by line, and masks lines that carry a password.
 
 use super::{
     conversation::{Reader, as_text},
@@ -6,7 +6,7 @@ use super::{
     secrets::{MASK, is_secret},
 };
 
-/// What has longer lines is no protocol of lines.
+/// A connection with longer lines is not treated as a line protocol.
 const LINE_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct Lines;

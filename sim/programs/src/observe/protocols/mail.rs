@@ -1,10 +1,10 @@
-//! Reads the mails that a client sends by SMTP. Boundaries, encodings, dates and ids of messages are left out.
+//! Reads the mails that a client sends by SMTP. MIME boundaries, encodings, dates and message ids are left out.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::digest::digest_of;
 use serde::Serialize;
 
-/// Of a longer mail or line, the rest is not read.
+/// The rest of a longer mail or line is not read.
 const MAIL_BYTES_MAX: usize = 8 << 20;
 
 /// Parts that are nested more deeply stay as they are.
@@ -15,7 +15,7 @@ pub(crate) struct Mail {
     from: String,
     to: Vec<String>,
     subject: String,
-    /// All parts of text, and a line for each other part.
+    /// All text parts, and one line for each other part.
     text: String,
 }
 
@@ -29,14 +29,14 @@ pub(crate) enum Progress {
     Answered(u16, String),
 }
 
-/// The state of one connection. Way 0 is from the client.
+/// The state of one connection. `way` is the direction, and 0 is from the client.
 #[derive(Default)]
 pub(crate) struct Smtp {
     lines: [Vec<u8>; 2],
     mail: Mail,
     content: Option<Vec<u8>>,
     awaits_reply: bool,
-    /// The client has gone on in TLS or in chunks.
+    /// Whether the client has switched to TLS or to chunks (`BDAT`), which cannot be read.
     pub(crate) is_foreign: bool,
 }
 
@@ -61,7 +61,7 @@ impl Smtp {
     fn client_line(&mut self, line: &[u8]) -> Option<Progress> {
         if let Some(content) = self.content.take_if(|_| line.trim_ascii_end() == b".") {
             let content = String::from_utf8_lossy(&content).replace("\r\n", "\n");
-            let (whole, mut mail) = (MimePart::of(&content), std::mem::take(&mut self.mail));
+            let (whole, mut mail) = (MimePart::parse(&content), std::mem::take(&mut self.mail));
             (mail.subject, mail.text) = (decoded_words(whole.header("subject")), whole.text(0));
             self.awaits_reply = true;
             return Some(Progress::Sent(mail));
@@ -101,7 +101,7 @@ struct MimePart<'a> {
 }
 
 impl<'a> MimePart<'a> {
-    fn of(text: &'a str) -> Self {
+    fn parse(text: &'a str) -> Self {
         let has_head = text.lines().next().is_some_and(|line| line.contains(':'));
         let (head, body) = if has_head { text.split_once("\n\n").unwrap_or((text, "")) } else { ("", text) };
         Self { head: head.replace("\n ", " ").replace("\n\t", " "), body }
@@ -118,7 +118,7 @@ impl<'a> MimePart<'a> {
             let (body, mut texts) = (format!("\n{}", self.body), Vec::new());
             let parts = body.split(&format!("\n--{boundary}--")).next().unwrap_or_default();
             for part in parts.split(&format!("\n--{boundary}\n")).skip(1) {
-                texts.push(MimePart::of(part).text(depth + 1));
+                texts.push(MimePart::parse(part).text(depth + 1));
             }
             return texts.join("\n");
         }
@@ -137,8 +137,8 @@ impl<'a> MimePart<'a> {
 }
 
 /// The value of the pair with this name; empty if there is none.
-fn value_of<'a>(pairs: impl Iterator<Item = &'a str>, between: char, name: &str) -> &'a str {
-    let mut pairs = pairs.filter_map(|pair| pair.split_once(between));
+fn value_of<'a>(pairs: impl Iterator<Item = &'a str>, separator: char, name: &str) -> &'a str {
+    let mut pairs = pairs.filter_map(|pair| pair.split_once(separator));
     pairs.find(|(own, _)| own.trim().eq_ignore_ascii_case(name)).unwrap_or_default().1.trim()
 }
 

@@ -1,4 +1,4 @@
-//! What the readers of protocols return.
+//! The typed messages that the protocol readers return.
 
 use dacapo_picture::detail::{Effect, meaning::Cell};
 
@@ -7,35 +7,35 @@ use super::{
     secrets::{MASK, is_secret_column},
 };
 
-/// Statements and results of one message that are told.
+/// At most this many statements or results of one message are reported.
 pub(crate) const BATCH_MAX: usize = 16;
 
-/// Rows of a result that are read.
+/// At most this many rows of a result are read.
 const ROWS_MAX: u64 = 3;
 
 /// A call or a reply.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Message {
-    /// 0: from the caller; 1: to it.
+    /// The direction: 0 from the caller, and 1 to it.
     pub(crate) way: usize,
     pub(crate) body: Body,
-    /// That of statements is known once a session has read them.
+    /// For SQL statements, this is known only once a `Session` has parsed them.
     pub(crate) effect: Effect,
-    /// It expects no reply, or is none.
+    /// Whether it is outside a call-and-reply pair: a call that expects no reply, or a server message that answers no call.
     pub(crate) is_alone: bool,
     pub(crate) is_error: bool,
     /// The credentials in its bytes.
     pub(crate) secrets: Vec<Vec<u8>>,
-    /// What a reply says of each statement or command. The rest has failed.
+    /// In a reply, the outcome of each statement or command. Those beyond the end of the list have failed.
     pub(crate) outcomes: Vec<Outcome>,
-    /// Whether a transaction is open after a reply, if that says so.
+    /// Whether a transaction is open after this reply, if the reply says.
     pub(crate) is_in_transaction: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) enum Body {
     Http(http::Message),
-    /// It has the name of the user.
+    /// A log-in, with the name of the user.
     LogIn(String),
     Prepare(Query),
     Execute(Vec<Query>),
@@ -43,15 +43,15 @@ pub(crate) enum Body {
     Cancel,
     #[default]
     Ping,
-    /// A command of Redis: all its words, and those that may be shown.
+    /// A Redis command: all its words, and the words that may be shown.
     Command(Vec<String>, Vec<String>),
-    /// A reply of Redis with several values, without secrets.
+    /// A Redis reply with several values, without secrets.
     List(Vec<String>),
     /// A line or a single value, without secrets.
     Text(String),
     /// A command that is known only by its number.
     UnknownCommand(u64),
-    /// So many bytes of a protocol that cannot be read.
+    /// The number of bytes in a protocol that cannot be read.
     Unknown(u64),
 }
 
@@ -60,9 +60,9 @@ pub(crate) enum Body {
 pub(crate) struct Query {
     pub(crate) sql: String,
     pub(crate) parameters: Vec<Option<String>>,
-    /// In `MySQL` a backslash escapes, and `"` encloses a text.
+    /// In `MySQL`, a backslash escapes, and `"` encloses a string.
     pub(crate) is_mysql: bool,
-    /// Its text with the parameters in their places and without secrets, once it was read with its values.
+    /// The text with the parameters filled in and secrets masked. It is set when the query is parsed with its values.
     pub(crate) shown: String,
 }
 
@@ -72,7 +72,7 @@ pub(crate) enum SqlResult {
     Rows(Rows),
     /// The server's tag, such as `UPDATE 1`, and the rows that are returned.
     Tagged(String, Rows),
-    /// So many rows were changed.
+    /// The number of rows that were changed.
     Changed(u64),
     /// The server's code and text.
     Error(String),
@@ -86,15 +86,15 @@ pub(crate) enum Outcome {
     Failed,
     /// It has neither found nor changed a row or a value.
     Empty,
-    /// It is empty, and for `EXEC` of Redis a failure.
+    /// Like `Empty`, except that for Redis's `EXEC` it means failure.
     Nil,
     Done,
 }
 
-/// The name of a column, and its type in the numbers of its database.
+/// The name of a column, and its database's numeric code for the type.
 pub(super) type Column = (String, u32);
 
-/// The first rows of a result without their secrets, and the count of all.
+/// The first rows of a result, with secrets masked, and the total number of rows.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Rows {
     pub(crate) first: Vec<Vec<Cell>>,
@@ -112,7 +112,7 @@ impl Message {
 }
 
 impl Body {
-    /// Those of the last result that has any.
+    /// Returns the rows of the last result that has any.
     pub(crate) fn last_rows(&self) -> Option<&Rows> {
         let Self::Results(results) = self else { return None };
         results.iter().rev().find_map(|result| match result {
@@ -129,6 +129,7 @@ impl Query {
 }
 
 impl Outcome {
+    /// Returns `Empty` if `is_empty`, and otherwise `Done`.
     pub(super) const fn of(is_empty: bool) -> Self {
         if is_empty { Self::Empty } else { Self::Done }
     }
@@ -140,8 +141,8 @@ impl Rows {
         self.count += 1;
         let Some(values) = (self.count <= ROWS_MAX).then(values).flatten() else { return };
         let mut row = Vec::new();
-        for (place, value) in values.into_iter().enumerate() {
-            let column = columns.get(place).map_or("", |(name, _)| name);
+        for (index, value) in values.into_iter().enumerate() {
+            let column = columns.get(index).map_or("", |(name, _)| name);
             let masked = value.map(|value| if is_secret_column(column) { MASK.to_owned() } else { value });
             row.push((column.to_lowercase(), masked.unwrap_or_else(|| "NULL".to_owned())));
         }

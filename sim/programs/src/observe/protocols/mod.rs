@@ -1,7 +1,7 @@
-//! Readers of what programs send each other.
+//! Parsers for the protocols that programs speak to each other. A `way` is a direction: 0 from the caller, and 1 to it.
 //!
-//! `conversation` recognises the protocol of a connection, and has one reader for each. Each returns a typed `message`. `http`
-//! frames the messages of `web`, and `mail` reads SMTP.
+//! `conversation` recognises the protocol of a connection, and picks its reader. Every reader returns a typed `message`.
+//! `http` splits the byte stream into messages for `web`, and `mail` reads SMTP.
 
 pub(crate) mod conversation;
 pub(crate) mod http;

@@ -1,10 +1,10 @@
-//! The fields of a body of the type `multipart/form-data`, in which files are uploaded.
+//! Parses the fields of a `multipart/form-data` body, in which files are uploaded.
 
 use serde_json::Value;
 
 use super::secrets::is_secret;
 
-/// The name and value of each field. The value of a file is `(file NAME)`. None if the body is no such form.
+/// Returns each field's name and value, or `None` if the body is not such a form. The value of a file is `(file NAME)`.
 pub(crate) fn fields(body: &[u8]) -> Option<Vec<(String, String)>> {
     let text = String::from_utf8_lossy(body.strip_prefix(b"--")?);
     let (boundary, rest) = text.split_once("\r\n")?;
@@ -12,7 +12,7 @@ pub(crate) fn fields(body: &[u8]) -> Option<Vec<(String, String)>> {
     parts.split(&format!("\r\n--{boundary}\r\n")).map(field).collect()
 }
 
-/// The fields in short, and such that secrets can still be masked.
+/// Formats the fields briefly, in a form in which secrets can still be masked.
 pub(crate) fn describe(body: &[u8]) -> Option<String> {
     let pair = |(name, value): (String, String)| {
         // A quotation mark would end the mask of a secret. In other values, escapes would hide the secrets that they hold.

@@ -1,4 +1,4 @@
-//! The protocol of `MySQL` and MariaDB: statements, prepared or not, and their results.
+//! Reads the protocol of `MySQL` and MariaDB: statements, prepared or not, and their results.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,27 +9,27 @@ use super::{
     message::{Body, Column, Message, Outcome, Query, Rows, SqlResult},
 };
 
-/// Capabilities of a client.
+/// Capability flags of a client.
 const COMPRESS: u64 = 1 << 5;
 const TLS: u64 = 1 << 11;
 const NO_EOF: u64 = 1 << 24;
 const ATTRIBUTES: u64 = 1 << 27;
 
-/// In the status of a result: a transaction is open; another result follows.
+/// Flags in the status of a result: a transaction is open; another result follows.
 const IN_TRANSACTION: u64 = 1;
 const MORE_RESULTS: u64 = 8;
 
-/// In the type of a value.
+/// A flag in the type of a value.
 const UNSIGNED: u32 = 0x8000;
 
 #[derive(Default)]
 pub(super) struct MySql {
     offered: Option<u64>,
-    /// Those of both sides, once the client has answered the greeting.
+    /// The capabilities that both sides have, once the client has answered the greeting.
     capabilities: Option<u64>,
     statements: BTreeMap<u64, Statement>,
     last_prepared: String,
-    due: VecDeque<Due>,
+    pending: VecDeque<Call>,
     stage: Stage,
     columns: Vec<Column>,
     rows: Rows,
@@ -45,8 +45,8 @@ struct Statement {
     columns: Vec<Column>,
 }
 
-/// What the server has yet to answer.
-enum Due {
+/// A command that the server has yet to answer.
+enum Call {
     Login,
     Query,
     Prepare(String),
@@ -63,7 +63,7 @@ enum Stage {
     Columns(u64),
     EndOfColumns,
     Rows,
-    /// So many packets about the parameters of a prepared statement, and then its columns.
+    /// The id of a prepared statement, and how many packets about its parameters are left. Its columns follow.
     Prepared(u64, u64),
 }
 
@@ -80,35 +80,35 @@ impl Reader for MySql {
                 let both = Some(number(&mut body, 4)? & offered).filter(|it| it & (TLS | COMPRESS) == 0)?;
                 out.push(Message::request(Body::LogIn(take_text(&mut body.get(28..)?)?), Effect::Session));
                 self.capabilities = Some(both);
-                self.due.push_back(Due::Login);
+                self.pending.push_back(Call::Login);
             }
-            (0, ..) if sequence == 0 => self.ask(body, out)?,
+            (0, ..) if sequence == 0 => self.read_command(body, out)?,
             (0, ..) => {}
-            _ => self.answer(sequence, body, out)?,
+            _ => self.read_reply(sequence, body, out)?,
         }
         Some(4 + length as usize)
     }
 }
 
 impl MySql {
-    fn can(&self, capability: u64) -> bool {
+    fn supports(&self, capability: u64) -> bool {
         self.capabilities.is_some_and(|all| all & capability != 0)
     }
 
-    fn ask(&mut self, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
-        let (body, has_names) = (&mut body, self.can(ATTRIBUTES));
-        let (asked, due) = match number(body, 1)? {
+    fn read_command(&mut self, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
+        let (body, has_names) = (&mut body, self.supports(ATTRIBUTES));
+        let (request, call) = match number(body, 1)? {
             0x03 => {
                 if has_names {
                     let (count, _) = (packed(body)?, packed(body)?);
                     parameters(body, count as usize, &mut Vec::new(), true)?;
                 }
-                (Body::Execute(vec![Query::new(String::from_utf8_lossy(body).into(), Vec::new(), true)]), Due::Query)
+                (Body::Execute(vec![Query::new(String::from_utf8_lossy(body).into(), Vec::new(), true)]), Call::Query)
             }
             0x16 => {
                 self.last_prepared = String::from_utf8_lossy(body).into_owned();
                 let query = Query::new(self.last_prepared.clone(), Vec::new(), true);
-                (Body::Prepare(query), Due::Prepare(self.last_prepared.clone()))
+                (Body::Prepare(query), Call::Prepare(self.last_prepared.clone()))
             }
             0x17 => {
                 let (id, _) = (number(body, 4)?, number(body, 5)?);
@@ -118,24 +118,24 @@ impl MySql {
                 let statement = self.statements.get_mut(&id).unwrap_or(&mut last);
                 let count = if has_names { packed(body).unwrap_or(0) as usize } else { statement.parameters };
                 let values = parameters(body, count, &mut statement.types, has_names).unwrap_or_default();
-                (Body::Execute(vec![Query::new(statement.sql.clone(), values, true)]), Due::Execute(id))
+                (Body::Execute(vec![Query::new(statement.sql.clone(), values, true)]), Call::Execute(id))
             }
-            // To quit, to send long data and to close a statement have no reply.
+            // `COM_QUIT`, `COM_STMT_SEND_LONG_DATA` and `COM_STMT_CLOSE` have no reply.
             0x01 | 0x18 | 0x19 => return Some(()),
-            0x02 => (Body::Text(format!("USE {}", value(body))), Due::Other),
-            0x0e => (Body::Ping, Due::Other),
-            other => (Body::UnknownCommand(other), Due::Other),
+            0x02 => (Body::Text(format!("USE {}", value(body))), Call::Other),
+            0x0e => (Body::Ping, Call::Other),
+            other => (Body::UnknownCommand(other), Call::Other),
         };
-        out.push(Message::request(asked, Effect::Session));
-        self.due.push_back(due);
+        out.push(Message::request(request, Effect::Session));
+        self.pending.push_back(call);
         Some(())
     }
 
-    fn answer(&mut self, sequence: u64, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
+    fn read_reply(&mut self, sequence: u64, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let (first, mut rest) = body.split_first().map(|(first, rest)| (*first, rest))?;
-        let after_columns = if self.can(NO_EOF) { Stage::Rows } else { Stage::EndOfColumns };
+        let after_columns = if self.supports(NO_EOF) { Stage::Rows } else { Stage::EndOfColumns };
         let status = |rest: &mut &[u8]| Some((packed(rest)?, packed(rest).and(number(rest, 2))?));
-        match (self.stage, self.due.front(), first) {
+        match (self.stage, self.pending.front(), first) {
             (.., 0xff) => {
                 let code = number(&mut rest, 2)?;
                 let message = String::from_utf8_lossy(rest.get(if rest.starts_with(b"#") { 6 } else { 0 }..)?);
@@ -147,22 +147,22 @@ impl MySql {
             }
             (Stage::EndOfColumns, ..) => self.stage = Stage::Rows,
             (Stage::Rows, _, 0xfe) => {
-                let status = if self.can(NO_EOF) { status(&mut rest)?.1 } else { number(&mut rest, 4)? >> 16 };
+                let status = if self.supports(NO_EOF) { status(&mut rest)?.1 } else { number(&mut rest, 4)? >> 16 };
                 self.outcomes.push(Outcome::of(self.rows.count == 0));
                 let rows = SqlResult::Rows(std::mem::take(&mut self.rows));
                 self.finish(rows, status, out);
             }
-            (Stage::Rows, due, _) => {
-                let is_binary = matches!(due, Some(Due::Execute(_)));
+            (Stage::Rows, call, _) => {
+                let is_binary = matches!(call, Some(Call::Execute(_)));
                 self.rows.add(&self.columns, || row(body, &self.columns, is_binary));
             }
             (Stage::Prepared(id, 0), ..) if sequence != 1 => self.statements.get_mut(&id)?.columns.extend(column(body)),
             (Stage::Prepared(id, left), ..) if sequence != 1 => self.stage = Stage::Prepared(id, left - 1),
-            (_, Some(Due::Login), 0) => self.finish(SqlResult::Changed(0), 0, out),
-            (_, None | Some(Due::Login), _) => {}
+            (_, Some(Call::Login), 0) => self.finish(SqlResult::Changed(0), 0, out),
+            (_, None | Some(Call::Login), _) => {}
             _ if sequence != 1 && self.results.is_empty() => {}
-            (_, Some(Due::Other), _) => self.finish(SqlResult::Changed(0), 0, out),
-            (_, Some(Due::Prepare(sql)), _) => {
+            (_, Some(Call::Other), _) => self.finish(SqlResult::Changed(0), 0, out),
+            (_, Some(Call::Prepare(sql)), _) => {
                 let (id, parameters) = (number(&mut rest, 4)?, number(&mut rest, 4)? >> 16);
                 let statement = Statement { sql: sql.clone(), parameters: parameters as usize, ..Statement::default() };
                 self.statements.insert(id, statement);
@@ -174,10 +174,10 @@ impl MySql {
                 self.outcomes.push(Outcome::of(changed == 0));
                 self.finish(SqlResult::Changed(changed), status, out);
             }
-            (_, due, _) => {
+            (_, call, _) => {
                 (self.stage, self.columns) = (Stage::Columns(packed(&mut body)?), Vec::new());
                 // MariaDB does not repeat the columns of a prepared statement.
-                if let (Some(Due::Execute(id)), [0]) = (due, body) {
+                if let (Some(Call::Execute(id)), [0]) = (call, body) {
                     let statement = self.statements.get(id).or(self.statements.values().next_back())?;
                     (self.stage, self.columns) = (after_columns, statement.columns.clone());
                 }
@@ -191,7 +191,7 @@ impl MySql {
         self.results.push(result);
         (self.stage, self.rows) = Default::default();
         if status & MORE_RESULTS == 0 {
-            self.due.pop_front();
+            self.pending.pop_front();
             let outcomes = std::mem::take(&mut self.outcomes);
             let is_in_transaction = (!is_error && !outcomes.is_empty()).then_some(status & IN_TRANSACTION != 0);
             let reply = Message::reply(Body::Results(std::mem::take(&mut self.results)), is_error);
@@ -204,7 +204,7 @@ fn number(body: &mut &[u8], bytes: usize) -> Option<u64> {
     Some(body.split_off(..bytes)?.iter().rfold(0, |number, byte| number << 8 | u64::from(*byte)))
 }
 
-/// A number whose first byte says how long it is.
+/// Reads a length-encoded integer, whose first byte says how long it is.
 fn packed(body: &mut &[u8]) -> Option<u64> {
     match number(body, 1)? {
         0xfb | 0xff => None,
@@ -243,7 +243,7 @@ fn parameters(body: &mut &[u8], count: usize, types: &mut Vec<u32>, has_names: b
     values(body, nulls, types.iter().copied().enumerate())
 }
 
-/// Values in the binary format. Each has its bit among `nulls`, and its type.
+/// Reads values in the binary format. `all` gives each value's bit in `nulls`, and its type.
 fn values(body: &mut &[u8], nulls: &[u8], all: impl Iterator<Item = (usize, u32)>) -> Option<Vec<Option<String>>> {
     all.map(
         |(bit, kind)| if nulls.get(bit / 8)? >> (bit % 8) & 1 == 1 { Some(None) } else { binary(body, kind).map(Some) },

@@ -1,7 +1,7 @@
-//! The protocol of PostgreSQL. A request is all up to a `Query` or `Sync`, and its reply all up to `ReadyForQuery`.
+//! Reads the protocol of PostgreSQL. A request is everything up to a `Query` or `Sync`; its reply ends with `ReadyForQuery`.
 //!
-//! In a pipeline, statements also end with a `Flush`, after which the client may wait. Their reply ends with their last result,
-//! and their transaction stays open until the `Sync`.
+//! In a pipeline, a request can also end with a `Flush`, after which the client may wait. The reply then ends with the last
+//! result, and the transaction stays open until the `Sync`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,12 +23,12 @@ pub(super) struct Postgres {
     has_started: bool,
     asks_for_encryption: bool,
     statements: BTreeMap<String, Statement>,
-    /// The name of each one's statement, its query, and the formats of its results.
+    /// For each portal: the name of its statement, its query, and the formats of its results.
     portals: BTreeMap<String, (String, Query, Vec<usize>)>,
     batch: Vec<Query>,
     parsed: String,
-    due: VecDeque<Due>,
-    /// Those of a simple query.
+    pending: VecDeque<Reply>,
+    /// The result columns of a simple query.
     columns: Vec<Column>,
     rows: Rows,
     results: Vec<SqlResult>,
@@ -42,7 +42,7 @@ pub(super) struct Postgres {
 pub(crate) enum Pipelines {
     #[default]
     EndAtFlush,
-    /// Trials before revision 2 count their steps so.
+    /// Trials before revision 2 count their steps this way.
     EndAtSync,
 }
 
@@ -53,9 +53,9 @@ struct Statement {
     columns: Vec<Column>,
 }
 
-/// What the server has yet to answer, with the name of the statement.
+/// A response that the server has yet to send. The strings are statement names.
 #[derive(PartialEq)]
-enum Due {
+enum Reply {
     Description(String),
     Result(String, Vec<usize>),
     Ready,
@@ -76,8 +76,8 @@ impl Reader for Postgres {
             (0, 0) => self.start(body, out),
             // A `Sync` that follows at once ends the request.
             (0, _) if bytes[0] == b'H' && rest.first() == Some(&b'S') => Some(()),
-            (0, _) => self.ask(bytes[0], body, out),
-            _ => self.answer(bytes[0], body, out),
+            (0, _) => self.read_frontend(bytes[0], body, out),
+            _ => self.read_backend(bytes[0], body, out),
         }?;
         Some(tag_bytes + length)
     }
@@ -96,14 +96,14 @@ impl Postgres {
                 let mut fields = std::iter::from_fn(|| take_text(&mut body).zip(take_text(&mut body)));
                 let (_, user) = fields.find(|(name, _)| name == "user")?;
                 out.push(Message::request(Body::LogIn(user), Effect::Session));
-                self.due.push_back(Due::Ready);
+                self.pending.push_back(Reply::Ready);
                 self.has_started = true;
             }
         }
         Some(())
     }
 
-    fn ask(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
+    fn read_frontend(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let body = &mut body;
         match tag {
             b'Q' => self.batch.push(Query::new(take_text(body)?, Vec::new(), false)),
@@ -123,27 +123,27 @@ impl Postgres {
             b'D' => {
                 let (kind, name) = (*body.split_off_first()?, take_text(body)?);
                 let portal = self.portals.get(&name).filter(|_| kind == b'P');
-                self.due.push_back(Due::Description(portal.map_or(name, |(name, ..)| name.clone())));
+                self.pending.push_back(Reply::Description(portal.map_or(name, |(name, ..)| name.clone())));
             }
             b'E' => {
                 let (name, query, formats) = self.portals.get(&take_text(body)?).cloned().unwrap_or_default();
-                self.due.push_back(Due::Result(name, formats));
+                self.pending.push_back(Reply::Result(name, formats));
                 self.batch.push(query);
             }
-            // The messages of SCRAM have no zero at their end, and no password.
+            // SCRAM messages do not end with a zero byte, and contain no password.
             b'p' => self.secrets.extend(body.strip_suffix(b"\0").map(<[u8]>::to_vec)),
             b'H' if self.pipelines == Pipelines::EndAtFlush
                 && !self.batch.is_empty()
-                && matches!(self.due.back(), Some(Due::Result(..))) =>
+                && matches!(self.pending.back(), Some(Reply::Result(..))) =>
             {
-                self.due.push_back(Due::Flush);
+                self.pending.push_back(Reply::Flush);
                 out.push(self.take_batch());
             }
             b'S' | b'F' | b'H' | b'C' | b'X' | b'd' | b'c' | b'f' => {}
             _ => return None,
         }
         if matches!(tag, b'Q' | b'S' | b'F') {
-            self.due.push_back(Due::Ready);
+            self.pending.push_back(Reply::Ready);
             out.push(self.take_batch());
         }
         Some(())
@@ -159,39 +159,39 @@ impl Postgres {
         Message::request(body, Effect::Session)
     }
 
-    fn answer(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
+    fn read_backend(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let body = &mut body;
-        match (tag, self.due.front()) {
-            (b't', Some(Due::Description(name))) => {
+        match (tag, self.pending.front()) {
+            (b't', Some(Reply::Description(name))) => {
                 self.statements.entry(name.clone()).or_default().types = numbers(body, 4)?;
             }
-            (b'T' | b'n', Some(Due::Description(name))) => {
+            (b'T' | b'n', Some(Reply::Description(name))) => {
                 self.statements.entry(name.clone()).or_default().columns = columns(body).unwrap_or_default();
-                self.due.pop_front();
+                self.pending.pop_front();
             }
             (b'T', _) => self.columns = columns(body)?,
-            (b'D', due) => {
-                let (columns, formats) = match due {
-                    Some(Due::Result(name, formats)) => {
+            (b'D', next) => {
+                let (columns, formats) = match next {
+                    Some(Reply::Result(name, formats)) => {
                         (&self.statements.entry(name.clone()).or_default().columns, &formats[..])
                     }
                     _ => (&self.columns, &[][..]),
                 };
                 self.rows.add(columns, || values(body, formats, |n| Some(columns.get(n)?.1 as usize)));
             }
-            (b'C' | b'I' | b's', due) => {
-                if matches!(due, Some(Due::Result(..))) {
-                    self.due.pop_front();
+            (b'C' | b'I' | b's', next) => {
+                if matches!(next, Some(Reply::Result(..))) {
+                    self.pending.pop_front();
                 }
-                let done = take_text(body).unwrap_or_default();
-                // That is also the reply to the `COMMIT` of a transaction that has failed.
-                let outcome = if done == "ROLLBACK" { Outcome::Failed } else { Outcome::of(done.ends_with(" 0")) };
+                let status = take_text(body).unwrap_or_default();
+                // `ROLLBACK` is also the reply to the `COMMIT` of a failed transaction.
+                let outcome = if status == "ROLLBACK" { Outcome::Failed } else { Outcome::of(status.ends_with(" 0")) };
                 self.outcomes.extend((tag != b'I').then_some(outcome));
-                let is_in_transaction = Some(!matches!(done.as_str(), "COMMIT" | "ROLLBACK"));
-                let (is_select, rows) = (done.starts_with("SELECT"), std::mem::take(&mut self.rows));
-                self.results.push(if is_select { SqlResult::Rows(rows) } else { SqlResult::Tagged(done, rows) });
+                let is_in_transaction = Some(!matches!(status.as_str(), "COMMIT" | "ROLLBACK"));
+                let (is_select, rows) = (status.starts_with("SELECT"), std::mem::take(&mut self.rows));
+                self.results.push(if is_select { SqlResult::Rows(rows) } else { SqlResult::Tagged(status, rows) });
                 self.results.truncate(BATCH_MAX);
-                if self.due.front() == Some(&Due::Flush) {
+                if self.pending.front() == Some(&Reply::Flush) {
                     out.push(Message { is_in_transaction, ..self.take_reply() });
                 }
             }
@@ -211,8 +211,9 @@ impl Postgres {
                 out.push(Message { is_alone: true, ..Message::reply(body, false) });
             }
             (b'Z', _) => {
-                // After an error, the server skips all up to the `Sync`.
-                let skipped = self.due.iter().take_while(|due| **due != Due::Ready).filter(|due| **due == Due::Flush);
+                // After an error, the server skips everything up to the `Sync`.
+                let skipped =
+                    self.pending.iter().take_while(|next| **next != Reply::Ready).filter(|next| **next == Reply::Flush);
                 for _ in 0..=skipped.count() {
                     out.push(Message { is_in_transaction: Some(**body != *b"I"), ..self.take_reply() });
                 }
@@ -223,7 +224,7 @@ impl Postgres {
     }
 
     fn take_reply(&mut self) -> Message {
-        while self.due.pop_front().is_some_and(|due| !matches!(due, Due::Ready | Due::Flush)) {}
+        while self.pending.pop_front().is_some_and(|due| !matches!(due, Reply::Ready | Reply::Flush)) {}
         let reply =
             Message::reply(Body::Results(std::mem::take(&mut self.results)), std::mem::take(&mut self.has_failed));
         Message { secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }
@@ -244,7 +245,7 @@ fn columns(body: &mut &[u8]) -> Option<Vec<Column>> {
         .collect()
 }
 
-/// The values of a row, or parameters. A single format holds for all.
+/// Reads the values of a row, or parameters. If there is only one format, it applies to all.
 fn values(
     body: &mut &[u8],
     formats: &[usize],
@@ -262,7 +263,7 @@ fn values(
     (0..count).map(one).collect()
 }
 
-/// A value in the binary format of the type with this number in `pg_type`.
+/// Decodes a value in the binary format. `oid` is the number of its type in `pg_type`.
 fn binary(oid: usize, mut bytes: &[u8]) -> Option<String> {
     const YEAR_2000_US: u64 = 946_684_800_000_000;
     Some(match oid {

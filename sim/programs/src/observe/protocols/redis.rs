@@ -1,4 +1,4 @@
-//! Commands and replies of Redis, in RESP 2 and 3.
+//! Reads the commands and replies of Redis, in RESP 2 and 3.
 
 use std::collections::VecDeque;
 
@@ -10,11 +10,11 @@ use super::{
     secrets::{MASK, is_secret_column},
 };
 
-/// Of a command or a reply.
+/// At most this many values of a command or a reply are shown.
 const VALUES_MAX: usize = 24;
 const LINE_BYTES_MAX: usize = 64 << 10;
 
-/// Among so many words of a command its keys are looked for.
+/// Keys are searched for among at most this many words of a command.
 const WORDS_MAX: usize = 10_000;
 
 const SESSION: &str = "AUTH HELLO CLIENT SELECT PING INFO QUIT COMMAND READONLY";
@@ -25,10 +25,10 @@ const READING: &str = "GET MGET GETRANGE STRLEN EXISTS TYPE TTL PTTL KEYS SCAN H
 
 #[derive(Default)]
 pub(super) struct Redis {
-    ways: [Partial; 2],
+    partials: [Partial; 2],
     has_subscribed: bool,
     /// For each command without a reply: whether it reads a secret.
-    due: VecDeque<bool>,
+    open: VecDeque<bool>,
 }
 
 /// A message that is being read. Nested lists are flattened.
@@ -38,7 +38,7 @@ struct Partial {
     kind: u8,
     values: Vec<String>,
     count: usize,
-    /// Values and lists that are still to come.
+    /// How many values and lists are still to come.
     left: usize,
     is_error: bool,
 }
@@ -63,7 +63,7 @@ impl Reader for Redis {
             (b'+' | b'-' | b':' | b',' | b'#' | b'(', _) => (Some(value(line)), 0, 0),
             _ => return None,
         };
-        let partial = &mut self.ways[way];
+        let partial = &mut self.partials[way];
         if partial.left == 0 {
             (partial.kind, partial.left) = (if text.is_some() { b'+' } else { kind }, 1);
         }
@@ -91,7 +91,7 @@ impl Redis {
         if let Some(script) = whole.values.get_mut(1).filter(|_| is_script) {
             *script = dacapo_picture::words::clipped(script, if name == "EVAL" { 40 } else { 8 });
         }
-        self.due.push_back(effect == Effect::Read && whole.values.iter().any(|it| is_secret_column(it)));
+        self.open.push_back(effect == Effect::Read && whole.values.iter().any(|it| is_secret_column(it)));
         let secrets = whole.mask(match name.as_str() {
             "AUTH" | "HELLO" | "ACL" | "MIGRATE" => 1,
             _ if !is_script && whole.values.get(1).is_some_and(|key| is_secret_column(key)) => 2,
@@ -104,7 +104,7 @@ impl Redis {
         let first = whole.values.first().map_or("", String::as_str);
         let is_alone = (whole.kind == b'>' && !first.ends_with("subscribe"))
             || (self.has_subscribed && matches!(first, "message" | "pmessage" | "smessage"));
-        let hides = !is_alone && self.due.pop_front() == Some(true) && !whole.is_error && whole.values != ["nil"];
+        let hides = !is_alone && self.open.pop_front() == Some(true) && !whole.is_error && whole.values != ["nil"];
         let outcomes = vec![whole.outcome()];
         let secrets = whole.mask(if hides { 0 } else { usize::MAX });
         let body = if whole.kind == b'+' { Body::Text(whole.shown().concat()) } else { Body::List(whole.shown()) };
@@ -112,7 +112,7 @@ impl Redis {
     }
 }
 
-/// The name of the command is in capitals.
+/// Classifies a command by its name, which must be in capitals.
 pub(crate) fn effect_of(name: &str) -> Effect {
     let lists = [(SESSION, Effect::Session), (TRANSACTION, Effect::Control), (READING, Effect::Read)];
     lists.iter().find(|(list, _)| list.split(' ').any(|it| it == name)).map_or(Effect::Write, |it| it.1)
@@ -127,12 +127,12 @@ impl Partial {
         }
     }
 
-    /// Masks the values from this place on, and those that follow the name of a secret, and returns them.
+    /// Masks the values from the index `from` on, and those that follow the name of a secret. Returns the original values.
     fn mask(&mut self, from: usize) -> Vec<Vec<u8>> {
         let names_secret = |name: &str| is_secret_column(name) || matches!(name, "requirepass" | "masterauth");
-        let places: Vec<_> =
+        let indices: Vec<_> =
             (0..self.values.len()).filter(|n| *n >= from || *n > 0 && names_secret(&self.values[n - 1])).collect();
-        places.into_iter().map(|n| std::mem::replace(&mut self.values[n], MASK.to_owned()).into()).collect()
+        indices.into_iter().map(|n| std::mem::replace(&mut self.values[n], MASK.to_owned()).into()).collect()
     }
 
     fn shown(&self) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Requests and answers of HTTP/1.
+//! Turns HTTP/1 requests and responses into typed messages, and finds their idempotency keys.
 
 use dacapo_picture::detail::Effect;
 use serde_json::Value;
@@ -10,10 +10,10 @@ use super::{
     secrets::is_secret,
 };
 
-/// A compressed body that is longer is told by its size.
+/// Of a longer compressed body, only the size is reported.
 const BODY_BYTES_MAX: usize = 16 << 10;
 
-/// The headers for idempotency keys that do not have that word in their names.
+/// Headers for idempotency keys whose names do not contain "idempoten".
 const KEY_HEADERS: [&str; 2] = ["paypal-request-id", "repeatability-request-id"];
 
 pub(super) struct Web(Parser);
@@ -51,7 +51,7 @@ pub(crate) fn is_read(method: &str) -> bool {
     matches!(method, "GET" | "HEAD" | "OPTIONS")
 }
 
-/// The fields of a form, the text of another body, or its size.
+/// Returns the fields of a form, the text of any other body, or the size of a binary one.
 pub(crate) fn body_text(http::Message { body, body_bytes, .. }: &http::Message) -> String {
     super::multipart::describe(body).unwrap_or_else(|| as_text(body).map_or_else(|| size(*body_bytes), str::to_owned))
 }
@@ -61,7 +61,7 @@ pub(crate) fn lacks_key(request: &http::Message) -> bool {
     matches!(request.method.as_str(), "POST" | "PATCH") && idempotency_key(request, &body_text(request)).is_none()
 }
 
-/// The key in a header, or in a field of the body or the query.
+/// Returns the idempotency key from a header, or from a field of the body or the query string.
 pub(crate) fn idempotency_key(request: &http::Message, body: &str) -> Option<String> {
     let is_key = |name: &str| name.to_ascii_lowercase().contains("idempoten") || KEY_HEADERS.contains(&name);
     if let Some((_, key)) = request.headers.iter().find(|(name, _)| is_key(name)) {

@@ -1,11 +1,11 @@
-//! The values in the clauses of a statement. What is not understood is left out, so that no story rests on it.
+//! Extracts the values from the clauses of a statement. What is not understood is left out, so that no story depends on it.
 
 use dacapo_picture::detail::meaning::Cell;
 
 use super::{Outline, tables::word, tokens::Token};
 use crate::observe::event::{Event, IfEmpty, Operation, Values};
 
-/// Of the cells of each kind in one statement.
+/// At most this many cells of each kind are taken from one statement.
 const CELLS_MAX: usize = 64;
 
 type Tokens<'a> = &'a [&'a Token<'a>];
@@ -29,7 +29,7 @@ pub(super) fn add(tokens: Tokens<'_>, outline: &Outline, event: &mut Event) {
     }
 }
 
-/// The values after `=` and `IN`, each with the last column before it. With an `OR`, none says which rows are meant.
+/// Returns the values after `=` and `IN`, each with the last column before it. With an `OR`, none identifies the rows.
 fn conditions(mut tokens: Tokens<'_>) -> Vec<Cell> {
     let (mut cells, mut column, mut previous, mut is_equal) = (Vec::new(), "", "", false);
     while let [token, rest @ ..] = tokens {
@@ -51,18 +51,18 @@ fn conditions(mut tokens: Tokens<'_>) -> Vec<Cell> {
     cells
 }
 
-/// The first row of an `INSERT`.
+/// Returns the cells of the first row of an `INSERT`.
 fn inserted(head: Tokens<'_>, row: Tokens<'_>) -> Vec<Cell> {
     let columns = items(head.splitn(2, |token| token.word() == "(").nth(1).unwrap_or_default());
     let mut cells = Vec::new();
-    for (place, value) in items(row).into_iter().enumerate() {
-        let column = columns.get(place).and_then(|tokens| tokens.last()?.name.clone());
+    for (index, value) in items(row).into_iter().enumerate() {
+        let column = columns.get(index).and_then(|tokens| tokens.last()?.name.clone());
         cells.extend(literal(value).map(|value| (column.unwrap_or_default(), value)));
     }
     cells
 }
 
-/// What commas separate, up to a parenthesis that was opened before.
+/// Splits tokens at top-level commas, up to the `)` that closes an enclosing parenthesis.
 fn items(tokens: Tokens<'_>) -> Vec<Tokens<'_>> {
     let (mut all, mut start, mut depth) = (Vec::new(), 0, 0);
     for (at, word) in tokens.iter().map(|token| token.word()).chain([")"]).enumerate() {
@@ -82,14 +82,14 @@ fn items(tokens: Tokens<'_>) -> Vec<Tokens<'_>> {
     all
 }
 
-/// The value of an expression that is only a value, perhaps with a cast.
+/// Returns the value of an expression that is only a literal, perhaps with a cast.
 fn literal(tokens: Tokens<'_>) -> Option<String> {
     let (value, rest) = value_at(tokens)?;
     let is_cast = word(rest, 0) == ":" && rest.iter().all(|token| token.word() == ":" || token.name.is_some());
     (rest.is_empty() || is_cast).then_some(value)
 }
 
-/// The value with which these tokens begin, and the rest. It may have a sign and a fraction, or the `E` of a text with escapes.
+/// Returns the value at the start, and the remaining tokens. It may have a sign and a fraction, or the `E` of an escape string.
 fn value_at(tokens: Tokens<'_>) -> Option<(String, Tokens<'_>)> {
     let sign = if word(tokens, 0) == "-" { "-" } else { "" };
     match &tokens[usize::from(matches!(word(tokens, 0), "-" | "e"))..] {

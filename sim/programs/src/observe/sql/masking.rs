@@ -1,4 +1,4 @@
-//! Prints a statement with its parameters in their places. A value is masked if its column is named as a secret.
+//! Prints a statement with its parameters filled in. A value is masked if the name of its column suggests a secret.
 
 use super::{
     Outline,
@@ -6,9 +6,9 @@ use super::{
 };
 use crate::observe::protocols::secrets::{MASK, is_secret_column};
 
-/// Returns the text, and adds to `secrets` what that leaves out.
-pub(super) fn shown(tokens: &[Token<'_>], outline: &Outline, secrets: &mut Vec<Vec<u8>>) -> String {
-    let (mut text, mut place, mut names_secret, mut selects_secret) = (String::new(), 0, false, false);
+/// Returns the masked text, and adds the masked values to `secrets`.
+pub(super) fn render(tokens: &[Token<'_>], outline: &Outline, secrets: &mut Vec<Vec<u8>>) -> String {
+    let (mut text, mut index, mut names_secret, mut selects_secret) = (String::new(), 0, false, false);
     // Whether each column of an `INSERT` is secret, and where its values are.
     let (mut columns, mut column, mut depth, mut in_values) = (Vec::new(), 0, 0_usize, false);
     let mut is_insert = false;
@@ -38,15 +38,15 @@ pub(super) fn shown(tokens: &[Token<'_>], outline: &Outline, secrets: &mut Vec<V
             ("and" | "or" | "where" | "from" | "limit", _) => names_secret = false,
             (word, Some(name)) => {
                 names_secret |=
-                    (is_secret_column(name) || word == "identified") && !outline.first_table.contains(&place);
+                    (is_secret_column(name) || word == "identified") && !outline.first_table.contains(&index);
                 selects_secret |= word == "select" && columns.contains(&true);
                 in_values &= depth > 0;
                 columns.extend((is_insert && depth == 1 && !in_values).then(|| is_secret_column(name)));
-                is_insert |= word == "insert" || (word == "replace" && place == 0);
+                is_insert |= word == "insert" || (word == "replace" && index == 0);
             }
             _ => {}
         }
-        place += usize::from(token.is_code);
+        index += usize::from(token.is_code);
     }
     text
 }

@@ -1,7 +1,7 @@
-//! Reads a statement once, for all databases.
+//! Parses an SQL statement into an event, in one way for all databases.
 //!
-//! `tokens` divides its text, and `tables` walks over those for the verb, the tables and the places of the clauses. That is all
-//! that a trial needs. For a story, `cells` takes the values out of those clauses, and `masking` prints the tokens.
+//! `tokens` splits the text, and `tables` walks the tokens to find the verb, the tables and the positions of the clauses. That is
+//! all that a trial needs. For a story, `cells` extracts the values from those clauses, and `masking` prints the tokens.
 
 mod cells;
 mod masking;
@@ -20,13 +20,13 @@ use super::{
 };
 use crate::script::{Resource, databases::Clarity};
 
-/// Of a longer query the rest is not shown.
+/// The rest of a longer query is not shown.
 const SHOWN_TOKENS_MAX: usize = 4_000;
 
-/// Where the parts of a statement are among its tokens of code. Of each keyword, the first counts.
+/// The positions of a statement's parts among its code tokens. For each keyword, the first occurrence counts.
 #[derive(Default)]
 struct Outline {
-    /// Its name, and that of its schema.
+    /// The positions of the first table's name, and of its schema's.
     first_table: Vec<usize>,
     set: Option<usize>,
     values: Option<usize>,
@@ -35,7 +35,7 @@ struct Outline {
     update: Option<usize>,
 }
 
-/// The statements of a query. `anything` stands for all that its server has. Values are read only if `secrets` can take theirs.
+/// Returns an event per statement. `anything` stands for all data of the server. Values are read only if `secrets` is given.
 pub(super) fn read(query: &mut Query, anything: &Resource, mut secrets: Option<&mut Vec<Vec<u8>>>) -> Vec<Event> {
     let (mut events, mut shown, mut room) = (Vec::new(), String::new(), SHOWN_TOKENS_MAX);
     for tokens in Token::all(query).split_inclusive(|token| token.is_code && token.text == ";") {
@@ -43,7 +43,7 @@ pub(super) fn read(query: &mut Query, anything: &Resource, mut secrets: Option<&
         let (mut event, outline) = statement(&code, anything);
         if let Some(secrets) = &mut secrets {
             cells::add(&code, &outline, &mut event);
-            shown += &masking::shown(&tokens[..tokens.len().min(room)], &outline, secrets);
+            shown += &masking::render(&tokens[..tokens.len().min(room)], &outline, secrets);
             room = room.saturating_sub(tokens.len());
         }
         events.extend((!code.is_empty()).then_some(event));
@@ -52,7 +52,7 @@ pub(super) fn read(query: &mut Query, anything: &Resource, mut secrets: Option<&
     events
 }
 
-/// How a report classes a statement.
+/// Returns how a report classifies a statement.
 pub(super) fn effect(statement: &Event) -> Effect {
     match (statement.operation, statement.verb.as_str()) {
         (_, "CREATE" | "ALTER" | "DROP") => Effect::Write,
@@ -68,7 +68,7 @@ fn statement(code: &[&Token<'_>], anything: &Resource) -> (Event, Outline) {
     let names: Vec<&str> = code.iter().filter_map(|token| token.name.as_deref()).collect();
     let verb = names.first().map_or("", |first| if *first == "with" { "select" } else { first });
     let (mut event, mut outline) = (Event { verb: verb.to_uppercase(), ..Event::default() }, Outline::default());
-    // Only what uses data gets a shape, since the names of savepoints and cursors are drawn or counted.
+    // Only statements that use data get a shape, since the names of savepoints and cursors are random or counted.
     event.operation = match verb {
         "begin" | "start" => Operation::Begin,
         "commit" | "end" => Operation::Commit,

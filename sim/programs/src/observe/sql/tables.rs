@@ -1,7 +1,7 @@
-//! Finds the tables that statements of SQL read and write.
+//! Finds the tables that SQL statements read and write.
 //!
 //! A table is a name after `FROM`, `JOIN`, `USING` or `TABLE`, after a comma in such a list, or after a verb that writes. Common
-//! table expressions, functions and the catalogue are none. What views, triggers and functions use is asked of the server.
+//! table expressions, functions and catalogue tables do not count. The server is asked what views, triggers and functions use.
 
 use super::{Outline, tokens::Token};
 use crate::{
@@ -18,14 +18,14 @@ enum Use {
 /// What is known within one pair of parentheses.
 #[derive(Clone, Copy, Default)]
 struct Scope {
-    /// What `FROM` means. It is none among the arguments of a function, as in `EXTRACT(year FROM day)`.
+    /// How the tables after `FROM` are used. `None` among the arguments of a function, as in `EXTRACT(year FROM day)`.
     from: Option<Use>,
-    /// The use of the tables in the list that goes on.
+    /// How the tables in the current list are used.
     list: Option<Use>,
     expects_table: bool,
 }
 
-/// Gives the event its tables, and its verb if that follows a `WITH`.
+/// Sets the event's tables, and its verb if that follows a `WITH`. Returns the positions of the clauses.
 pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
     let (mut scope, mut outer, mut expressions) = (Scope::default(), Vec::new(), Vec::new());
     let mut outline = Outline::default();
@@ -34,7 +34,7 @@ pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
         if matches!(previous, "with" | "recursive" | ",") && token.name.is_some() && defines_expression(rest) {
             expressions.extend(token.name.clone().map(Resource::Table));
         }
-        outline.note(token.word(), at);
+        outline.record(token.word(), at);
         match token.word() {
             "(" => {
                 outer.push(Scope { expects_table: false, ..scope });
@@ -96,7 +96,7 @@ pub(super) fn unexplained_names(tokens: &[&Token<'_>]) -> Vec<String> {
     names
 }
 
-/// The keyword or sign at a place.
+/// Returns the keyword or sign at an index.
 pub(super) fn word<'a>(tokens: &[&'a Token<'_>], at: usize) -> &'a str {
     tokens.get(at).map_or("", |token| token.word())
 }
@@ -133,7 +133,7 @@ impl Scope {
 }
 
 impl Outline {
-    fn note(&mut self, word: &str, at: usize) {
+    fn record(&mut self, word: &str, at: usize) {
         let first = match word {
             "set" => &mut self.set,
             "values" => &mut self.values,

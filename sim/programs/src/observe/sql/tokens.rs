@@ -1,4 +1,4 @@
-//! The tokens of SQL. A parameter is a value like any other, and its text is never read as SQL.
+//! Splits SQL into tokens. A parameter is a value like any other, and its text is never read as SQL.
 
 use crate::observe::protocols::message::Query;
 
@@ -14,10 +14,10 @@ pub(super) enum Kind {
 pub(super) struct Token<'a> {
     pub(super) kind: Kind,
     pub(super) text: &'a str,
-    /// That of a word or a quoted name, in small letters.
+    /// The text of a word or a quoted name, in lower case.
     pub(super) name: Option<String>,
     pub(super) parameter: Option<&'a Option<String>>,
-    /// It is neither a space nor inside of dollar quotes.
+    /// Whether it is neither white space nor inside dollar quotes.
     pub(super) is_code: bool,
     is_mysql: bool,
 }
@@ -50,7 +50,7 @@ impl<'a> Token<'a> {
         all
     }
 
-    /// Its text in small letters if it is a sign or may be a keyword.
+    /// Returns its text in lower case if it is a sign or may be a keyword, and otherwise an empty string.
     pub(super) fn word(&self) -> &str {
         match (self.kind, &self.name) {
             (Kind::Word, Some(word)) => word,
@@ -70,7 +70,7 @@ impl<'a> Token<'a> {
     }
 }
 
-/// Words, quoted texts and single signs. A comment is a space.
+/// Splits SQL into words, quoted texts and single signs. A comment becomes a space.
 pub(crate) fn pieces(mut sql: &str, is_mysql: bool) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let is_of_word = |it: char| it.is_alphanumeric() || matches!(it, '_' | '$');
@@ -89,13 +89,13 @@ pub(crate) fn pieces(mut sql: &str, is_mysql: bool) -> impl Iterator<Item = &str
     })
 }
 
-/// What stands between the quotes of a piece; none if they are not closed.
+/// Returns the text between the quotes of a piece, or `None` if they are not closed.
 pub(crate) fn unquoted(piece: &str, is_mysql: bool) -> Option<String> {
     let mut text = String::new();
     read_quoted(piece, is_mysql, |letter| text.push(letter)).and(Some(text))
 }
 
-/// Hands out the letters of the quoted text at the start, and returns its length. A doubled quote stands for one.
+/// Passes each character of the quoted text at the start to `take`, and returns its length. A doubled quote stands for one.
 fn read_quoted(sql: &str, is_mysql: bool, mut take: impl FnMut(char)) -> Option<usize> {
     let mut letters = sql.chars();
     let quote = letters.next()?;

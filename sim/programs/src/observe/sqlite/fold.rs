@@ -1,7 +1,7 @@
 //! Folds the calls on the files of one database into reads and commits.
 //!
-//! With a log, a commit is complete once the page of its last frame is written, and writes to the database itself are
-//! checkpoints. Otherwise it is complete when the journal is deleted or made invalid, and at the latest with the last lock.
+//! With a write-ahead log, a commit is complete once its last frame's page is written, and writes to the database itself are
+//! checkpoints. Otherwise it is complete when the journal is deleted or invalidated, and at the latest when the last lock is released.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::{
 };
 use crate::observe::{event::Operation, files::FileCall};
 
-/// So much of the pages of one database is kept in memory.
+/// At most this many bytes of the pages of one database are kept in memory.
 pub(crate) const KEPT_BYTES_MAX: usize = 16 << 20;
 
-/// Each transaction without a log begins with a look at the counter of changes.
+/// The offset of the change counter. Without a write-ahead log, each transaction begins by reading it.
 const COUNTER_OFFSET: u64 = 24;
 
 /// The contents of pages by their numbers. 0 stands for an unknown number, and an unknown content is empty.
@@ -25,11 +25,11 @@ pub(crate) type Contents = BTreeMap<u32, Vec<u8>>;
 /// What a call means for its transaction.
 pub(crate) enum Progress {
     Begins,
-    /// It has read this committed page.
+    /// The transaction has read this committed page.
     Reads(u32),
-    /// Pages have left the cache for the database, and the transaction goes on.
+    /// Pages have been spilled from the cache to the database, and the transaction continues.
     Spills,
-    /// It commits or rolls back the written pages.
+    /// The transaction commits or rolls back the written pages.
     Ends(Operation),
 }
 
@@ -38,9 +38,9 @@ pub(crate) struct Fold {
     /// The pages of the open transaction. The caller takes them when that ends.
     pub(crate) written: Contents,
     has_log: bool,
-    /// By the offsets of their pages in the log.
+    /// The frames of the log, by the offsets of their pages in it.
     frames: BTreeMap<Option<u64>, Frame>,
-    /// Pages were read back from the journal.
+    /// Whether pages were read back from the journal, which means a rollback.
     is_undoing: bool,
 }
 
@@ -50,14 +50,14 @@ pub(crate) fn database_of(path: &str) -> &str {
 }
 
 impl Fold {
-    pub(in crate::observe) fn take(&mut self, call: &FileCall<'_>) -> Option<Progress> {
+    pub(in crate::observe) fn on_call(&mut self, call: &FileCall<'_>) -> Option<Progress> {
         let (suffix, bytes) = (&call.path[database_of(&call.path).len()..], usize::try_from(call.result).ok()?);
-        let place = call.offset.and_then(|offset| offset.checked_div(bytes as u64)).map_or(0, |n| n as u32 + 1);
+        let page = call.offset.and_then(|offset| offset.checked_div(bytes as u64)).map_or(0, |n| n as u32 + 1);
         match (suffix, call.verb) {
             (_, Verb::LockShared) if call.is_first_lock || suffix == "-shm" => return Some(Progress::Begins),
             ("", Verb::Read) if call.offset == Some(COUNTER_OFFSET) => return Some(Progress::Begins),
             ("" | "-wal", Verb::Read) if is_page_size(call.data.len()) => {
-                let number = if suffix.is_empty() { place } else { self.frames.get(&call.offset)?.page };
+                let number = if suffix.is_empty() { page } else { self.frames.get(&call.offset)?.page };
                 return (!self.written.contains_key(&number)).then_some(Progress::Reads(number));
             }
             ("-wal" | "-journal", Verb::Open | Verb::Create) => self.has_log = suffix == "-wal",
@@ -67,7 +67,7 @@ impl Fold {
                 self.write(frame.page, call.data);
                 return frame.is_commit().then_some(Progress::Ends(Operation::Commit));
             }
-            ("", Verb::Write) if !self.has_log && bytes > 0 => self.write(place, call.data),
+            ("", Verb::Write) if !self.has_log && bytes > 0 => self.write(page, call.data),
             ("-journal", Verb::Read) if is_page_size(bytes) => self.is_undoing = true,
             ("-journal", Verb::Write) if call.offset > Some(0) => {
                 self.is_undoing = false;
@@ -81,7 +81,7 @@ impl Fold {
     }
 
     fn add_frame(&mut self, frame: Frame, call: &FileCall<'_>) {
-        // Frames that are written over were those of a rollback, or are in the database by now.
+        // Frames that are overwritten belonged to a rollback, or are already in the database.
         if call.verb == Verb::Write && call.offset.is_some() {
             for stale in self.frames.split_off(&call.offset).values() {
                 self.written.remove(&stale.page);

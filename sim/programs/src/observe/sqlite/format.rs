@@ -1,4 +1,4 @@
-//! Pages, cells and records, as <https://www.sqlite.org/fileformat.html> describes them. Any bytes may be damaged.
+//! Parses pages, cells and records, as <https://www.sqlite.org/fileformat.html> describes them. Any bytes may be damaged.
 
 use crate::observe::values::big_endian;
 
@@ -27,7 +27,7 @@ pub(crate) struct Cell<'a> {
     /// The beginning of its record.
     pub(crate) local: &'a [u8],
     pub(crate) record_bytes: usize,
-    /// The page on which the record goes on, or 0.
+    /// The page on which the record continues, or 0.
     pub(crate) overflow: u32,
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum Field<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// `bytes` ends before the reserved space. Returns nothing for a page of another kind.
+    /// `bytes` must end before the reserved space. Returns `None` for a page that is not part of a b-tree.
     pub(crate) fn of(number: u32, bytes: &'a [u8]) -> Option<Self> {
         const USABLE_BYTES_MIN: usize = 480;
         let header = bytes.get(if number == 1 { HEADER_BYTES } else { 0 }..)?;
@@ -70,7 +70,7 @@ impl<'a> Page<'a> {
         self.contents().filter_map(|content| self.cell(content)).collect()
     }
 
-    /// The bytes from each cell on.
+    /// Returns, for each cell, the bytes from its start to the end of the page.
     fn contents(self) -> impl Iterator<Item = &'a [u8]> {
         let count = big_endian::<2>(self.header, 3).unwrap_or_default();
         let offsets = self.header[if self.is_leaf() { 8 } else { 12 }..].as_chunks::<2>().0;
@@ -102,7 +102,7 @@ pub(super) const fn is_page_size(bytes: usize) -> bool {
     matches!(bytes, 512..=65_536) && bytes.is_power_of_two()
 }
 
-/// The values of a record. If it is cut short, those that are complete.
+/// Returns the values of a record. If the record is truncated, only the complete ones are returned.
 pub(crate) fn fields(record: &[u8]) -> Vec<Field<'_>> {
     let header_bytes = varint(&mut &*record).unwrap_or_default() as usize;
     let (mut types, mut body) = record.split_at_checked(header_bytes).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The write-ahead log: a header, and then frames that each have a head and a page.
+//! Reads SQLite's write-ahead log: a header, followed by frames that each have a head and a page.
 
 use std::{collections::BTreeMap, fs::File, os::unix::fs::FileExt as _};
 
@@ -11,14 +11,14 @@ pub(super) const HEADER_BYTES: usize = 32;
 #[derive(Clone, Copy)]
 pub(super) struct Frame {
     pub(super) page: u32,
-    /// That of the database after a commit; 0 if the transaction goes on.
+    /// The number of pages in the database if this frame commits, or 0 if the transaction continues.
     page_count: u32,
 }
 
-/// The transactions that a log has completely.
+/// The committed transactions in a log.
 pub(super) struct Log {
     pub(super) file: File,
-    /// Where the newest version of each page is.
+    /// The offset of the newest version of each page.
     pub(super) offsets: BTreeMap<u32, u64>,
     pub(super) page_count: u32,
 }
@@ -30,7 +30,7 @@ impl Frame {
         Some(Self { page: big_endian::<4>(head, 0)? as u32, page_count: big_endian::<4>(head, 4)? as u32 })
     }
 
-    /// Whether a read or write of so many bytes is that of a head, or of a whole frame.
+    /// Whether a read or write of this size covers a frame's head, or a whole frame.
     pub(super) const fn begins(bytes: usize) -> bool {
         bytes == Self::BYTES || is_page_size(bytes.saturating_sub(Self::BYTES))
     }
@@ -41,7 +41,7 @@ impl Frame {
 }
 
 impl Log {
-    /// Returns nothing if it has no commit. The first invalid frame ends it. Without checksums, only heads are read.
+    /// Returns `None` if the log has no commit. The first invalid frame ends it. Without `checks_sums`, only heads are read.
     pub(super) fn read(file: File, page_bytes: usize, checks_sums: bool) -> Option<Self> {
         let (mut header, mut bytes) =
             ([0; HEADER_BYTES], vec![0; Frame::BYTES + if checks_sums { page_bytes } else { 0 }]);
@@ -49,7 +49,7 @@ impl Log {
         let is_big_endian = header[3] & 1 == 1;
         let (mut sums, mut uncommitted) = (checksum([0; 2], &header[..24], is_big_endian), Vec::new());
         let (mut log, mut at) = (Self { file, offsets: BTreeMap::new(), page_count: 0 }, HEADER_BYTES as u64);
-        // Frames with another salt are left from before a checkpoint.
+        // Frames with another salt are left over from before a checkpoint.
         while log.file.read_exact_at(&mut bytes, at).is_ok() && bytes[8..16] == header[16..24] {
             let (head, page) = bytes.split_at(Frame::BYTES);
             sums = checksum(checksum(sums, &head[..8], is_big_endian), page, is_big_endian);

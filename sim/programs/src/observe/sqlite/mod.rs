@@ -1,4 +1,4 @@
-//! The files of SQLite, for trials, stories and the reader of rows alike.
+//! Reads SQLite's files, for trials, for stories and for the reader of rows.
 //!
 //! | module | content |
 //! |---|---|
@@ -6,7 +6,7 @@
 //! | `pages` | trees and the catalogue, from any source of pages |
 //! | `log` | the write-ahead log |
 //! | `snapshot` | the pages on a disk |
-//! | `fold` | calls on files, as reads and commits |
+//! | `fold` | turns file calls into reads and commits |
 
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 pub(super) mod fold;

@@ -10,7 +10,7 @@ pub(crate) struct Tree {
     pub(crate) inner: Vec<u32>,
     /// A page that is missing or damaged counts as a leaf.
     pub(crate) leaves: Vec<u32>,
-    /// No such page was met.
+    /// Whether no page was missing or damaged.
     pub(crate) is_whole: bool,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct Object {
 }
 
 impl Object {
-    /// Whether it is a table of the application or an index of one, and not virtual.
+    /// Whether it is an application's table or an index of one, and is not virtual.
     pub(crate) fn has_pages(&self) -> bool {
         self.root != 0 && !self.table.starts_with("sqlite_")
     }
@@ -36,7 +36,7 @@ impl Object {
     }
 }
 
-/// A source of pages. Its methods return nothing where pages are missing or damaged.
+/// A source of pages. Its methods return `None` where pages are missing or damaged.
 pub(crate) trait Pages {
     /// The beginning of the first page.
     fn header(&self) -> &[u8];
@@ -48,26 +48,26 @@ pub(crate) trait Pages {
         page_bytes.saturating_sub(big_endian::<1>(self.header(), 20).unwrap_or(0))
     }
 
-    /// All leaves have one depth, so only the first of them is read.
+    /// Lists the pages of a b-tree. All leaves are at the same depth, so only the first of them is read.
     fn tree(&self, root: u32) -> Tree {
-        let (mut inner, mut leaves, mut open) = (Vec::new(), Vec::new(), VecDeque::from([root]));
-        while let Some(&number) = open.front() {
+        let (mut inner, mut leaves, mut queue) = (Vec::new(), Vec::new(), VecDeque::from([root]));
+        while let Some(&number) = queue.front() {
             match self.page(number).as_deref().and_then(|bytes| Page::of(number, bytes)) {
                 Some(page) if page.is_leaf() => break,
                 Some(page) if !inner.contains(&number) => {
                     inner.push(number);
-                    open.extend(page.children());
+                    queue.extend(page.children());
                 }
                 _ => leaves.push(number),
             }
-            open.pop_front();
+            queue.pop_front();
         }
         let is_whole = leaves.is_empty();
-        leaves.extend(open);
+        leaves.extend(queue);
         Tree { inner, leaves, is_whole }
     }
 
-    /// All that statements have made, in that order. None stands for a part that cannot be read.
+    /// Returns all objects of the schema, in order of creation. `None` stands for a part that cannot be read.
     fn catalogue(&self) -> Vec<Option<Object>> {
         let mut objects = Vec::new();
         for number in self.tree(1).leaves {

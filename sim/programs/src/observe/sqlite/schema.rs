@@ -1,4 +1,4 @@
-//! Reads a `CREATE TABLE`, which is all that SQLite's catalogue has of a table.
+//! Parses a `CREATE TABLE` statement, which is all that SQLite's catalogue stores about a table.
 
 use serde_json::Value;
 
@@ -10,21 +10,21 @@ use crate::{
     script::{Column, Role},
 };
 
-/// The keywords that begin a constraint of a table, and those that only begin one of a column.
-const OF_TABLE: [&str; 5] = ["constraint", "primary", "unique", "check", "foreign"];
-const OF_COLUMN: [&str; 7] = ["not", "null", "default", "collate", "references", "generated", "as"];
+/// The keywords that begin a table constraint, and those that only begin a column constraint.
+const TABLE_KEYWORDS: [&str; 5] = ["constraint", "primary", "unique", "check", "foreign"];
+const COLUMN_KEYWORDS: [&str; 7] = ["not", "null", "default", "collate", "references", "generated", "as"];
 
-/// SQLite's own limit for expressions.
+/// SQLite's own limit for the depth of expressions.
 const DEPTH_MAX: usize = 1_000;
 
 /// What the records of a table hold.
 #[derive(Default)]
 pub(crate) struct Definition {
-    /// In the order of a record, and so without virtual columns. A reference to a primary key may name no column.
+    /// In the order of a record's fields, so without virtual columns. A reference to a primary key may name no column.
     pub(crate) columns: Vec<Column>,
-    /// For records that were written before a column was added.
+    /// The default of each column, for records that were written before the column was added.
     pub(crate) defaults: Vec<Value>,
-    /// The column that is another name for the rowid. Records have null there.
+    /// The column that is an alias of the rowid. Records store null for it.
     pub(crate) rowid_column: Option<usize>,
     pub(crate) has_rowid: bool,
 }
@@ -34,11 +34,11 @@ enum Term {
     /// A keyword, a name, a number or a sign.
     Bare(String),
     Quoted(String),
-    /// What stands in parentheses.
+    /// The terms inside a pair of parentheses.
     Group(Vec<Term>),
 }
 
-/// A column, while its table is read.
+/// A column, while its table is being parsed.
 struct ColumnDefinition {
     column: Column,
     type_name: String,
@@ -46,14 +46,14 @@ struct ColumnDefinition {
 }
 
 impl Definition {
-    /// Returns nothing if the statement is not understood.
+    /// Returns `None` if the statement is not understood.
     pub(crate) fn of(sql: &str) -> Option<Self> {
         let statement = terms(sql)?;
         let start = statement.iter().position(|term| matches!(term, Term::Group(_)))?;
         let (mut all, mut key) = (Vec::<ColumnDefinition>::new(), Vec::new());
         for item in statement[start].items() {
             let (first, rest) = item.split_first()?;
-            if first.is_any(&OF_TABLE) {
+            if first.is_any(&TABLE_KEYWORDS) {
                 key.extend(names_after(item, "primary"));
                 for (nth, name) in names_after(item, "foreign").into_iter().enumerate() {
                     if let Some(declared) = all.iter_mut().find(|it| it.column.name.eq_ignore_ascii_case(name)) {
@@ -62,20 +62,20 @@ impl Definition {
                 }
             } else if !is_virtual(rest) {
                 key.extend(after(rest, "primary").map(|_| first.text()));
-                all.push(ColumnDefinition::of(first.text(), rest));
+                all.push(ColumnDefinition::parse(first.text(), rest));
             }
         }
         Some(Self::with_key(all, &key, after(&statement[start..], "without").is_none()))
     }
 
     fn with_key(mut all: Vec<ColumnDefinition>, key: &[&str], has_rowid: bool) -> Self {
-        let place_in_key = |column: &Column| key.iter().position(|name| name.eq_ignore_ascii_case(&column.name));
+        let index_in_key = |column: &Column| key.iter().position(|name| name.eq_ignore_ascii_case(&column.name));
         if !has_rowid {
-            all.sort_by_key(|it| place_in_key(&it.column).unwrap_or(usize::MAX));
+            all.sort_by_key(|it| index_in_key(&it.column).unwrap_or(usize::MAX));
         }
         let mut definition = Self { has_rowid, ..Self::default() };
         for ColumnDefinition { mut column, type_name, default } in all {
-            column.is_key = place_in_key(&column).is_some();
+            column.is_key = index_in_key(&column).is_some();
             if has_rowid && column.is_key && key.len() == 1 && type_name == "integer" {
                 definition.rowid_column = Some(definition.columns.len());
                 if column.role == Role::Plain {
@@ -90,7 +90,7 @@ impl Definition {
 }
 
 impl ColumnDefinition {
-    fn of(name: &str, rest: &[Term]) -> Self {
+    fn parse(name: &str, rest: &[Term]) -> Self {
         let of_type = rest.iter().take_while(|term| !term.begins_constraint());
         let type_name = of_type.map(Term::text).collect::<Vec<_>>().join(" ").to_ascii_lowercase();
         let role = reference(rest, 0).unwrap_or(if type_name.contains("time") { Role::Time } else { Role::Plain });
@@ -112,10 +112,10 @@ impl Term {
     }
 
     fn begins_constraint(&self) -> bool {
-        self.is_any(&OF_TABLE) || self.is_any(&OF_COLUMN)
+        self.is_any(&TABLE_KEYWORDS) || self.is_any(&COLUMN_KEYWORDS)
     }
 
-    /// What the commas of a group divide.
+    /// Splits a group at its commas.
     fn items(&self) -> Vec<&[Self]> {
         let Self::Group(terms) = self else { return Vec::new() };
         terms.split(|term| term.is_any(&[","])).collect()
@@ -167,7 +167,7 @@ fn constant(terms: &[Term], type_name: &str) -> Value {
     }
 }
 
-/// Returns nothing if a parenthesis or a quotation is not closed.
+/// Parses a statement into terms. Returns `None` if a parenthesis or a quotation is not closed.
 fn terms(sql: &str) -> Option<Vec<Term>> {
     let (mut outer, mut current) = (Vec::new(), Vec::new());
     let mut rest = pieces(sql, false);

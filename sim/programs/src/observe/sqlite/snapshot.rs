@@ -1,4 +1,4 @@
-//! The committed pages of a database: its file, less what the journal would undo, plus the commits in its write-ahead log.
+//! The committed pages of a database: its file, minus what the journal would undo, plus the commits in its write-ahead log.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,17 +16,17 @@ use crate::observe::values::big_endian;
 
 const JOURNAL_MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
 
-/// Pages that a transaction has added and freed again are in no file.
+/// The allowance for pages that are in no file, because a transaction added them and freed them again.
 const UNWRITTEN_PAGES_MAX: u32 = 1 << 20;
 
-/// So much of two files is compared at once. No page is larger.
+/// Two files are compared in pieces of this size. No page is larger.
 const PIECE_BYTES: usize = 1 << 16;
 
-/// By default it is a database without pages. Its methods return nothing where it is damaged.
+/// The default is a database without pages. The methods return `None` where the database is damaged.
 #[derive(Default)]
 pub(crate) struct Snapshot {
     file: Option<File>,
-    /// The pages of the journal. They and those of the log count instead of those in the file.
+    /// The pages restored from the journal. They, and the pages of the log, override those in the file.
     overlay: BTreeMap<u32, Vec<u8>>,
     log: Option<Log>,
     pub(crate) page_count: u32,
@@ -35,7 +35,7 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// `real` says where the bytes of a file are.
+    /// `real` maps a simulated path to the real file that holds its bytes.
     pub(crate) fn open(path: &Path, real: &dyn Fn(&Path) -> Option<PathBuf>) -> Option<Self> {
         let Some((file, header)) = real(path).as_deref().and_then(with_header) else { return Some(Self::default()) };
         let beside = |suffix: &str| {
@@ -44,16 +44,16 @@ impl Snapshot {
             real(name.as_ref())
         };
         let journal = beside("-journal").and_then(|real| fs::read(real).ok()).unwrap_or_default();
-        Self::of(file, header, &journal, beside("-wal"), true)
+        Self::load(file, header, &journal, beside("-wal"), true)
     }
 
-    /// A real file just after a commit. This is cheap, since it reads no journal and trusts the log.
+    /// Opens a real file just after a commit. This is cheap, since it reads no journal and trusts the log.
     pub(crate) fn latest(real: &str) -> Option<Self> {
         let (file, header) = with_header(real.as_ref())?;
-        Self::of(file, header, &[], Some(format!("{real}-wal").into()), false)
+        Self::load(file, header, &[], Some(format!("{real}-wal").into()), false)
     }
 
-    fn of(file: File, header: Vec<u8>, journal: &[u8], log: Option<PathBuf>, checks_sums: bool) -> Option<Self> {
+    fn load(file: File, header: Vec<u8>, journal: &[u8], log: Option<PathBuf>, checks_sums: bool) -> Option<Self> {
         let page_bytes = match big_endian::<2>(&header, 16)? {
             1 => 1 << 16,
             bytes if is_page_size(bytes) => bytes,
@@ -94,7 +94,7 @@ impl Snapshot {
         Some(())
     }
 
-    /// The pages for which the file does not count.
+    /// Returns the pages that the journal or the log overrides.
     fn newer_pages(&self) -> impl Iterator<Item = u32> {
         self.overlay.keys().chain(self.log.iter().flat_map(|log| log.offsets.keys())).copied()
     }
@@ -103,7 +103,7 @@ impl Snapshot {
         self.file.as_ref()?.read_exact_at(buffer, u64::from(first_page - 1) * self.page_bytes as u64).ok()
     }
 
-    /// The pages that both have, with different bytes.
+    /// Returns the pages that both snapshots have, but with different bytes.
     pub(crate) fn differing_pages(&self, other: &Self) -> BTreeSet<u32> {
         let common = self.page_count.min(other.page_count);
         if common == 0 || self.page_bytes != other.page_bytes {
@@ -128,7 +128,7 @@ impl Snapshot {
         (tree.is_whole && *pages.iter().max()?.max(&(pages.len() as u32)) <= self.page_count).then_some(pages)
     }
 
-    /// The names of all tables in small letters, or of those that have one of these pages, themselves or in an index.
+    /// Returns the table names in lower case. With `pages`, only of tables that have one of those, themselves or in an index.
     pub(crate) fn tables(&self, pages: Option<&BTreeSet<u32>>) -> BTreeSet<String> {
         let mut objects: Vec<Object> = self.catalogue().into_iter().flatten().filter(Object::has_pages).collect();
         if let Some(pages) = pages {
@@ -170,7 +170,7 @@ impl Pages for Snapshot {
     }
 }
 
-/// Opens a real file if it is a database.
+/// Opens a real file and reads its header, if it is a database.
 pub(crate) fn with_header(real: &Path) -> Option<(File, Vec<u8>)> {
     let (file, mut header) = (File::open(real).ok()?, vec![0; HEADER_BYTES]);
     file.read_exact_at(&mut header, 0).ok()?;

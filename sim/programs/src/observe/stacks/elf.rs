@@ -1,4 +1,4 @@
-//! The program and the libraries that a process has loaded. Nothing is used here that `strip` removes.
+//! Finds the program and the libraries that a process has loaded. It relies on nothing that `strip` removes.
 
 use std::{collections::BTreeMap, fs::File, ops::Range};
 
@@ -10,14 +10,14 @@ use object::{
 pub(super) struct CodeMapping {
     pub(super) path: String,
     process: u32,
-    /// Where its first byte is.
+    /// The address of its first byte.
     start: u64,
 }
 
 /// The addresses of the parts of such a file in its process.
 pub(super) struct Elf {
     pub(super) sections: BTreeMap<String, Range<u64>>,
-    /// Those of the wanted symbols that it exports.
+    /// The addresses of those wanted symbols that it exports.
     pub(super) symbols: BTreeMap<&'static str, u64>,
 }
 
@@ -55,7 +55,7 @@ impl CodeMapping {
             let start = shift.checked_add(section.address())?;
             elf.sections.insert(section.name().ok()?.to_owned(), start..start.checked_add(section.size())?);
         }
-        // Reading each name by itself would take a system call for each.
+        // The string table is read once, since reading each name separately would take a system call.
         let names = file.section_by_name(".dynstr").and_then(|section| section.data().ok()).unwrap_or_default();
         for symbol in file.dynamic_symbols().filter(|symbol| !symbol.is_undefined()) {
             let name = names.get(symbol.elf_symbol().st_name.get(file.endian()) as usize..)?;

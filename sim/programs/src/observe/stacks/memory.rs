@@ -1,14 +1,14 @@
-//! The memory of another process. Whatever cannot be read is `None`.
+//! Reads the memory of another process. A read that fails returns `None`.
 
 use std::{fs::File, ops::Range, os::unix::fs::FileExt as _};
 
 /// A longer read is refused, since its length must be corrupt.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// Of the name of a file or a function.
+/// The longest name of a file or a function that is read.
 pub(super) const NAME_BYTES_MAX: u64 = 4_096;
 
-/// Programs have no address above this. So an offset can be added to a pointer without overflow.
+/// Programs have no address above this, so an offset can be added to a pointer without overflow.
 const ADDRESS_MAX: u64 = 1 << 56;
 
 pub(super) struct Memory(File);
@@ -17,7 +17,7 @@ pub(super) struct Memory(File);
 pub(super) struct Block(pub(super) Vec<u8>);
 
 impl Memory {
-    pub(super) fn of(process: u32) -> Option<Self> {
+    pub(super) fn open(process: u32) -> Option<Self> {
         File::open(format!("/proc/{process}/mem")).ok().map(Self)
     }
 
@@ -36,7 +36,7 @@ impl Memory {
         self.block(address, 4)?.u32(0)
     }
 
-    /// Reads all words of a range, with 0 for each that is no pointer and no size.
+    /// Reads all words of a range. A word that is too large for a pointer or a size becomes 0.
     pub(super) fn words(&self, range: Range<u64>) -> Option<Vec<u64>> {
         let length = range.end.checked_sub(range.start)?;
         let block = self.block(range.start, length)?;
@@ -52,7 +52,7 @@ impl Memory {
         starts.map_while(|start| self.block(start, PIECE_BYTES)).flat_map(|piece| piece.0).skip(skipped as usize)
     }
 
-    /// Reads a name that ends with a zero.
+    /// Reads a NUL-terminated name.
     pub(super) fn c_string(&self, address: u64) -> Option<String> {
         let mut name = Vec::new();
         for byte in self.bytes_from(address).take(NAME_BYTES_MAX as usize) {
@@ -86,7 +86,7 @@ impl Block {
 
 #[cfg(test)]
 impl Memory {
-    /// A memory that has these words from address 0 on.
+    /// Creates a memory that has these words from address 0 on.
     pub(super) fn of_words(words: &[u64]) -> Self {
         let file = File::from(rustix::fs::memfd_create("memory", rustix::fs::MemfdFlags::CLOEXEC).unwrap());
         file.write_all_at(&words.iter().flat_map(|word| word.to_ne_bytes()).collect::<Vec<_>>(), 0).unwrap();

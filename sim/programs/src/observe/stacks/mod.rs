@@ -1,11 +1,11 @@
-//! Reads the stack of a thread that sends or uses a file, from the memory of its stopped process.
+//! Reads the stack of a thread that sends data or uses a file, from the memory of its stopped process.
 //!
-//! No frame is better than a wrong one:
+//! Reporting no frame is better than reporting a wrong one:
 //!
-//! * A runtime is read only in the versions whose layout is known.
-//! * A stack that does not lead to its proper end is dropped whole. A bad pointer is only a read that fails.
+//! * A runtime is read only in the versions whose memory layout is known.
+//! * A stack that does not reach its proper end is dropped entirely. A bad pointer only makes a read fail.
 //! * Frames that have merely started a server or an event loop are dropped.
-//! * Where a runtime sends later or from elsewhere, the stack is that of the one caller that is known to have asked for it.
+//! * If a runtime sends later or from elsewhere, the stack is that of the one caller that is known to have requested the send.
 //!
 //! | module | content |
 //! |---|---|
@@ -32,10 +32,10 @@ use dacapo_picture::detail::meaning;
 
 pub(crate) use crate::script::Frame;
 
-/// A deeper stack is taken for a cycle of pointers. Python allows 1,000 frames by default.
+/// A deeper stack is assumed to be a cycle of pointers. Python allows 1,000 frames by default.
 const FRAMES_MAX: usize = 2_000;
 
-/// The frames that have led to a call, those of libraries too. The innermost is first.
+/// The frames that led to a call, including those of libraries. The innermost is first.
 pub(crate) type Stack = Arc<[Frame]>;
 
 impl From<&Frame> for meaning::Frame {

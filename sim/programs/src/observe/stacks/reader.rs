@@ -1,4 +1,4 @@
-//! Answers the threads of one life that have stopped for their stacks, and numbers those from 1.
+//! Reads the stacks of threads that have stopped for that, within one incarnation of a host, and numbers the stacks from 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,23 +12,23 @@ use super::{
     starters::Starters,
 };
 
-/// Of all stacks of a life. So many take about 60 MB. Further stacks are unknown.
+/// The limit for the frames of all stacks of an incarnation, about 60 MB. Further stacks are unknown.
 const KEPT_FRAMES_MAX: usize = 300_000;
 
 /// The number of a stack that is not known.
 const UNKNOWN: u32 = 0;
 
-/// Node exports this for its addons, from its program or from its library.
+/// Node exports this symbol for its addons, from its program or from its library.
 const NODE_SYMBOL: &str = "node_module_register";
 
 #[derive(Default)]
 pub(crate) struct Reader {
     programs: Vec<Program>,
-    /// The paths of mapped files that have no runtime.
+    /// The paths of mapped files that contain no known runtime.
     plain_files: BTreeSet<String>,
     /// How often each process has waited in `epoll`.
     loops: BTreeMap<u32, u64>,
-    /// The stack that has written what uvloop has not sent yet, by process and descriptor.
+    /// The stack that wrote the data which uvloop has not sent yet, by process and descriptor.
     unsent: BTreeMap<(u32, i32), u32>,
     stacks: Vec<Stack>,
     numbers: BTreeMap<Stack, u32>,
@@ -50,31 +50,31 @@ enum Runtime {
 }
 
 impl Reader {
-    /// `process` is the kernel's number.
-    pub(crate) fn answer(&mut self, process: u32, stop: Stop) -> Answer {
+    /// Handles a thread that has stopped, and returns the reply for it. `process` is the real process id.
+    pub(crate) fn handle_stop(&mut self, process: u32, stop: Stop) -> Answer {
         let mut answer = Answer::default();
-        let memory = Memory::of(process);
+        let memory = Memory::open(process);
         let known = (stop.runtime as usize).checked_sub(1);
-        let Some(place) = known.or_else(|| self.find_runtime(process, memory.as_ref())) else { return answer };
+        let Some(index) = known.or_else(|| self.find_runtime(process, memory.as_ref())) else { return answer };
         let Some(memory) = memory else { return answer };
-        let Some(Program { runtime, starters }) = self.programs.get_mut(place) else { return answer };
-        (answer.runtime, answer.wants_loops) = (place as u32 + 1, matches!(runtime, Runtime::Python(_)));
+        let Some(Program { runtime, starters }) = self.programs.get_mut(index) else { return answer };
+        (answer.runtime, answer.wants_loops) = (index as u32 + 1, matches!(runtime, Runtime::Python(_)));
         let frames = match runtime {
             Runtime::Python(python) => python.stack(&memory, stop.thread_pointer as u64),
             Runtime::Go(go) => go.stack(&memory, stop.thread_pointer as u64),
         };
         let mut frames = frames.unwrap_or_default();
         match stop.occasion {
-            Occasion::Accept => starters.accepts(frames),
+            Occasion::Accept => starters.on_accept(frames),
             Occasion::Loop => {
-                starters.waits(frames);
+                starters.on_wait(frames);
                 for (slot, method) in answer.methods.iter_mut().zip(self.methods_to_wrap(process, &memory)) {
                     *slot = method as usize;
                 }
             }
             occasion => {
                 starters.drop_from(&mut frames);
-                let stack = self.number(frames);
+                let stack = self.intern(frames);
                 answer.stack = self.follow_writes(process, &memory, occasion, stack);
             }
         }
@@ -85,18 +85,18 @@ impl Reader {
         self.stacks.get(number.checked_sub(1)? as usize).cloned()
     }
 
-    /// Returns the stacks that are new since the last time, with their numbers.
+    /// Returns the stacks that are new since the last call, with their numbers.
     pub(crate) fn take_new(&mut self) -> Vec<(u32, Stack)> {
         let taken = std::mem::replace(&mut self.taken, self.stacks.len());
         (taken as u32 + 1..).zip(self.stacks[taken..].iter().cloned()).collect()
     }
 
-    /// Returns whether Node was found since the last time. Only a hook can tell its stacks.
+    /// Returns whether Node was found since the last call. Only a hook can report its stacks.
     pub(crate) fn take_node(&mut self) -> bool {
         std::mem::take(&mut self.has_found_node)
     }
 
-    /// Returns the place of the new program.
+    /// Looks for a runtime in the process, and returns the index of the new entry in `programs`.
     fn find_runtime(&mut self, process: u32, memory: Option<&Memory>) -> Option<usize> {
         let symbols = [python::SYMBOLS, &[NODE_SYMBOL]].concat();
         for file in elf::mapped_by(process) {
@@ -104,8 +104,8 @@ impl Reader {
                 continue;
             }
             let runtime = match file.read(&symbols) {
-                Some(elf) if Python::is_in(&elf) => Python::of(&elf, memory?).map(Runtime::Python),
-                Some(elf) if Go::is_in(&elf) => Go::of(&elf, memory?).map(Runtime::Go),
+                Some(elf) if Python::is_in(&elf) => Python::load(&elf, memory?).map(Runtime::Python),
+                Some(elf) if Go::is_in(&elf) => Go::load(&elf, memory?).map(Runtime::Go),
                 other => {
                     self.has_found_node |= other.is_some_and(|elf| elf.symbols.contains_key(NODE_SYMBOL));
                     self.plain_files.insert(file.path);
@@ -120,7 +120,7 @@ impl Reader {
         None
     }
 
-    /// A process may load uvloop after it has run another loop, so it is looked for ever more rarely.
+    /// A process may load uvloop after it has run another loop, so the search is repeated, at growing intervals.
     fn methods_to_wrap(&mut self, process: u32, memory: &Memory) -> Vec<u64> {
         let loops = self.loops.entry(process).or_default();
         *loops += 1;
@@ -131,7 +131,7 @@ impl Reader {
         }
     }
 
-    /// Returns the stack that is to blame for a call. What uvloop sends at once for several callers has none.
+    /// Returns the stack that is responsible for a call. Data that uvloop sends at once for several callers has none.
     fn follow_writes(&mut self, process: u32, memory: &Memory, occasion: Occasion, stack: u32) -> u32 {
         match occasion {
             Occasion::Write(transport) => {
@@ -149,7 +149,7 @@ impl Reader {
         stack
     }
 
-    fn number(&mut self, frames: Vec<Frame>) -> u32 {
+    fn intern(&mut self, frames: Vec<Frame>) -> u32 {
         if let Some(number) = self.numbers.get(&frames[..]) {
             return *number;
         }

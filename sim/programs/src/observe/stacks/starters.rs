@@ -1,15 +1,15 @@
-//! Finds the frames that have merely started a server or an event loop, such as `app.run()`. They would be blamed for all that
-//! libraries do by themselves.
+//! Finds the frames that have merely started a server or an event loop, such as `app.run()`. Otherwise they would be blamed for
+//! everything that libraries do by themselves.
 //!
 //! * Outer frames that a program also has when it accepts a connection have started a server.
-//! * If a stack is still within the function that has waited in `epoll`, the frames that have not moved since have started a loop.
-//!   A driver that waits there for its reply has returned before the next statement, which so keeps its callers.
+//! * If a stack is still inside the function that waited in `epoll`, the frames that are unchanged since then have started a loop.
+//!   A driver that waits there for its reply returns before the next statement, so that statement keeps its callers.
 
 use std::collections::BTreeSet;
 
 use super::Frame;
 
-/// Of each kind. A program has a few, unless a driver waits in `epoll`.
+/// At most this many stacks of each kind are stored. A program has only a few, unless a driver waits in `epoll`.
 const STACKS_MAX: usize = 256;
 
 #[derive(Default)]
@@ -19,13 +19,13 @@ pub(super) struct Starters {
 }
 
 impl Starters {
-    pub(super) fn accepts(&mut self, stack: Vec<Frame>) {
+    pub(super) fn on_accept(&mut self, stack: Vec<Frame>) {
         if self.servers.len() < STACKS_MAX {
             self.servers.insert(stack);
         }
     }
 
-    pub(super) fn waits(&mut self, stack: Vec<Frame>) {
+    pub(super) fn on_wait(&mut self, stack: Vec<Frame>) {
         if self.loops.len() < STACKS_MAX {
             self.loops.insert(stack);
         }
@@ -62,9 +62,9 @@ mod tests {
     #[test]
     fn only_frames_that_have_started_a_server_or_a_loop_are_dropped() {
         let mut starters = Starters::default();
-        starters.accepts(stack("accept:1 serve:2 main:3"));
-        starters.waits(stack("run:4 main:5"));
-        starters.waits(stack("wait:6 query:7 pay:8 worker:9"));
+        starters.on_accept(stack("accept:1 serve:2 main:3"));
+        starters.on_wait(stack("run:4 main:5"));
+        starters.on_wait(stack("wait:6 query:7 pay:8 worker:9"));
         for (whole, kept) in [
             ("pay:8 serve:3 main:3", "pay:8 serve:3"),
             ("run:4 main:5", ""),

@@ -1,6 +1,6 @@
-//! Makes the action of a message, of a call on a file, and of a transaction of SQLite.
+//! Builds the action for a message, for a file call, and for an SQLite transaction.
 //!
-//! Its `text` is only for people, and may be reworded freely. All that decides a story is in its `meaning`.
+//! An action's `text` is only for people, and may be reworded freely. Everything that decides a story is in its `meaning`.
 
 use dacapo_picture::{
     detail::{
@@ -28,25 +28,25 @@ use crate::{
     script::Resource,
 };
 
-/// So many changes of a commit are told.
+/// At most this many changes of a commit are reported.
 const CHANGES_MAX: usize = 8;
 
-/// So many accesses of a message are followed, and of a commit.
+/// At most this many accesses of a message, and of a commit, are tracked.
 const MESSAGE_ACCESSES_MAX: usize = 16;
 const COMMIT_ACCESSES_MAX: usize = 64;
 
-/// An action whose text is about this content.
-pub(super) fn about(kind: Kind, text: String, content: &str) -> Action {
+/// Creates an action with this text, and with this content in its meaning.
+pub(super) fn build(kind: Kind, text: String, content: &str) -> Action {
     let mut action = Action::new(kind, text);
     content.clone_into(&mut action.meaning.content);
     action
 }
 
-/// A reply has no events.
-pub(super) fn of_message(message: &Message, events: &[Event]) -> Action {
-    let with = |words: &str, content: &str| about(Kind::Message, format!("{words}{content}"), content);
+/// `events` is empty for a reply.
+pub(super) fn for_message(message: &Message, events: &[Event]) -> Action {
+    let with = |words: &str, content: &str| build(Kind::Message, format!("{words}{content}"), content);
     let mut action = match &message.body {
-        Body::Http(http) => of_http(http),
+        Body::Http(http) => for_http(http),
         Body::LogIn(user) => with("log in as ", user),
         Body::Prepare(query) => with("prepare ", &query.shown),
         Body::Execute(queries) => {
@@ -54,9 +54,9 @@ pub(super) fn of_message(message: &Message, events: &[Event]) -> Action {
             with("", &texts.chain((queries.len() > BATCH_MAX).then_some("…")).collect::<Vec<_>>().join("; "))
         }
         Body::Results(results) => {
-            let (texts, contents): (Vec<_>, Vec<_>) = results.iter().take(BATCH_MAX).map(of_result).unzip();
+            let (texts, contents): (Vec<_>, Vec<_>) = results.iter().take(BATCH_MAX).map(describe).unzip();
             let text = Some(texts.join("; ")).filter(|text| !text.is_empty());
-            about(Kind::Message, text.unwrap_or_else(|| "ok".to_owned()), &contents.join(";"))
+            build(Kind::Message, text.unwrap_or_else(|| "ok".to_owned()), &contents.join(";"))
         }
         Body::Cancel => with("cancel a statement", ""),
         Body::Ping => with("ping", ""),
@@ -64,7 +64,7 @@ pub(super) fn of_message(message: &Message, events: &[Event]) -> Action {
         Body::List(values) => with("", &format!("[{}]", values.join(", "))),
         Body::Text(text) => with("", text),
         Body::UnknownCommand(number) => with("command ", &number.to_string()),
-        Body::Unknown(bytes) => about(Kind::Message, size(*bytes), &bytes.to_string()),
+        Body::Unknown(bytes) => build(Kind::Message, size(*bytes), &bytes.to_string()),
     };
     let Some(main) = events.iter().rev().max_by_key(|event| (sql::effect(event), !event.objects().is_empty())) else {
         (action.effect, action.is_error) = (message.effect, message.is_error);
@@ -83,22 +83,22 @@ pub(super) fn of_message(message: &Message, events: &[Event]) -> Action {
     action
 }
 
-fn of_http(http: &http::Message) -> Action {
+fn for_http(http: &http::Message) -> Action {
     let (http::Message { method, target, status, .. }, body) = (http, body_text(http));
     let content = match (status, http.header("location")) {
         (0, _) => format!("{method} {target} {body}"),
         (_, Some(to)) => {
-            return about(Kind::Message, format!("{status} to {to} {body}"), &format!("{status} {to} {body}"));
+            return build(Kind::Message, format!("{status} to {to} {body}"), &format!("{status} {to} {body}"));
         }
         (_, None) => format!("{status} {body}"),
     };
     let is_authorized = *status == 0 && http.header("authorization").is_some();
     let text = if is_authorized { format!("{content} (Authorization: {MASK})") } else { content.clone() };
-    about(Kind::Message, text, &content)
+    build(Kind::Message, text, &content)
 }
 
-/// Its text and its content.
-fn of_result(result: &SqlResult) -> (String, String) {
+/// Returns the text and the content for a result.
+fn describe(result: &SqlResult) -> (String, String) {
     let (tag, Rows { first, count: all }) = match result {
         SqlResult::Changed(0) => return ("ok".to_owned(), String::new()),
         SqlResult::Changed(rows) => return (format!("ok, {}", count(*rows, "row", "rows")), rows.to_string()),
@@ -115,8 +115,8 @@ fn of_result(result: &SqlResult) -> (String, String) {
     (format!("{tag}{}: {rows} …", count(*all, "row", "rows")), format!("{all} {rows}"))
 }
 
-/// `head` is the beginning of all `bytes` that this call has read or written, together with those just before it.
-pub(super) fn of_file(call: &FileCall<'_>, inode: u32, bytes: u64, head: &[u8]) -> Action {
+/// `bytes` counts what this call and those merged with it have read or written. `head` is the beginning of that data.
+pub(super) fn for_file(call: &FileCall<'_>, inode: u32, bytes: u64, head: &[u8]) -> Action {
     let (path, target, length) = (&call.path, call.target(), count(bytes, "byte", "bytes"));
     let (rest, content) = match (call.verb, as_text(head).filter(|text| !text.is_empty())) {
         (Verb::Read | Verb::Write, _) if call.result < 0 => Default::default(),
@@ -147,9 +147,9 @@ pub(super) fn of_file(call: &FileCall<'_>, inode: u32, bytes: u64, head: &[u8]) 
         0.. => format!("{verb}s {path}{rest}"),
         _ if call.is_miss() => format!("finds no {path}"),
         error if kind == Kind::Lock && error == -i64::from(libc::EAGAIN) => format!("finds {path}{rest} locked"),
-        error => format!("cannot {verb} {path}{rest}: {}", error_of(error)),
+        error => format!("cannot {verb} {path}{rest}: {}", error_text(error)),
     };
-    let (mut action, operation) = (about(kind, text, &content), call.event().operation);
+    let (mut action, operation) = (build(kind, text, &content), call.event().operation);
     target.trim_end_matches(" (deleted)").clone_into(&mut action.object);
     (action.effect, action.inode, action.is_error) = (effect, inode, call.result < 0 && !call.is_miss());
     (action.meaning.operation, action.meaning.is_empty) = (operation, call.result == -i64::from(libc::ENOENT));
@@ -165,8 +165,8 @@ pub(super) fn of_file(call: &FileCall<'_>, inode: u32, bytes: u64, head: &[u8]) 
     action
 }
 
-/// SQLite has read these tables. Each has its rows, if it is known to have at most one.
-pub(super) fn of_reading(path: &str, tables: &[(String, Option<String>)]) -> Action {
+/// Returns the action for SQLite's read of these tables. A table comes with its row if it is known to have at most one.
+pub(super) fn for_reading(path: &str, tables: &[(String, Option<String>)]) -> Action {
     let items = tables.iter().map(|(table, rows)| match rows.as_deref() {
         None => table.clone(),
         Some("") => format!("{table} (empty)"),
@@ -174,7 +174,7 @@ pub(super) fn of_reading(path: &str, tables: &[(String, Option<String>)]) -> Act
     });
     let content = tables.iter().flat_map(|(table, rows)| [table, " ", rows.as_deref().unwrap_or("*"), " "]);
     let mut action =
-        about(Kind::File, listing("reads", path, &items.collect::<Vec<_>>()), &content.collect::<String>());
+        build(Kind::File, listing("reads", path, &items.collect::<Vec<_>>()), &content.collect::<String>());
     (action.effect, action.meaning.operation) = (Effect::Read, Operation::Read);
     // Pages in the cache of a connection are read unseen, so it may have read any table.
     let names = [String::new()].into_iter().chain(tables.iter().map(|(table, _)| table.to_lowercase()));
@@ -182,8 +182,8 @@ pub(super) fn of_reading(path: &str, tables: &[(String, Option<String>)]) -> Act
     action
 }
 
-/// SQLite has committed these changes, or rolled back.
-pub(super) fn of_transaction(path: &str, end: Operation, changes: &[Change]) -> Action {
+/// Returns the action for SQLite's commit or rollback of these changes.
+pub(super) fn for_transaction(path: &str, end: Operation, changes: &[Change]) -> Action {
     let (mut items, mut content) = (Vec::new(), String::new());
     for Change { event, table, rowid, cells } in changes.iter().take(CHANGES_MAX) {
         items.push(match (event.operation, rowid) {
@@ -196,14 +196,14 @@ pub(super) fn of_transaction(path: &str, end: Operation, changes: &[Change]) -> 
     }
     items.extend((changes.len() > CHANGES_MAX).then(|| format!("and {} more", changes.len() - CHANGES_MAX)));
     let (verb, lasting) = if end == Operation::Commit { ("commits to", changes) } else { ("rolls back", &[][..]) };
-    let mut action = about(Kind::File, listing(verb, path, &items), &content);
+    let mut action = build(Kind::File, listing(verb, path, &items), &content);
     (action.effect, action.meaning.operation) = (Effect::Write, end);
     action.meaning.accesses = lasting.iter().flat_map(|it| accesses(&it.event)).take(COMMIT_ACCESSES_MAX).collect();
     action
 }
 
-/// What the system says of a negated `errno`.
-pub(super) fn error_of(result: i64) -> String {
+/// Returns the system's message for a negated `errno`.
+pub(super) fn error_text(result: i64) -> String {
     let text = std::io::Error::from_raw_os_error(result.unsigned_abs() as i32).to_string();
     text.split(" (os error").next().unwrap_or_default().to_lowercase()
 }
@@ -212,7 +212,7 @@ fn listing(verb: &str, path: &str, items: &[String]) -> String {
     format!("{verb} {path}{}{}", if items.is_empty() { "" } else { ": " }, items.join("; "))
 }
 
-/// No story rests on what is not understood.
+/// Returns the accesses of an event. Opaque resources are left out, so that no story depends on what is not understood.
 fn accesses(event: &Event) -> impl Iterator<Item = Access> {
     let reads = event.reads.iter().map(|resource| (resource, Operation::Read));
     let all = reads.chain(event.writes.iter().map(|resource| (resource, event.operation)));

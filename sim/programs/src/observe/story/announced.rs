@@ -1,6 +1,6 @@
-//! The stacks that the hook of Node announces before its program acts (`sources/node.cjs`).
+//! Matches actions with the stacks that the hook in Node (`sources/node.cjs`) announces before its program acts.
 //!
-//! An action gets the stack of the open announcements of its process that fit it. If those differ, it gets none.
+//! An action gets the stack of those open announcements of its process that match it. If their stacks differ, it gets none.
 
 use std::collections::VecDeque;
 
@@ -9,9 +9,9 @@ use serde::Deserialize;
 
 use super::{Stack, ties::Thread};
 
-/// A message that is not sent within this time has probably been given up.
+/// A message that is not sent within this time has probably been abandoned.
 const MESSAGE_WAIT_US: u64 = 10_000_000;
-/// Of open announcements. Beyond it the oldest is dropped.
+/// At most this many announcements are open. Beyond that, the oldest is dropped.
 const OPEN_MAX: usize = 1_024;
 
 #[derive(Default)]
@@ -33,13 +33,13 @@ struct Announcement {
 #[derive(Deserialize, PartialEq)]
 #[serde(rename_all = "snake_case")]
 enum Subject {
-    /// One message that begins with the first of these words, and has the others in their order.
+    /// One message that begins with the first of these words, and contains the others in order.
     Message(Vec<String>),
-    /// All calls on this file until the end.
+    /// All calls on this file, until `End`.
     File { path: String, writes: bool },
-    /// All calls on files that the main thread makes until the end.
+    /// All file calls that the main thread makes, until `End`.
     Blocking,
-    /// It ends the announcement with its id.
+    /// Ends the announcement that has the same id.
     End,
 }
 
@@ -52,8 +52,8 @@ struct AnnouncedFrame {
 }
 
 impl Announcements {
-    /// Takes a line of the hook.
-    pub(super) fn take(&mut self, host: usize, at_us: u64, line: &str) {
+    /// Processes a line from the hook.
+    pub(super) fn on_line(&mut self, host: usize, at_us: u64, line: &str) {
         let Ok(announced) = serde_json::from_str::<Announcement>(line) else { return };
         self.0.retain(|open| (open.host, open.process, open.id) != (host, announced.process, announced.id));
         if announced.subject != Subject::End {
@@ -75,17 +75,17 @@ impl Announcements {
         call.map(|open| open.frames.iter().map(AnnouncedFrame::to_frame).collect()).unwrap_or_default()
     }
 
-    /// The stack of an action that happens now, and is not masked yet.
+    /// Returns the stack for an action that happens now. The action must not be masked yet.
     pub(super) fn stack_of(&mut self, thread: Thread, now_us: u64, action: &Action) -> Option<Stack> {
         self.0.retain(|open| !matches!(open.subject, Subject::Message(_)) || open.at_us + MESSAGE_WAIT_US >= now_us);
-        let fitting: Vec<usize> = (0..self.0.len()).filter(|index| self.0[*index].fits(thread, action)).collect();
+        let fitting: Vec<usize> = (0..self.0.len()).filter(|index| self.0[*index].matches(thread, action)).collect();
         let oldest = *fitting.first()?;
         let is_certain = fitting.iter().all(|index| self.0[*index].frames == self.0[oldest].frames);
         let stack = is_certain.then(|| self.0[oldest].frames.iter().map(AnnouncedFrame::to_frame).collect());
-        // A statement that is only prepared comes again.
+        // A statement that is only being prepared will be sent again, so its announcement stays open.
         if action.is_message() && action.effect != Effect::Session {
             if !is_certain {
-                // It is not known which of them are left.
+                // It is unknown which of the announcements remain, so their stacks are cleared.
                 for index in fitting {
                     self.0[index].frames.clear();
                 }
@@ -97,7 +97,7 @@ impl Announcements {
 }
 
 impl Announcement {
-    fn fits(&self, thread: Thread, action: &Action) -> bool {
+    fn matches(&self, thread: Thread, action: &Action) -> bool {
         let is_main = thread.number == thread.process;
         match &self.subject {
             _ if (self.host, self.process) != (thread.host, thread.process) => false,
@@ -139,14 +139,14 @@ mod tests {
         for (line, text) in (1..).zip(announced) {
             let frames = json!([{"file": "/app.js", "line": line, "function": "", "words": []}]);
             let subject = json!({"message": text.split(' ').collect::<Vec<_>>()});
-            announcements.take(
+            announcements.on_line(
                 0,
                 0,
                 &json!({"dacapo_stack": line, "process": 2, "subject": subject, "frames": frames}).to_string(),
             );
         }
         let line_of = |text: &&str| {
-            let action = actions::about(Kind::Call, String::new(), text);
+            let action = actions::build(Kind::Call, String::new(), text);
             Some(announcements.stack_of(Thread { host: 0, process: 2, number: 2 }, 0, &action)?.first()?.line)
         };
         sent.iter().map(line_of).collect()

@@ -1,4 +1,4 @@
-//! Follows connections: who sends and reads each message, and for which request.
+//! Follows connections: who sends and reads each message, and for which request. `way` is 0 from the caller, and 1 to it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +11,7 @@ use dacapo_preload::observed::{Call, Verb};
 
 use super::{
     Observer, PATH_TOKENS_MAX, Stack,
-    actions::{self, error_of},
+    actions::{self, error_text},
     pcapng::{self, Flow},
     ties::{Source, Thread, Tie},
 };
@@ -25,12 +25,12 @@ use crate::observe::{
     session::Session,
 };
 
-/// A larger file that is sent as it is ends the reading of its connection.
+/// If a larger file is sent with `sendfile`, the rest of its connection is not parsed.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 const TOKEN_BYTES_MIN: usize = 16;
 
-/// A host, and the number of a socket in its life.
+/// A host, and the number of a socket within the host's current incarnation.
 type Socket = (usize, u32);
 
 #[derive(Default)]
@@ -39,7 +39,8 @@ pub(super) struct Connections {
     count: u64,
     /// The connection of each socket, and which end it is.
     ends: BTreeMap<Socket, (u64, usize)>,
-    calling: BTreeMap<Socket, (Thread, Tie, Stack)>,
+    /// The sockets that are connecting, each with the thread that called `connect`.
+    connecting: BTreeMap<Socket, (Thread, Tie, Stack)>,
 }
 
 #[derive(Default)]
@@ -48,14 +49,14 @@ struct Connection {
     hosts: [usize; 2],
     flow: Flow,
     session: Session<OpenCall>,
-    ways: [Way; 2],
+    ways: [Stream; 2],
     /// The tie of the last call.
     tie: Tie,
-    /// The last action, if it tells a size: its way, its id, and the bytes so far.
+    /// If the last action reports only a size: its direction, its id, and the bytes so far.
     bulk: Option<(usize, u64, u64)>,
-    /// What the simulator has sent in the listener's name, and the caller has not read yet.
+    /// What the simulator has sent on behalf of the listener, and the caller has not read yet.
     forged: VecDeque<String>,
-    /// Those of the line that has last named the recipient of a mail.
+    /// The accesses of the last line that named the recipient of a mail.
     mail: Vec<Access>,
 }
 
@@ -67,20 +68,20 @@ struct OpenCall {
     effect: Effect,
 }
 
-/// What one end sends.
+/// One direction of a connection: what one end sends.
 #[derive(Default)]
-struct Way {
+struct Stream {
     sender: Thread,
-    /// That of the last send. For HTTP it is that of the head, since some clients send the body from a task of their own.
+    /// The stack of the last send. For HTTP it is that of the head, since some clients send the body from a separate task.
     stack: Stack,
     is_within_http_message: bool,
     reader: Thread,
     sent: u64,
-    /// Where the last bytes that were sent begin.
+    /// The offset at which the last send began.
     last_start: u64,
     read: u64,
     read_at: Timestamp,
-    /// Messages with their places in the stream, their ids, and their ties.
+    /// The unread messages, each with its offset in the stream, its id, and its tie.
     unread: VecDeque<(u64, u64, Tie)>,
     is_closed: bool,
 }
@@ -91,8 +92,8 @@ impl Connections {
         Some(self.all.get(id)?.hosts[1 - way])
     }
 
-    /// The next bytes that a caller reads are these, and none of the listener reach it any more.
-    pub(super) fn expect(&mut self, caller: Socket, text: String) {
+    /// Makes `text` the next bytes that the caller reads. Nothing from the listener reaches the caller any more.
+    pub(super) fn forge_reply(&mut self, caller: Socket, text: String) {
         if let Some(connection) = self.ends.get(&caller).and_then(|(id, _)| self.all.get_mut(id)) {
             connection.forged.extend((!text.is_empty()).then_some(text));
             self.ends.retain(|_, end| *end != (connection.id, 1));
@@ -101,14 +102,14 @@ impl Connections {
 
     pub(super) fn stop(&mut self, host: usize) {
         self.ends.retain(|socket, _| socket.0 != host);
-        self.calling.retain(|socket, _| socket.0 != host);
+        self.connecting.retain(|socket, _| socket.0 != host);
     }
 }
 
 impl Observer {
-    pub(super) fn connected(&mut self, sockets: [Socket; 2], hosts: [usize; 2], ports: [u32; 2]) {
+    pub(super) fn on_connected(&mut self, sockets: [Socket; 2], hosts: [usize; 2], ports: [u32; 2]) {
         let (thread, tie, stack) = self.caller(sockets[0], hosts[0]);
-        // The frames of the bus are records.
+        // Traffic to the bus already appears in the records.
         if self.bus == Some(hosts[1]) {
             return;
         }
@@ -123,15 +124,15 @@ impl Observer {
         self.connections.all.insert(id, connection);
     }
 
-    pub(super) fn refused(&mut self, socket: Socket, hosts: [usize; 2], port: u32) {
+    pub(super) fn on_refused(&mut self, socket: Socket, hosts: [usize; 2], port: u32) {
         let ((thread, tie, stack), peer) = (self.caller(socket, hosts[0]), self.name(hosts[1]));
-        let mut action = actions::about(Kind::Connect, format!("cannot connect to {peer}:{port}: refused"), &peer);
+        let mut action = actions::build(Kind::Connect, format!("cannot connect to {peer}:{port}: refused"), &peer);
         (action.peer, action.is_error, action.meaning.stack) = (peer, true, stack);
         self.add(thread, tie, action);
     }
 
-    /// The messages of a caller that a trial has held are told now, when they take effect.
-    pub(super) fn released(&mut self, caller: Socket) {
+    /// Moves the messages that a trial has held back to the current time, at which they take effect.
+    pub(super) fn on_released(&mut self, caller: Socket) {
         let Connections { all, ends, .. } = &mut self.connections;
         let Some(connection) = ends.get(&caller).and_then(|(id, _)| all.get_mut(id)) else { return };
         for (_, id, tie) in &mut connection.ways[0].unread {
@@ -146,11 +147,11 @@ impl Observer {
         }
     }
 
-    /// Who has called, and for what. One process calls as all customers.
+    /// Returns the thread, tie and stack of a socket's `connect`. One process connects on behalf of all customers.
     fn caller(&mut self, socket: Socket, host: usize) -> (Thread, Tie, Stack) {
-        let known = self.connections.calling.remove(&socket).filter(|_| socket.0 == host || self.racer.is_some());
+        let known = self.connections.connecting.remove(&socket).filter(|_| socket.0 == host || self.racer.is_some());
         known.unwrap_or_else(|| {
-            (Thread::any(host), self.ties.of(Thread::any(host), &Action::default()), Stack::default())
+            (Thread::any(host), self.ties.tie_for(Thread::any(host), &Action::default()), Stack::default())
         })
     }
 
@@ -159,8 +160,8 @@ impl Observer {
         let Some(&(id, way)) = self.connections.ends.get(&socket) else {
             if call.verb == Verb::Connect {
                 let thread = self.racer.filter(|_| thread.host >= self.names.len()).map_or(thread, Thread::any);
-                let tie = self.ties.of(thread, &Action::default());
-                self.connections.calling.insert(socket, (thread, tie, Stack::clone(&self.stack)));
+                let tie = self.ties.tie_for(thread, &Action::default());
+                self.connections.connecting.insert(socket, (thread, tie, Stack::clone(&self.stack)));
             }
             return;
         };
@@ -168,7 +169,7 @@ impl Observer {
         let host = connection.hosts[way];
         let thread = if host == thread.host { thread } else { Thread::any(host) };
         match (call.verb, call.result) {
-            (_, ..=-1) => self.close(&mut connection, way, thread, Some(&error_of(call.result))),
+            (_, ..=-1) => self.close(&mut connection, way, thread, Some(&error_text(call.result))),
             (Verb::Hangup, _) => self.close(&mut connection, way, thread, None),
             (Verb::Receive, 1..) => {
                 if let Some(text) = connection.forged.pop_front() {
@@ -182,7 +183,7 @@ impl Observer {
                 let from = &mut connection.ways[1 - way];
                 (from.reader, from.read, from.read_at) = (thread, from.read + call.result as u64, self.now);
                 if from.read >= from.sent {
-                    for message in connection.session.conversation.was_read(1 - way) {
+                    for message in connection.session.conversation.on_read(1 - way) {
                         self.add_message(&mut connection, message);
                     }
                 }
@@ -196,7 +197,7 @@ impl Observer {
         }
     }
 
-    /// Tells the messages that only the end of their connection would have completed.
+    /// Adds the messages that only the end of their connection would have completed.
     pub(super) fn end_conversations(&mut self) {
         for mut connection in std::mem::take(&mut self.connections.all).into_values() {
             for message in [0, 1].map(|way| connection.session.conversation.end(way)).concat() {
@@ -205,6 +206,7 @@ impl Observer {
         }
     }
 
+    /// Sets the connection and the peer of an action.
     fn on(&self, connection: &Connection, way: usize, mut action: Action) -> Action {
         (action.peer, action.connection) = (self.name(connection.hosts[1 - way]), connection.id);
         action
@@ -224,10 +226,10 @@ impl Observer {
         };
         self.capture.signal(self.now, &mut connection.flow, from, flag);
         let content = format!("{peer} {}", error.unwrap_or_default());
-        let mut action = self.on(connection, way, actions::about(Kind::Close, text, &content));
+        let mut action = self.on(connection, way, actions::build(Kind::Close, text, &content));
         action.is_error = error.is_some();
         self.add(thread, connection.session.calls.front().map(|(call, _)| call.tie).unwrap_or_default(), action);
-        self.ties.hang_up(thread.host, connection.id);
+        self.ties.on_close(thread.host, connection.id);
     }
 
     fn send(&mut self, connection: &mut Connection, way: usize, thread: Thread, call: &Call<'_>) {
@@ -260,12 +262,12 @@ impl Observer {
         }
     }
 
-    /// All that one end sends until the other answers is one message.
+    /// Adds bytes of an unknown protocol. Everything that one end sends until the other answers counts as one message.
     fn add_size(&mut self, connection: &mut Connection, way: usize, bytes: u64) {
         let unknown = |bytes| Message { way, body: Body::Unknown(bytes), ..Message::default() };
         if let Some((_, id, sum)) = connection.bulk.as_mut().filter(|(last, ..)| *last == way) {
             *sum += bytes;
-            self.update(connection.hosts[way], *id, actions::of_message(&unknown(*sum), &[]));
+            self.update(connection.hosts[way], *id, actions::for_message(&unknown(*sum), &[]));
         } else {
             let bytes = if connection.ways[1 - way].sent == 0 { connection.ways[way].sent } else { bytes };
             self.add_message(connection, unknown(bytes));
@@ -277,10 +279,10 @@ impl Observer {
         let (way, protocol) = (message.way, connection.session.conversation.protocol);
         let (thread, peer) = (connection.ways[way].sender, self.services.get(connection.hosts[1]).filter(|_| way == 0));
         let events = peer.map_or_else(|| vec![Event::default(); 1 - way], |peer| peer.events(&mut message, true));
-        let mut action = self.on(connection, way, actions::of_message(&message, &events));
+        let mut action = self.on(connection, way, actions::for_message(&message, &events));
         action.meaning.stack.clone_from(&connection.ways[way].stack);
         self.learn_secrets(connection, &message, &action.meaning.content);
-        // Without a known protocol, a call is all up to the next reply.
+        // Without a known protocol, a call is everything up to the next reply.
         let takes_turns = matches!(protocol, Protocol::Lines | Protocol::Opaque);
         let (id, reader_tie) = if way == 0 {
             if !message.is_alone && (!takes_turns || connection.session.calls.is_empty()) {
@@ -289,23 +291,23 @@ impl Observer {
             if protocol == Protocol::Lines && !action.meaning.accesses.is_empty() {
                 connection.mail.clone_from(&action.meaning.accesses);
             }
-            let (id, tie, effect) = (self.last_id + 1, self.ties.of(thread, &action), action.effect);
+            let (id, tie, effect) = (self.last_id + 1, self.ties.tie_for(thread, &action), action.effect);
             connection
                 .session
                 .calls
                 .extend((action.kind == Kind::Call).then_some((OpenCall { id, tie, effect }, events)));
             (connection.tie, action.meaning.transaction) = (tie, Transaction::Open);
             if effect >= Effect::Unknown && protocol != Protocol::Http {
-                self.ties.stores(Tie { cause: Some(id), ..tie }, &action.meaning.content);
+                self.ties.on_store(Tie { cause: Some(id), ..tie }, &action.meaning.content);
             }
             (self.add(thread, tie, action), Tie { cause: Some(id), ..tie })
-        } else if let Some(call) = self.conclude(connection, &mut message) {
+        } else if let Some(call) = self.finish_call(connection, &mut message) {
             (action.kind, action.effect, action.is_error) = (Kind::Reply, call.effect, message.is_error);
             let served = Tie { cause: Some(call.id), ..call.tie };
-            self.ties.answer(thread, &Source::Message(call.id, connection.id), served);
+            self.ties.on_answer(thread, &Source::Message(call.id, connection.id), served);
             (self.add(thread, served, action), call.tie)
         } else {
-            let tie = self.ties.of(thread, &action);
+            let tie = self.ties.tie_for(thread, &action);
             (self.add(thread, tie, action), if takes_turns { connection.tie } else { Tie::default() })
         };
         let own = &mut connection.ways[way];
@@ -313,17 +315,17 @@ impl Observer {
         self.deliver(connection, way);
     }
 
-    /// Tells the call that a reply answers what came of it, and returns that call.
-    fn conclude(&mut self, connection: &mut Connection, reply: &mut Message) -> Option<OpenCall> {
+    /// Records the outcome of a reply in the call that it answers, and returns that call.
+    fn finish_call(&mut self, connection: &mut Connection, reply: &mut Message) -> Option<OpenCall> {
         let refuses_mail =
             !connection.mail.is_empty() && matches!(&reply.body, Body::Text(line) if line.starts_with(['4', '5']));
         reply.is_error |= refuses_mail;
-        let (call, events, transaction) = connection.session.answer(reply)?;
+        let (call, events, transaction) = connection.session.match_reply(reply)?;
         let (row, row_count) = reply.body.last_rows().map_or((&[][..], 0), |rows| (&rows.first[0], rows.count));
         let row = row
             .iter()
             .filter(|cell| !cell.0.is_empty())
-            .map(|(column, value)| (column.clone(), self.shown(value)))
+            .map(|(column, value)| (column.clone(), self.sanitise(value)))
             .collect();
         let Some(Action { meaning, .. }) = self.actions.get_mut(&call.id) else { return Some(call) };
         if refuses_mail {
@@ -337,33 +339,33 @@ impl Observer {
         Some(call)
     }
 
-    /// Hides the credentials of a message in the capture, and remembers those that may come again.
+    /// Hides the credentials of a message in the capture, and remembers those that may occur again.
     fn learn_secrets(&mut self, connection: &Connection, message: &Message, content: &str) {
         let named: Vec<&str> = secrets::find(content).into_iter().map(|range| &content[range]).collect();
         self.capture
             .hide(&connection.flow, named.iter().map(|it| it.as_bytes().to_vec()).chain(message.secrets.clone()));
         if let Body::Http(http) = &message.body {
-            // Of a header, only the long words are secret: not `Bearer`, or the name of a cookie.
+            // In a header, only the long words are secret: not `Bearer`, or the name of a cookie.
             let headers = message.secrets.iter().filter_map(|it| str::from_utf8(it).ok());
             let words = headers.flat_map(|it| it.split([' ', ';', '=', '"'])).filter(|it| it.len() >= TOKEN_BYTES_MIN);
-            words.chain(named).for_each(|secret| self.remember(secret));
+            words.chain(named).for_each(|secret| self.learn_secret(secret));
             if self.is_provider(connection.hosts[1]) {
                 self.path_tokens.extend(secrets::in_path(&http.target).take(PATH_TOKENS_MAX - self.path_tokens.len()));
             }
         } else if message.effect != Effect::Session {
-            message.secrets.iter().for_each(|secret| self.remember(&String::from_utf8_lossy(secret)));
+            message.secrets.iter().for_each(|secret| self.learn_secret(&String::from_utf8_lossy(secret)));
         }
     }
 
-    /// Hands the messages of a way that have been read to the thread that has read them.
+    /// Attributes the messages that have been read in one direction to the thread that read them.
     fn deliver(&mut self, connection: &mut Connection, way: usize) {
-        let Way { reader, read, read_at, unread, .. } = &mut connection.ways[way];
+        let Stream { reader, read, read_at, unread, .. } = &mut connection.ways[way];
         self.files.end_fold(*reader);
         for (_, id, tie) in unread.drain(..unread.partition_point(|(start, ..)| start < read)) {
             let Some(action) = self.actions.get_mut(&id) else { continue };
             action.read_at = Some(action.at.max(*read_at));
             if way == 1 {
-                self.ties.wake(*reader, tie, &action.meaning.content);
+                self.ties.on_input(*reader, tie, &action.meaning.content);
             } else if let Some((first, ..)) = connection.session.calls.front().filter(|(first, ..)| first.id <= id) {
                 let call = if action.kind == Kind::Call { id } else { first.id };
                 self.ties.begin(*reader, Source::Message(call, connection.id), tie, &action.meaning.content);

@@ -1,4 +1,4 @@
-//! Chooses the calls on files that are told. Reads or writes that follow each other are one action.
+//! Chooses the file calls that are reported. Consecutive reads or writes are merged (*folded*) into one action.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,12 @@ use dacapo_preload::observed::Verb;
 use super::{Observer, actions, ties::Thread};
 use crate::observe::{files::FileCall, protocols::secrets::is_secret_file};
 
-/// Of the bytes of one action.
+/// At most this many bytes of content are kept for one action.
 const CONTENT_BYTES_MAX: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Files {
-    /// The last action of each thread, while it can grow.
+    /// The last action of each thread, as long as further calls can extend it.
     folds: BTreeMap<Thread, Fold>,
     /// The last action on each path.
     last: BTreeMap<String, u64>,
@@ -45,13 +45,13 @@ impl Files {
 impl Observer {
     pub(super) fn on_file(&mut self, thread: Thread, inode: u32, mut call: FileCall<'_>) {
         let lock = (thread.host, thread.process, inode);
-        let is_of_sqlite = !call.is_miss() && self.on_sqlite(thread.host, Some(thread), &call);
+        let is_sqlite = !call.is_miss() && self.on_sqlite(thread.host, Some(thread), &call);
         match call.verb {
-            // Only trials are short enough to keep all that programs look for.
+            // Only trials are short enough to keep every failed attempt to open a file.
             Verb::Open if call.is_miss() && self.racer.is_none() => return,
-            Verb::Read | Verb::Open | Verb::Lock | Verb::LockShared | Verb::Unlock if is_of_sqlite => return,
+            Verb::Read | Verb::Open | Verb::Lock | Verb::LockShared | Verb::Unlock if is_sqlite => return,
             Verb::Read | Verb::Open if !self.has_begun || self.databases.contains(&thread.host) => return,
-            // Python's cache of compiled modules is nobody's data.
+            // Python's cache of compiled modules is not application data.
             _ if call.path.contains("/__pycache__") => return,
             Verb::Close => match self.files.locks.remove(&lock) {
                 Some(locked) => (call.verb, call.path) = (Verb::Unlock, locked.into()),
@@ -64,24 +64,24 @@ impl Observer {
             _ => {}
         }
         let (verb, path) = (call.verb, call.path.to_string());
-        let goes_on =
+        let continues =
             |fold: &Fold| fold.verb == verb && call.result >= 0 && self.files.last.get(&path) == Some(&fold.id);
-        let fold = self.files.folds.remove(&thread).filter(goes_on);
+        let fold = self.files.folds.remove(&thread).filter(continues);
         let mut fold = fold.unwrap_or(Fold { id: 0, verb, bytes: 0, content: Vec::new() });
         let is_quoted = !self.databases.contains(&thread.host) && !is_secret_file(&path, call.data);
         if is_quoted && fold.content.len() as u64 == fold.bytes {
             fold.content.extend(call.data.iter().take(CONTENT_BYTES_MAX - fold.content.len()));
         }
         fold.bytes += call.result.max(0) as u64;
-        let mut action = actions::of_file(&call, inode, fold.bytes, &fold.content);
-        if is_of_sqlite {
+        let mut action = actions::for_file(&call, inode, fold.bytes, &fold.content);
+        if is_sqlite {
             action.effect = Effect::Session;
             action.meaning.accesses.clear();
         }
         action.machine.clone_from(&self.machines[thread.host]);
         if fold.id == 0 {
             action.meaning.stack.clone_from(&self.stack);
-            let tie = self.ties.of(thread, &action);
+            let tie = self.ties.tie_for(thread, &action);
             fold.id = self.add(thread, tie, action);
         } else {
             self.update(thread.host, fold.id, action);
@@ -93,7 +93,7 @@ impl Observer {
     }
 }
 
-/// Programs look for many files in vain. That tells something only if the run also changes the file.
+/// Programs look for many files that do not exist. Such a miss is kept only if the run also changes that file.
 pub(super) fn drop_idle_misses(actions: &mut Vec<Action>) {
     let accesses = actions.iter().flat_map(|action| &action.meaning.accesses);
     let changes = accesses.filter(|access| access.store == Store::File && access.operation != Operation::Read);

@@ -1,15 +1,16 @@
-//! Makes the detail of a run from its records and from the calls that the library has told.
+//! Builds the *detail* of a run, from its records and from the calls that the preloaded library reports. The detail is a list
+//! of *actions* (messages, file calls, log lines), each with a *tie* to the request that it was done for. Stories are made from it.
 //!
 //! | module | content |
 //! |---|---|
-//! | `actions` | the meaning and the words of each event |
-//! | `announced` | the stacks that the hook of Node tells |
+//! | `actions` | the meaning and the text of each action |
+//! | `announced` | the stacks that the hook in Node reports |
 //! | `connections` | who sends and reads each message |
-//! | `files` | calls on files, folded |
-//! | `sqlite`, `rows` | those of SQLite, as tables and rows |
+//! | `files` | file calls, with consecutive ones merged |
+//! | `sqlite`, `rows` | SQLite's file calls, as tables and rows |
 //! | `readers` | the statement that stands for all that a request has read from SQLite |
 //! | `servers` | who has answered each operation of a history |
-//! | `ties` | for which request a thread works |
+//! | `ties` | which request a thread works for |
 //! | `pcapng` | the packets, for Wireshark |
 
 mod actions;
@@ -53,33 +54,33 @@ use self::{
 use super::{Observation, files::FileCall, protocols::secrets, session::Peer};
 use crate::{script::ParsedPlan, system::HostSpec};
 
-/// Of the tokens in the paths of one run.
+/// At most this many tokens are collected from the URL paths of one run.
 pub(crate) const PATH_TOKENS_MAX: usize = 256;
 
-/// Of more actions, the first and the last half of this are kept.
+/// If a run has more actions, half this many are kept from its start, and half from its end.
 const ACTIONS_MAX: u64 = 60_000;
-/// Of the text of an action.
+/// The limit for the text of an action.
 const TEXT_CHARS_MAX: usize = 1_000;
 
-/// Secrets that are remembered, to be masked where they come again under no name. Short ones, plain words and paths are not.
+/// How many secrets are learned, to be masked where they recur without a name. Short ones, plain words and paths are not learned.
 const SECRETS_MAX: usize = 256;
 
-/// It is empty if it is not known.
+/// A stack is empty if it is not known.
 type Stack = Arc<[Frame]>;
 
-/// Follows one run.
+/// Observes one run.
 #[derive(Default)]
 pub(crate) struct Observer {
-    /// Those of programs, and then of customers.
+    /// The names of the programs' hosts, followed by those of the customers.
     names: Vec<NodeName>,
-    /// That of each program.
+    /// The machine of each program.
     machines: Vec<String>,
     /// The service of each program.
     services: Vec<Peer>,
     /// The tokens in the paths of calls to providers.
     path_tokens: BTreeSet<String>,
     /// Hosts that are printing a traceback of Python, which ends with its exception.
-    tracing: BTreeSet<usize>,
+    in_traceback: BTreeSet<usize>,
     bus: Option<usize>,
     /// Hosts that have answered in SQL or as Redis.
     databases: BTreeSet<usize>,
@@ -90,17 +91,17 @@ pub(crate) struct Observer {
     has_begun: bool,
     actions: BTreeMap<u64, Action>,
     last_id: u64,
-    /// The thread of each host that has written to the output last.
+    /// The thread of each host that printed last.
     printers: BTreeMap<usize, Thread>,
     /// The step of each operation's first attempt.
     operations: BTreeMap<u64, u64>,
-    /// In a trial, the customer that connects next. All have one address there.
+    /// In a trial, the customer that connects next. All customers share one address there.
     racer: Option<usize>,
     /// Hosts that have stopped since the last request was sent.
     restarted: BTreeSet<usize>,
-    /// By host and number.
+    /// The stacks, by host and number.
     stacks: BTreeMap<(usize, u32), Stack>,
-    /// That of the last call.
+    /// The stack of the last call.
     stack: Stack,
     announcements: Announcements,
     node_hosts: BTreeSet<NodeName>,
@@ -122,7 +123,7 @@ impl Observer {
             names: hosts.iter().map(|host| host.name.clone()).chain(customers).collect(),
             machines: hosts.iter().map(|host| host.machine.clone()).collect(),
             services: hosts.iter().map(peer).collect(),
-            capture: Capture::since(plan.details().epoch_us()),
+            capture: Capture::new(plan.details().epoch_us()),
             bus: hosts.iter().position(|host| host.is_bus),
             secrets: plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
             racer: plan.trial().map(|_| hosts.len()),
@@ -133,7 +134,7 @@ impl Observer {
         observer
     }
 
-    /// Takes the record of a step.
+    /// Processes the record of a step.
     pub(crate) fn record(&mut self, step: u64, at: Timestamp, node: &NodeName, what: &What) {
         (self.step, self.now, self.ties.now_us) = (step, at, at.0);
         self.has_begun |= matches!(what, What::Program(InProgram::Begun { .. }));
@@ -159,18 +160,18 @@ impl Observer {
                 self.servers.end(host, &entry.process);
             }
             What::Said { text } => {
-                let mut action = actions::about(Kind::Log, text.clone(), text);
-                let is_exception = !text.starts_with(' ') && self.tracing.remove(&host);
-                self.tracing.extend(text.contains("Traceback (most recent call last)").then_some(host));
+                let mut action = actions::build(Kind::Log, text.clone(), text);
+                let is_exception = !text.starts_with(' ') && self.in_traceback.remove(&host);
+                self.in_traceback.extend(text.contains("Traceback (most recent call last)").then_some(host));
                 action.is_error = is_exception || tells_of_error(text);
-                let tie = self.ties.of(thread, &action);
+                let tie = self.ties.tie_for(thread, &action);
                 if tie.request.is_some() || (action.is_error && self.has_begun && !self.is_provider(host)) {
                     self.add(thread, tie, action);
                 }
             }
             What::Stopped { reason } => {
                 let mut ties = self.ties.stop(host, node.as_str());
-                ties.extend(self.last_of_trial().filter(|_| ties.is_empty() && host < self.machines.len()));
+                ties.extend(self.last_trial_tie().filter(|_| ties.is_empty() && host < self.machines.len()));
                 for tie in ties {
                     self.add(Thread::any(host), tie, Action::new(Kind::Stop, format!("stops: {reason}")));
                 }
@@ -185,25 +186,25 @@ impl Observer {
         }
     }
 
-    /// Takes what the supervisor has seen beside the records.
-    pub(crate) fn see(&mut self, at_us: u64, observation: Observation) {
+    /// Processes something that the supervisor has observed besides the records.
+    pub(crate) fn observe(&mut self, at_us: u64, observation: Observation) {
         (self.now, self.ties.now_us) = (Timestamp(at_us), at_us);
-        // A plan that has not had to wait for its programs begins without a record.
+        // A plan that did not have to wait for its programs begins without a record.
         self.has_begun |= at_us > 0;
         match observation {
-            Observation::Connected { sockets, hosts, ports } => self.connected(sockets, hosts, ports),
-            Observation::Refused { socket, hosts, port } => self.refused(socket, hosts, port),
-            Observation::Reply(socket, text) => self.connections.expect(socket, text),
-            Observation::Released(socket) => self.released(socket),
+            Observation::Connected { sockets, hosts, ports } => self.on_connected(sockets, hosts, ports),
+            Observation::Refused { socket, hosts, port } => self.on_refused(socket, hosts, port),
+            Observation::Reply(socket, text) => self.connections.forge_reply(socket, text),
+            Observation::Released(socket) => self.on_released(socket),
             Observation::Loading(host, bytes) => {
                 if let Some(call) = Call::decode(&bytes) {
-                    self.on_sqlite(host, None, &FileCall::of(&call));
+                    self.on_sqlite(host, None, &FileCall::from_call(&call));
                 }
             }
             Observation::Datagram { from, to } => self.servers.receive(to, from, Tie::default()),
             Observation::RunsNode(host) => self.node_hosts.extend(self.names.get(host).cloned()),
-            Observation::Announced(host, line) => self.announcements.take(host, at_us, &line),
-            Observation::Waits(host, waits) => self.waits(host, waits),
+            Observation::Announced(host, line) => self.announcements.on_line(host, at_us, &line),
+            Observation::Waits(host, waits) => self.add_waits(host, waits),
             Observation::Stack(host, number, stack) => {
                 self.stacks.insert((host, number), stack.iter().map(Frame::from).collect());
             }
@@ -216,12 +217,12 @@ impl Observer {
                     .cloned()
                     .unwrap_or_else(|| self.announcements.blocking(thread));
                 match call.verb {
-                    Verb::Wake => self.ties.stray(thread),
+                    Verb::Wake => self.ties.on_loop_wake(thread),
                     Verb::Print => drop(self.printers.insert(host, thread)),
                     Verb::Connect | Verb::Send | Verb::SendFile | Verb::Receive | Verb::Hangup => {
                         self.on_socket(thread, &call);
                     }
-                    _ if host < self.machines.len() => self.on_file(thread, call.object, FileCall::of(&call)),
+                    _ if host < self.machines.len() => self.on_file(thread, call.object, FileCall::from_call(&call)),
                     _ => {}
                 }
             }
@@ -230,12 +231,12 @@ impl Observer {
 
     pub(crate) fn finish(mut self) -> Detail {
         self.end_conversations();
-        self.sqlite.readers.give_stacks(&mut self.actions);
+        self.sqlite.readers.assign_stacks(&mut self.actions);
         let databases: BTreeSet<&str> = self.databases.iter().map(|host| self.names[*host].as_str()).collect();
         let mut actions: Vec<Action> = self.actions.into_values().collect();
         for action in &mut actions {
             action.is_of_database = databases.contains(action.host.as_str());
-            // A token may have been read from a database before a call has shown what it is.
+            // A token may have been read from a database before a call showed that it is one.
             let cells = action.meaning.row.iter_mut().map(|(_, value)| value);
             for text in cells.chain([&mut action.text, &mut action.object]) {
                 *text = secrets::without(text, &self.path_tokens);
@@ -255,31 +256,31 @@ impl Observer {
         let mut detail = Detail::default();
         (detail.actions, detail.packets) = (actions, self.capture.finish(&self.names, &self.secrets));
         (detail.secrets, detail.node_hosts) = (self.secrets, self.node_hosts);
-        for (step, hosts) in self.servers.of_operations {
+        for (step, hosts) in self.servers.by_operation {
             detail.servers.insert(step, hosts.into_iter().filter_map(|host| self.names.get(host).cloned()).collect());
         }
         detail
     }
 
-    /// A trial sends one request or one pair at a time, so what follows an answer probably belongs to the last.
-    fn last_of_trial(&self) -> Option<Tie> {
+    /// A trial sends one request or one pair at a time, so what follows a response probably belongs to the last request.
+    fn last_trial_tie(&self) -> Option<Tie> {
         self.racer.and_then(|_| self.operations.values().max()).map(|step| Tie::to_request(*step))
     }
 
-    /// The request for which a thread without one probably writes a file. A host that starts again writes many files, and only
-    /// those are the request's that it has used before.
-    fn writer_of(&self, thread: Thread, path: &str) -> Option<Tie> {
-        let last = self.last_of_trial()?;
+    /// Guesses the request for which a thread without a tie writes a file. A restarted host writes many files, so only those
+    /// that the request has used before are attributed to it.
+    fn guess_writer(&self, thread: Thread, path: &str) -> Option<Tie> {
+        let last = self.last_trial_tie()?;
         let mut since = self.actions.values().rev().take_while(|it| Some(it.step) >= last.request);
         let is_its_own =
             !self.restarted.contains(&thread.host) || since.any(|it| it.request == last.request && it.object == path);
         is_its_own.then_some(Tie { is_guess: true, ..last })
     }
 
-    /// Keeps an action that happens now, and returns its id.
+    /// Adds an action at the current time, and returns its id.
     fn add(&mut self, thread: Thread, tie: Tie, mut action: Action) -> u64 {
         let is_stray_write = tie.request.is_none() && action.kind == Kind::File && action.effect == Effect::Write;
-        let tie = if is_stray_write { self.writer_of(thread, &action.object).unwrap_or(tie) } else { tie };
+        let tie = if is_stray_write { self.guess_writer(thread, &action.object).unwrap_or(tie) } else { tie };
         self.last_id += 1;
         (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
         (action.host, action.process, action.thread) = (self.name(thread.host), thread.process, thread.number);
@@ -296,7 +297,7 @@ impl Observer {
         self.last_id
     }
 
-    /// An action has grown by further calls.
+    /// Replaces the content of an action that further calls have extended.
     fn update(&mut self, host: usize, id: u64, mut grown: Action) {
         self.mask(host, &mut grown);
         if let Some(Action { text, meaning, .. }) = self.actions.get_mut(&id) {
@@ -304,18 +305,18 @@ impl Observer {
         }
     }
 
-    /// What is only compared stays unmasked, so that no password changes a pattern.
+    /// Masks the secrets in an action. What is only compared stays unmasked, so that no password changes a pattern.
     fn mask(&self, host: usize, Action { text, object, meaning, .. }: &mut Action) {
         meaning.content = in_one_line(&meaning.content);
         for text in [text, object, &mut meaning.source] {
-            *text = self.shown(text);
+            *text = self.sanitise(text);
         }
         for access in &mut meaning.accesses {
             access.label = secrets::without(&access.object, &self.secrets);
             access.masked_columns = access.written.iter().map(|(column, _)| column.clone()).collect();
             access.masked_columns.retain(|column| secrets::without(column, &self.secrets) != *column);
         }
-        // How a stand-in keeps its data is no part of a story.
+        // How a mock stores its data is not part of a story.
         if self.is_provider(host) {
             meaning.accesses.clear();
         }
@@ -329,19 +330,19 @@ impl Observer {
         self.names.get(host).map_or("customers", NodeName::as_str).to_owned()
     }
 
-    /// A text in one line, without secrets.
-    fn shown(&self, text: &str) -> String {
+    /// Returns a text on one line, with secrets masked.
+    fn sanitise(&self, text: &str) -> String {
         in_one_line(&secrets::masked(text, &self.secrets))
     }
 
-    fn remember(&mut self, secret: &str) {
+    fn learn_secret(&mut self, secret: &str) {
         if secrets::is_distinctive(secret) && self.secrets.len() < self.secrets_max {
             self.secrets.insert(secret.to_owned());
         }
     }
 
-    /// One action for all threads of a host that wait alike.
-    fn waits(&mut self, host: usize, waits: Vec<(String, u32, u64)>) {
+    /// Adds one action for all threads of a host that wait in the same call for the same peer.
+    fn add_waits(&mut self, host: usize, waits: Vec<(String, u32, u64)>) {
         let mut alike: BTreeMap<_, (u64, u64)> = BTreeMap::new();
         for (call, socket, since_us) in waits {
             let (count, latest_us) = alike.entry((call, self.connections.peer((host, socket)))).or_default();

@@ -1,4 +1,4 @@
-//! What was sent, as a pcapng file. The simulated network has no packets, so each write becomes segments of TCP over IPv4.
+//! Writes what was sent as a pcapng file. The simulated network has no packets, so each write becomes TCP segments over IPv4.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,12 +15,12 @@ const SYN: u8 = 0x02;
 const ACK: u8 = 0x10;
 const PUSH: u8 = 0x18;
 
-/// Later packets are left out, and the file's comment says so.
+/// Packets beyond this size of the file are left out, and the file's comment says so.
 const FILE_BYTES_MAX: usize = 32 << 20;
 const SEGMENT_BYTES_MAX: usize = 60_000;
 const HEADERS_BYTES: usize = 40;
 
-/// Shorter secrets could be a part of a protocol's framing.
+/// Shorter secrets are not hidden, since they could be part of a protocol's framing.
 const SECRET_BYTES_MIN: usize = 4;
 
 /// A connection.
@@ -38,20 +38,20 @@ pub(super) struct Capture {
     epoch_us: u64,
     blocks: Vec<u8>,
     flows: u32,
-    /// Where the bytes of each way of each flow stand among the blocks.
+    /// The byte ranges in `blocks` that hold the payload, for each flow and direction.
     payloads: BTreeMap<(u32, usize), Vec<Range<usize>>>,
     secrets: BTreeMap<u32, BTreeSet<Vec<u8>>>,
     is_cut: bool,
 }
 
 impl Capture {
-    pub(super) fn since(epoch_us: u64) -> Self {
+    pub(super) fn new(epoch_us: u64) -> Self {
         Self { epoch_us, ..Self::default() }
     }
 
     pub(super) fn connect(&mut self, at: Timestamp, hosts: [usize; 2], ports: [u32; 2]) -> Flow {
         self.flows += 1;
-        // A host uses its ports again after a restart. Other sequence numbers tell such connections apart.
+        // A host reuses its ports after a restart. Different sequence numbers distinguish such connections.
         let mut flow = Flow { hosts, ports, next: [self.flows.wrapping_mul(0x9e37_79b9); 2], number: self.flows };
         self.signal(at, &mut flow, 0, SYN);
         self.signal(at, &mut flow, 1, SYN | ACK);
@@ -64,26 +64,26 @@ impl Capture {
         flow.next[way] = flow.next[way].wrapping_add(1);
     }
 
-    /// So many bytes were sent. Those that `data` lacks are a gap in the sequence.
+    /// Records that `bytes` bytes were sent. Those that `data` lacks leave a gap in the sequence numbers.
     pub(super) fn send(&mut self, at: Timestamp, flow: &mut Flow, way: usize, data: &[u8], bytes: u64) {
         data.chunks(SEGMENT_BYTES_MAX).for_each(|segment| self.packet(at, flow, way, PUSH, segment));
         flow.next[way] = flow.next[way].wrapping_add(bytes.saturating_sub(data.len() as u64) as u32);
         self.is_cut |= data.is_empty();
     }
 
-    /// These bytes are overwritten wherever they stand in a flow.
+    /// Registers secrets that are to be overwritten wherever they occur in a flow.
     pub(super) fn hide(&mut self, flow: &Flow, secrets: impl Iterator<Item = Vec<u8>>) {
         for secret in secrets {
             self.secrets.entry(flow.number).or_default().insert(secret);
         }
     }
 
-    /// Returns the file, without these further secrets.
+    /// Returns the file, with the registered and the `known` secrets overwritten.
     pub(super) fn finish(mut self, hosts: &[NodeName], known: &BTreeSet<String>) -> Vec<u8> {
         for ((flow, _), ranges) in &self.payloads {
             let own = self.secrets.get(flow).into_iter().flatten().map(Vec::as_slice);
             let stream: Vec<u8> = ranges.iter().flat_map(|range| &self.blocks[range.clone()]).copied().collect();
-            let all = own.chain(known.iter().map(String::as_bytes)).chain(of_http(&stream));
+            let all = own.chain(known.iter().map(String::as_bytes)).chain(http_secrets(&stream));
             overwrite(&mut self.blocks, ranges, &stream, all);
         }
         let comment =
@@ -121,8 +121,8 @@ impl Capture {
     }
 }
 
-/// The secrets of a stream of HTTP, also in the messages that were too long to tell, or never ended.
-fn of_http(stream: &[u8]) -> impl Iterator<Item = &[u8]> {
+/// Finds the secrets in an HTTP stream, even in messages that were too long to report, or never ended.
+fn http_secrets(stream: &[u8]) -> impl Iterator<Item = &[u8]> {
     let texts = stream.utf8_chunks().map(|chunk| chunk.valid());
     let is_http = texts.clone().take(1).filter_map(|text| text.lines().next()).any(|line| line.contains("HTTP/1."));
     texts
@@ -130,7 +130,7 @@ fn of_http(stream: &[u8]) -> impl Iterator<Item = &[u8]> {
         .flat_map(|text| secrets::find(text).into_iter().map(|range| &text.as_bytes()[range]))
 }
 
-/// Puts stars over the secrets in the stream that these ranges make up.
+/// Overwrites with `*` the secrets in the stream that these ranges make up.
 fn overwrite<'a>(blocks: &mut [u8], ranges: &[Range<usize>], stream: &[u8], secrets: impl Iterator<Item = &'a [u8]>) {
     let mut by_start: BTreeMap<[u8; SECRET_BYTES_MIN], Vec<&[u8]>> = BTreeMap::new();
     for (start, secret) in secrets.filter_map(|secret| Some((*secret.first_chunk()?, secret))) {
@@ -140,12 +140,12 @@ fn overwrite<'a>(blocks: &mut [u8], ranges: &[Range<usize>], stream: &[u8], secr
         return;
     }
     let mut until = 0;
-    for (at, place) in ranges.iter().cloned().flatten().enumerate() {
+    for (at, offset) in ranges.iter().cloned().flatten().enumerate() {
         let alike = stream[at..].first_chunk::<SECRET_BYTES_MIN>().and_then(|start| by_start.get(start));
         let found = alike.into_iter().flatten().filter(|secret| stream[at..].starts_with(secret));
         until = found.fold(until, |until, secret| until.max(at + secret.len()));
         if at < until {
-            blocks[place] = b'*';
+            blocks[offset] = b'*';
         }
     }
 }

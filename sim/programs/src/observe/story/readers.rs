@@ -1,8 +1,8 @@
-//! Chooses the stack for what a request has read from SQLite. That is one action, however many statements it has taken.
+//! Chooses the stack for what a request has read from SQLite. All of that is one action, however many statements it took.
 //!
-//! 1. A read matters for the tables that other requests change after it; if there are none, for those that its own changes. If one
-//!    statement was the first to read each of them that was seen to be read, it is the reader.
-//! 2. A table in SQLite's cache is read unseen. Then the reader is the only statement that has not itself begun to write.
+//! 1. The tables that matter are those that other requests change after the read, or else those that its own request changes.
+//!    If one statement was the first to read each of those whose read was observed, that statement's stack is chosen.
+//! 2. A read from SQLite's cache is invisible. Then the only statement that has not itself begun to write is chosen.
 //! 3. Otherwise the action has no stack.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ pub(super) struct Readers {
     readings: BTreeMap<u64, Statements>,
 }
 
-/// The statements of one action, which are known by their stacks.
+/// The statements of one action, identified by their stacks.
 #[derive(Default)]
 pub(super) struct Statements {
     all: Vec<Stack>,
@@ -26,12 +26,12 @@ pub(super) struct Statements {
 }
 
 impl Readers {
-    pub(super) fn of(&mut self, reading: u64) -> &mut Statements {
+    pub(super) fn statements(&mut self, reading: u64) -> &mut Statements {
         self.readings.entry(reading).or_default()
     }
 
-    pub(super) fn give_stacks(&self, actions: &mut BTreeMap<u64, Action>) {
-        // The requests that change each table after the action at hand.
+    pub(super) fn assign_stacks(&self, actions: &mut BTreeMap<u64, Action>) {
+        // The requests that change each table after the current action.
         let mut writers = BTreeMap::<String, BTreeSet<Option<u64>>>::new();
         for Action { id, request, meaning, .. } in actions.values_mut().rev() {
             if let Some(statements) = self.readings.get(id) {
@@ -51,7 +51,7 @@ impl Readers {
 }
 
 impl Statements {
-    pub(super) fn reads(&mut self, stack: &Stack, tables: impl IntoIterator<Item = String>) {
+    pub(super) fn on_read(&mut self, stack: &Stack, tables: impl IntoIterator<Item = String>) {
         if self.all.last() != Some(stack) {
             self.all.push(Stack::clone(stack));
             self.last_has_locked = false;
@@ -61,13 +61,13 @@ impl Statements {
         }
     }
 
-    /// The thread takes a lock for writing.
-    pub(super) fn locks(&mut self, stack: &Stack) {
+    /// Called when the thread takes a write lock.
+    pub(super) fn on_lock(&mut self, stack: &Stack) {
         self.last_has_locked |= self.all.last() == Some(stack);
     }
 
-    /// The thread ends a transaction that has written.
-    pub(super) fn commits(&mut self) {
+    /// Called when the thread ends a transaction that has written.
+    pub(super) fn on_commit(&mut self) {
         if self.last_has_locked && self.all.len() > 1 {
             self.all.pop();
         }
@@ -93,10 +93,10 @@ mod tests {
     fn reader(lines: &[&str]) -> Option<u32> {
         let (mut statements, at) = (Statements::default(), |line| Stack::from([Frame::new("app.py", line, "pay")]));
         for (line, tables) in (1..).zip(lines.iter().chain(&[""])) {
-            statements.reads(&at(line), tables.split_whitespace().map(str::to_owned));
+            statements.on_read(&at(line), tables.split_whitespace().map(str::to_owned));
         }
-        statements.locks(&at(lines.len() as u32 + 1));
-        statements.commits();
+        statements.on_lock(&at(lines.len() as u32 + 1));
+        statements.on_commit();
         statements.reader(&["accounts"].into()).map(|stack| stack[0].line)
     }
 
@@ -111,14 +111,14 @@ mod tests {
     fn the_table_that_a_rival_changes_matters_more_than_the_own() {
         let (mut readers, mut actions) = (Readers::default(), BTreeMap::new());
         for (line, table) in [(1, "prices"), (2, "orders")] {
-            readers.of(1).reads(&Stack::from([Frame::new("app.py", line, "pay")]), [table.to_owned()]);
+            readers.statements(1).on_read(&Stack::from([Frame::new("app.py", line, "pay")]), [table.to_owned()]);
         }
         for (id, request, table) in [(1, 7, ""), (2, 8, "prices"), (3, 7, "orders")] {
             let action: &mut Action = actions.entry(id).or_default();
             (action.id, action.request, action.meaning.operation) = (id, Some(request), Operation::Commit);
             action.meaning.accesses.push(Access::new(Store::Table, table, Operation::Change));
         }
-        readers.give_stacks(&mut actions);
+        readers.assign_stacks(&mut actions);
         assert_eq!(actions[&1].meaning.stack[0].line, 1);
     }
 }

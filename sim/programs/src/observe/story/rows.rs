@@ -1,4 +1,4 @@
-//! Reads tables and rows from those pages of a SQLite file that a program has read or written.
+//! Reads tables and rows from those pages of an SQLite file that a program has read or written.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,17 +30,17 @@ type Rows = BTreeMap<i64, Vec<Option<String>>>;
 pub(super) struct Change {
     pub(super) event: Event,
     pub(super) table: String,
-    /// That of an updated row.
+    /// The id of the row, if the change is an update.
     pub(super) rowid: Option<i64>,
     /// Its columns and values, without secrets.
     pub(super) cells: String,
 }
 
-/// Of a file of which more was used than can be kept, no rows are told.
+/// The pages that a program has read or written. If there are too many to keep, no rows are reported for the file.
 #[derive(Default)]
 pub(super) struct SeenPages {
     all: Contents,
-    /// None if they have to be read anew.
+    /// The cached tables. `None` if they have to be read again.
     tables: Option<Vec<Table>>,
 }
 
@@ -48,7 +48,7 @@ struct Table {
     name: String,
     columns: Vec<String>,
     leaves: BTreeSet<u32>,
-    /// It stands for an index of that table.
+    /// Whether this entry stands for an index of the named table.
     is_index: bool,
 }
 
@@ -63,7 +63,7 @@ impl Pages for SeenPages {
 }
 
 impl SeenPages {
-    /// Takes a page that was read. Returns the name of its table, and its rows if there is at most one.
+    /// Records a page that was read. Returns the name of its table, and its rows if there is at most one.
     pub(super) fn read(&mut self, number: u32, page: &[u8]) -> Option<(String, Option<String>)> {
         // SQLite may read the first page before it knows its size.
         if self.has_room(page.len()) && self.all.get(&number).is_none_or(|known| known.len() != page.len()) {
@@ -79,7 +79,7 @@ impl SeenPages {
         Some((table.name.clone(), rows))
     }
 
-    /// Takes the pages of a transaction, and returns what they change.
+    /// Records the pages of a transaction, and returns the changes to rows.
     pub(super) fn commit(&mut self, pages: Contents) -> Vec<Change> {
         let (before, page_bytes) = (self.take_tables(), pages.values().map(Vec::len).max().unwrap_or(0));
         let replaced: BTreeMap<_, _> = pages.into_iter().map(|(n, page)| (n, self.all.insert(n, page))).collect();
@@ -123,7 +123,7 @@ impl SeenPages {
         })
     }
 
-    /// Of a long row, only the values on this page.
+    /// Returns the rows on a page. Of a long row, only the values on this page are included.
     fn rows(&self, number: u32, page: &[u8]) -> impl Iterator<Item = (i64, Vec<Option<String>>)> {
         let cells = Page::of(number, &page[..self.usable_bytes(page.len())]).map(Page::cells).unwrap_or_default();
         let text = |field| match field {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     fn story(pages: &mut SeenPages, written: Contents) -> String {
-        let action = super::super::actions::of_transaction("db", Operation::Commit, &pages.commit(written));
+        let action = super::super::actions::for_transaction("db", Operation::Commit, &pages.commit(written));
         action.text.replace("commits to db: ", "")
     }
 

@@ -1,5 +1,5 @@
-//! Which server has answered each operation of a history. That is the last one that its client heard for it, since earlier
-//! ones may only have redirected it. Actions cannot tell, because a long run keeps only some of them.
+//! Finds which server answered each operation of a history: the last one from which its client received a response for it, since
+//! earlier ones may only have redirected it. The actions cannot show this, because a long run keeps only some of them.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,17 @@ use super::ties::Tie;
 
 #[derive(Default)]
 pub(super) struct Servers {
-    /// The operations that are under way, by client and process.
+    /// The operations in flight, by client and process.
     open: BTreeMap<(usize, String), Open>,
-    /// By the step at which an operation began: its server, and the one behind that if it has asked one.
-    pub(super) of_operations: BTreeMap<u64, Vec<usize>>,
+    /// By the step at which an operation began: its server, and the server that this one has called, if any.
+    pub(super) by_operation: BTreeMap<u64, Vec<usize>>,
 }
 
 struct Open {
     step: u64,
-    /// Whom each host has last heard for it.
+    /// For each host, the server that last responded to it for this operation.
     contacts: BTreeMap<usize, usize>,
-    /// Whom its client has last heard at all, while it had no other operation.
+    /// The server that last responded to the client at all, while the client had no other operation.
     last: Option<usize>,
 }
 
@@ -45,7 +45,7 @@ impl Servers {
     pub(super) fn end(&mut self, client: usize, process: &str) {
         let Some(Open { step, contacts, last }) = self.open.remove(&(client, process.to_owned())) else { return };
         if let Some(server) = contacts.get(&client).copied().or(last) {
-            self.of_operations.insert(step, [server].into_iter().chain(contacts.get(&server).copied()).collect());
+            self.by_operation.insert(step, [server].into_iter().chain(contacts.get(&server).copied()).collect());
         }
     }
 

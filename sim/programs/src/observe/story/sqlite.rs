@@ -1,4 +1,4 @@
-//! Tells which tables a transaction of SQLite has read, and which rows it has changed.
+//! Reports which tables an SQLite transaction has read, and which rows it has changed.
 
 use std::{collections::BTreeMap, mem};
 
@@ -18,7 +18,7 @@ use crate::observe::{
 pub(super) struct Databases {
     /// By machine and path.
     all: BTreeMap<(String, String), Database>,
-    /// The thread that made the last call on a file, if that was SQLite's.
+    /// The thread that made the last file call, if that call was SQLite's.
     last: Option<Thread>,
     pub(super) readers: Readers,
 }
@@ -46,7 +46,7 @@ impl Databases {
 }
 
 impl Observer {
-    /// Follows a call if it is SQLite's, and returns whether it is. Without a thread, only its pages are learned.
+    /// Processes a call if it is SQLite's, and returns whether it is. Without a thread, only its pages are recorded.
     pub(super) fn on_sqlite(&mut self, host: usize, thread: Option<Thread>, call: &FileCall<'_>) -> bool {
         let key = (self.machines[host].clone(), database_of(&call.path).to_owned());
         let has_header = call.offset == Some(0) && call.data.starts_with(MAGIC);
@@ -55,12 +55,12 @@ impl Observer {
             self.sqlite.last.take_if(|_| call.verb != Verb::Close && !folders.any(|(folder, _)| folder == call.path));
             return self.sqlite.last == thread;
         };
-        let progress = database.fold.take(call);
+        let progress = database.fold.on_call(call);
         if let Some(reading) = thread.and_then(|thread| database.readings.get(&thread)) {
-            let statements = self.sqlite.readers.of(reading.action);
+            let statements = self.sqlite.readers.statements(reading.action);
             match (&progress, call.verb) {
-                (Some(Progress::Ends(_)), _) => statements.commits(),
-                (_, Verb::Lock) => statements.locks(&self.stack),
+                (Some(Progress::Ends(_)), _) => statements.on_commit(),
+                (_, Verb::Lock) => statements.on_lock(&self.stack),
                 _ => {}
             }
         }
@@ -69,9 +69,9 @@ impl Observer {
                 let changes = database.pages.commit(mem::take(&mut database.fold.written));
                 database.readings.clear();
                 if let Some(thread) = thread {
-                    let mut action = actions::of_transaction(&key.1, end, &changes);
+                    let mut action = actions::for_transaction(&key.1, end, &changes);
                     (action.machine, action.object) = key.clone();
-                    let tie = self.ties.of(thread, &action);
+                    let tie = self.ties.tie_for(thread, &action);
                     action.meaning.stack.clone_from(&self.stack);
                     self.add(thread, tie, action);
                 }
@@ -88,7 +88,7 @@ impl Observer {
         true
     }
 
-    /// All that a thread reads for one request is one action.
+    /// Records a read. Everything that a thread reads for one request is one action.
     fn add_reading(
         &mut self,
         thread: Option<Thread>,
@@ -97,20 +97,23 @@ impl Observer {
         table: Option<(String, Option<String>)>,
     ) {
         let Some(thread) = thread.filter(|_| self.has_begun) else { return };
-        let tie = self.ties.of(thread, &Action::default());
+        let tie = self.ties.tie_for(thread, &Action::default());
         let known = database.readings.remove(&thread).filter(|reading| reading.request == tie.request);
         let mut reading = known.unwrap_or_else(|| {
-            let mut action = actions::of_reading(&key.1, &[]);
+            let mut action = actions::for_reading(&key.1, &[]);
             (action.machine, action.object) = key.clone();
             Reading { request: tie.request, action: self.add(thread, tie, action), tables: Vec::new() }
         });
-        self.sqlite.readers.of(reading.action).reads(&self.stack, table.as_ref().map(|(name, _)| name.to_lowercase()));
+        self.sqlite
+            .readers
+            .statements(reading.action)
+            .on_read(&self.stack, table.as_ref().map(|(name, _)| name.to_lowercase()));
         if let Some((name, rows)) = table
             && !reading.tables.iter().any(|items| items.0 == name && (rows.is_none() || items.1 == rows))
         {
             reading.tables.retain(|items| items.0 != name || items.1.is_some());
             reading.tables.push((name, rows));
-            self.update(thread.host, reading.action, actions::of_reading(&key.1, &reading.tables));
+            self.update(thread.host, reading.action, actions::for_reading(&key.1, &reading.tables));
         }
         database.readings.insert(thread, reading);
     }

@@ -34,7 +34,7 @@ fn story(script: &Script, mut piece: impl FnMut(usize) -> usize) -> [Vec<String>
     let (peer, mut texts) = (Peer { service: ServiceName::of("peer"), is_provider: false }, [Vec::new(), Vec::new()]);
     for mut message in all {
         let events = if message.way == 0 { peer.events(&mut message, true) } else { Vec::new() };
-        texts[message.way].push(actions::of_message(&message, &events).text.trim().to_owned());
+        texts[message.way].push(actions::for_message(&message, &events).text.trim().to_owned());
     }
     texts
 }

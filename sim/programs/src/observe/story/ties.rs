@@ -1,8 +1,8 @@
-//! Decides for which request a thread works.
+//! Decides which request a thread works for. The result is a *tie*.
 //!
-//! A host has a *job* from when a thread reads a message until the host answers it, and while an operation of its own is
-//! under way. What a thread with exactly one job does is that job's, unless its event loop has woken for something else. Anything
-//! else is a guess.
+//! A host has a *job* from when one of its threads reads a message until the host answers it, and while an operation of its own is
+//! in flight. What a thread with exactly one job does belongs to that job, unless its event loop has woken for something else.
+//! Every other tie is a guess.
 
 use std::{
     cmp::Reverse,
@@ -11,15 +11,15 @@ use std::{
 
 use dacapo_picture::detail::{Action, Kind, meaning::Signature, values};
 
-/// A host that never answers forgets its oldest jobs.
+/// The limit for the jobs of a host. A host that never answers forgets its oldest.
 const JOBS_MAX: usize = 256;
-/// Of the words of a job, and of the things that it has done.
+/// The limit for the words remembered for a job, and for the things that it has done.
 const VALUES_MAX: usize = 64;
 
-/// So long a thread without a job is taken to work for what it has just answered or taken from a queue.
+/// For this long, a thread without a job is assumed to work for what it has just answered or taken from a queue.
 const AFTERWARDS_US: u64 = 50_000;
 
-/// A word with a digit that is so long is taken for an id, which follows a request through a queue.
+/// A word of at least this length with a digit is assumed to be an id, by which a request is followed through a queue.
 const ID_BYTES_MIN: usize = 16;
 const IDS_MAX: usize = 20_000;
 
@@ -30,7 +30,7 @@ pub(super) struct Thread {
     pub(super) number: u32,
 }
 
-/// The request and the message that something belongs to.
+/// The request (by its step) and the message (by its action's id) that something belongs to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Tie {
     pub(super) request: Option<u64>,
@@ -38,13 +38,13 @@ pub(super) struct Tie {
     pub(super) is_guess: bool,
 }
 
-/// What has begun a job.
+/// What started a job.
 #[derive(PartialEq, Eq)]
 pub(super) enum Source {
     Operation(u64),
     /// An operation of this process of a history.
     History(String),
-    /// The action with this id, on this connection.
+    /// The id of a message's action, and its connection.
     Message(u64, u64),
 }
 
@@ -59,7 +59,7 @@ struct Job {
     /// The connection that it has used last.
     connection: u64,
     awaits_reply: bool,
-    /// When it last got something, and the place of that among all inputs.
+    /// When it last received input, and the sequence number of that input.
     woken: (u64, u64),
 }
 
@@ -70,10 +70,10 @@ pub(super) struct Ties {
     jobs: BTreeMap<usize, Vec<Job>>,
     /// What each thread has read last, and when.
     last_input: BTreeMap<Thread, (Tie, u64)>,
-    /// For what a thread without a job works, and until when.
+    /// For each thread, the tie that applies while it has no job, and until when.
     afterwards: BTreeMap<Thread, (Tie, u64)>,
-    /// Threads whose event loop has woken some time after their last input.
-    strayed: BTreeSet<Thread>,
+    /// Threads whose event loop woke some time after their last input, so perhaps for something else.
+    interrupted: BTreeSet<Thread>,
     ids: BTreeMap<String, Tie>,
 }
 
@@ -102,27 +102,27 @@ impl Ties {
         jobs.drain(..jobs.len().saturating_sub(JOBS_MAX));
         let (values, done, peers, woken) = Default::default();
         jobs.push(Job { source, tie, thread, values, peers, done, connection: 0, awaits_reply: false, woken });
-        self.wake(thread, tie, text);
+        self.on_input(thread, tie, text);
     }
 
     pub(super) fn end(&mut self, host: usize, source: &Source) {
         self.jobs.entry(host).or_default().retain(|job| job.source != *source);
     }
 
-    /// A thread has answered a message. It may go on working for it.
-    pub(super) fn answer(&mut self, thread: Thread, source: &Source, tie: Tie) {
+    /// Called when a thread has answered a message. The thread may continue to work for it.
+    pub(super) fn on_answer(&mut self, thread: Thread, source: &Source, tie: Tie) {
         self.end(thread.host, source);
         self.afterwards.insert(thread, (Tie { is_guess: true, ..tie }, self.now_us + AFTERWARDS_US));
     }
 
-    /// A host has closed a connection, so it answers nothing more on it.
-    pub(super) fn hang_up(&mut self, host: usize, connection: u64) {
+    /// Called when a host has closed a connection, on which it will therefore answer nothing more.
+    pub(super) fn on_close(&mut self, host: usize, connection: u64) {
         let jobs = self.jobs.entry(host).or_default();
         jobs.retain(|job| !matches!(job.source, Source::Message(_, on) if on == connection));
         jobs.iter_mut().filter(|job| job.connection == connection).for_each(|job| job.awaits_reply = false);
     }
 
-    /// A host has stopped. Returns a tie for each request that it was serving, or that has called it and goes on.
+    /// Called when a host has stopped. Returns a tie for each request that it was serving, or that called it and still runs.
     pub(super) fn stop(&mut self, host: usize, name: &str) -> Vec<Tie> {
         self.last_input.retain(|thread, _| thread.host != host);
         self.afterwards.retain(|thread, _| thread.host != host);
@@ -131,16 +131,16 @@ impl Ties {
         all.filter_map(|job| Some((job.tie.request?, job.tie))).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
-    /// The event loop of a thread has woken.
-    pub(super) fn stray(&mut self, thread: Thread) {
-        self.strayed.extend(self.last_input.get(&thread).filter(|(_, us)| *us < self.now_us).map(|_| thread));
+    /// Called when the event loop of a thread has woken.
+    pub(super) fn on_loop_wake(&mut self, thread: Thread) {
+        self.interrupted.extend(self.last_input.get(&thread).filter(|(_, us)| *us < self.now_us).map(|_| thread));
     }
 
-    /// A thread has read this text, in reply to a call that had this tie.
-    pub(super) fn wake(&mut self, thread: Thread, tie: Tie, text: &str) {
+    /// Called when a thread has read this text, in reply to a call that had this tie.
+    pub(super) fn on_input(&mut self, thread: Thread, tie: Tie, text: &str) {
         self.inputs += 1;
         if !tie.is_guess {
-            self.strayed.remove(&thread);
+            self.interrupted.remove(&thread);
         }
         self.last_input.insert(thread, (tie, self.now_us));
         if let Some(job) = self.jobs.entry(thread.host).or_default().iter_mut().find(|job| job.tie.is_same(tie)) {
@@ -151,21 +151,21 @@ impl Ties {
         }
     }
 
-    /// A message has stored this text. Whoever reads an id of it later may work for the same request.
-    pub(super) fn stores(&mut self, tie: Tie, text: &str) {
+    /// Called when a message has stored this text. Whoever later reads an id from it may be working for the same request.
+    pub(super) fn on_store(&mut self, tie: Tie, text: &str) {
         let ids = values(text).filter(|it| it.len() >= ID_BYTES_MIN && it.contains(|it: char| it.is_ascii_digit()));
         for id in ids.take(if tie.request.is_some() && self.ids.len() < IDS_MAX { VALUES_MAX } else { 0 }) {
             self.ids.entry(id.to_owned()).or_insert(Tie { is_guess: true, ..tie });
         }
     }
 
-    /// Returns for what a thread does this.
-    pub(super) fn of(&mut self, thread: Thread, action: &Action) -> Tie {
+    /// Returns the tie for an action of a thread.
+    pub(super) fn tie_for(&mut self, thread: Thread, action: &Action) -> Tie {
         let jobs = self.jobs.entry(thread.host).or_default();
         let own = jobs.iter().filter(|job| job.thread == thread).count();
         let afterwards = self.afterwards.get(&thread).filter(|(_, until_us)| *until_us >= self.now_us).map(|it| it.0);
-        // A pool of threads works for its process, and a client may start a process for each operation.
-        let may_be = |job: &&mut Job| match job.source {
+        // A thread pool works for its process, and a client may start a process for each operation.
+        let is_candidate = |job: &&mut Job| match job.source {
             _ if own > 0 => job.thread == thread,
             Source::Message(..) => job.thread.process == thread.process,
             Source::Operation(_) | Source::History(_) => true,
@@ -174,8 +174,8 @@ impl Ties {
             values(&action.object).chain(values(&action.meaning.content)).take(VALUES_MAX).collect();
         let (signature, count) = (action.signature(), jobs.len());
         let shared = |job: &Job| words.iter().filter(|word| job.values.contains(**word)).count();
-        // An event loop goes on with what it has just read, in that order.
-        let best = jobs.iter_mut().filter(may_be).max_by_key(|job| {
+        // Rank the candidate jobs. An event loop continues with what it has just read, in the order of reading.
+        let best = jobs.iter_mut().filter(is_candidate).max_by_key(|job| {
             let is_woken = job.woken.0 == self.now_us;
             let (is_new, has_used) = (!job.done.contains(&signature), job.connection == action.connection);
             (!job.awaits_reply, shared(job), is_woken, is_new, has_used, job.woken.0, Reverse(job.woken.1))
@@ -184,11 +184,11 @@ impl Ties {
         let other = self.last_input.get(&thread).filter(|(tie, _)| !tie.is_same(job.tie));
         let is_own_operation = count == 1 && !matches!(job.source, Source::Message(..));
         let has_just_answered = self.afterwards.get(&thread).is_some_and(|it| it.1 == self.now_us + AFTERWARDS_US);
-        let goes_on_with_other = other.is_some_and(|(_, us)| *us == self.now_us) && (job.awaits_reply || own == 0);
-        if !is_own_operation && (goes_on_with_other || (has_just_answered && action.kind == Kind::Log)) {
+        let continues_other = other.is_some_and(|(_, us)| *us == self.now_us) && (job.awaits_reply || own == 0);
+        if !is_own_operation && (continues_other || (has_just_answered && action.kind == Kind::Log)) {
             return afterwards.unwrap_or_default();
         }
-        let is_certain = is_own_operation || (own == 1 && other.is_none() && !self.strayed.contains(&thread));
+        let is_certain = is_own_operation || (own == 1 && other.is_none() && !self.interrupted.contains(&thread));
         job.done.extend((job.done.len() < VALUES_MAX).then_some(signature));
         if action.kind == Kind::Call {
             (job.awaits_reply, job.connection) = (true, action.connection);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     fn sends(ties: &mut Ties, thread: Thread, text: &str) -> (Option<u64>, bool) {
-        let tie = ties.of(thread, &super::super::actions::about(Kind::Call, String::new(), text));
+        let tie = ties.tie_for(thread, &super::super::actions::build(Kind::Call, String::new(), text));
         (tie.request, tie.is_guess)
     }
 
@@ -231,7 +231,7 @@ mod tests {
         assert_eq!(sends(&mut serving([(1, "PUT /a"), (1, "PUT /b")]), thread(1), "SET b"), (Some(2), true));
         let mut ties = serving([(1, "PUT /a"), (1, "PUT /a")]);
         assert_eq!([(); 2].map(|()| sends(&mut ties, thread(1), "GET a")), [(Some(1), true), (Some(2), true)]);
-        ties.wake(thread(1), Tie::to_request(2), "7");
+        ties.on_input(thread(1), Tie::to_request(2), "7");
         assert_eq!(sends(&mut ties, thread(1), "SET a 8"), (Some(2), true));
     }
 
@@ -239,17 +239,17 @@ mod tests {
     fn what_an_event_loop_does_without_input_may_be_the_work_of_a_timer() {
         let mut ties = serving([(1, "PUT /a"), (2, "PUT /b")]);
         ties.now_us += 3_000_000;
-        ties.stray(thread(1));
-        ties.stray(thread(2));
-        ties.wake(thread(2), Tie::to_request(2), "OK");
+        ties.on_loop_wake(thread(1));
+        ties.on_loop_wake(thread(2));
+        ties.on_input(thread(2), Tie::to_request(2), "OK");
         assert_eq!([1, 2].map(|n| sends(&mut ties, thread(n), "DEL a")), [(Some(1), true), (Some(2), false)]);
     }
 
     #[test]
     fn an_id_takes_a_request_through_a_queue_for_a_while() {
         let mut ties = Ties::default();
-        ties.stores(Tie::to_request(5), "LPUSH jobs 0123456789abcdef");
-        ties.wake(thread(1), Tie::default(), "[jobs, 0123456789abcdef]");
+        ties.on_store(Tie::to_request(5), "LPUSH jobs 0123456789abcdef");
+        ties.on_input(thread(1), Tie::default(), "[jobs, 0123456789abcdef]");
         assert_eq!(sends(&mut ties, thread(1), "INCR done"), (Some(5), true));
         ties.now_us += AFTERWARDS_US + 1;
         assert_eq!(sends(&mut ties, thread(1), "BRPOP jobs"), (None, false));

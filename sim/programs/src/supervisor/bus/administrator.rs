@@ -1,4 +1,4 @@
-//! What the supervisor asks of the bus as its administrator. The log tells whether a request has worked, so no response is read.
+//! Sends administrative requests to the bus. The log shows whether a request has worked, so no response is read.
 
 use std::io;
 
@@ -14,13 +14,13 @@ use crate::supervisor::{
     http_end::{self, HttpEnd},
 };
 
-/// How often the log is compared with what the faults want.
-const LOOK_EVERY_NS: u64 = SECOND_NS / 5;
+/// How often the log is compared with what the faults require.
+const CHECK_EVERY_NS: u64 = SECOND_NS / 5;
 
 #[derive(Default)]
 pub(in crate::supervisor) struct Pausing {
-    looks_at_ns: u64,
-    /// The bus drops a request whose connection is closed.
+    next_check_ns: u64,
+    /// Kept open, because the bus drops a request whose connection is closed.
     requests: Vec<HttpEnd>,
 }
 
@@ -42,30 +42,30 @@ impl Run<'_> {
         let (network, world) = self.network();
         let fd = network.connect_privately(from, (n, port.into()), &world).ok()?;
         self.mail.insert(n);
-        Some(HttpEnd::of_client(fd, &request))
+        Some(HttpEnd::client(fd, &request))
     }
 
-    /// Pauses services and forgets persons as the faults want. Heartbeats bring a step often enough, so this needs no timer.
+    /// Pauses services and forgets persons as the faults require. Heartbeats wake the run often enough, so this needs no timer.
     pub(in crate::supervisor) fn administer(&mut self) -> io::Result<()> {
         let Some(bus) = self.bus.as_ref().filter(|_| self.faults.wants_administrator()) else { return Ok(()) };
-        if self.now_ns < self.pausing.looks_at_ns {
+        if self.now_ns < self.pausing.next_check_ns {
             return Ok(());
         }
-        let mut asked = Vec::new();
+        let mut wanted = Vec::new();
         if self.faults.pauses_services() {
             let registered = bus.known.log().services().filter(|(_, service)| !service.types().is_empty());
-            asked = pauses::requests(&self.faults, registered.map(|(name, service)| (name, service.is_paused())));
+            wanted = pauses::requests(&self.faults, registered.map(|(name, service)| (name, service.is_paused())));
         }
         if self.faults.is_forgetting() {
             let mut persons = Persons::default();
             bus.known.log().entries().iter().for_each(|entry| persons.observe(&entry.event));
-            asked.extend(persons.requests(&self.faults));
+            wanted.extend(persons.requests(&self.faults));
         }
-        if asked.is_empty() {
+        if wanted.is_empty() {
             return Ok(());
         }
-        self.pausing = Pausing { looks_at_ns: self.now_ns + LOOK_EVERY_NS, requests: Vec::new() };
-        for admin in asked {
+        self.pausing = Pausing { next_check_ns: self.now_ns + CHECK_EVERY_NS, requests: Vec::new() };
+        for admin in wanted {
             let request = match (&admin, forgettings::posted(&admin)) {
                 (Admin::Pause { service }, _) => self.post_to_bus(service, "pause", Vec::new()),
                 (Admin::Resume { service }, _) => self.post_to_bus(service, "resume", Vec::new()),

@@ -1,4 +1,4 @@
-//! How programs are kept waiting while deadlines pass, and how their run goes on until its workflows rest.
+//! Keeps programs waiting while deadlines pass, and continues their run until its workflows rest.
 //!
 //! * A delivery waits in the network, with all that follows it on its connection.
 //! * A mock fails its calls. Any other external service is the program of its name, which resets and refuses connections.
@@ -25,7 +25,7 @@ use crate::{
 const LEAD_US: u64 = 2_500_000;
 
 impl Run<'_> {
-    /// Lets the faults that pass deadlines act on what the last turns have done.
+    /// Advances the faults that let deadlines pass, and holds or releases deliveries accordingly.
     pub(in crate::supervisor) fn pass_deadlines(&mut self) -> io::Result<()> {
         let (Some(hold), Some(bus), Some(_)) = (self.faults.hold().cloned(), &self.bus, self.origin_ns) else {
             return Ok(());
@@ -52,6 +52,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Resets all connections to the external service whose calls are held, if there is one.
     fn reset_outside(&mut self, hold: &Hold) {
         let Some(outside) = hold.outside() else { return };
         let (network, world) = self.network();
@@ -64,7 +65,7 @@ impl Run<'_> {
         }
     }
 
-    /// Services have nothing to do. Returns whether the run goes on, to its next timer.
+    /// Called when services are idle. Returns whether the run continues until its next timer.
     pub(in crate::supervisor) fn await_next_timer(&mut self) -> io::Result<bool> {
         let now_us = self.plan_us();
         let Some(bus) = &mut self.bus else { return Ok(false) };
@@ -77,28 +78,28 @@ impl Run<'_> {
         for what in records {
             self.record(&simulator(), what)?;
         }
-        // What programs do by themselves gets its time after the last timer.
+        // The programs get their time for background work again after the last timer.
         self.phase = Phase::Healed;
         Ok(true)
     }
 }
 
 impl HostSpec {
-    /// Whether it refuses connections while this external service is kept waiting. Mocks are among the spared.
+    /// Whether this host refuses connections while calls to `outside` are held. Mocks count as spared, so they never do.
     pub(in crate::supervisor) fn refuses_as(&self, outside: &ServiceName) -> bool {
         self.service == *outside && !self.is_spared && !self.without.contains(&Family::Refuse)
     }
 }
 
 impl Peer {
-    /// If a delivery on its way must wait: how many bytes of the connection may arrive.
+    /// If a delivery in flight must be held: how many bytes of the connection may arrive before it.
     fn held_from(&self, hold: &Hold) -> Option<usize> {
         let service = self.service.as_ref()?;
         let must_wait = |frame: &Frame| {
             let Frame::FromBus(frame) = frame else { return false };
             matches!(&**frame, FromBus::Deliver(deliver) if hold.keeps_delivery(service, &deliver.event.key))
         };
-        let end = self.under_way.iter().find(|(_, frame)| must_wait(frame))?.0.unwrap_or(usize::MAX);
-        Some(self.under_way.iter().filter_map(|(bytes, _)| *bytes).filter(|bytes| *bytes < end).max().unwrap_or(0))
+        let end = self.in_flight.iter().find(|(_, frame)| must_wait(frame))?.0.unwrap_or(usize::MAX);
+        Some(self.in_flight.iter().filter_map(|(bytes, _)| *bytes).filter(|bytes| *bytes < end).max().unwrap_or(0))
     }
 }

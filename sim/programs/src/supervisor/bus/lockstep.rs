@@ -1,8 +1,8 @@
-//! Lets the handlers of two racing requests meet, step by step.
+//! Runs the handlers of two racing requests in lockstep, so that their steps overlap.
 //!
 //! Only one round trip lies between a handler's read and its commit, so a rival that lags by a few milliseconds misses it. So in
-//! one timing of each race, what a step has emitted waits in the network for a moment. The rival's step runs meanwhile, on the
-//! same state, and both go on together. That is one *round*.
+//! one timing of each race, the events that a step emits are held in the network for a moment. The rival's step runs
+//! meanwhile, on the same state, and both continue together. That is one *round*.
 
 use std::collections::BTreeSet;
 
@@ -18,19 +18,19 @@ use crate::{
 /// A round has room for some reads with a cold cache, and is far shorter than any timeout.
 const ROUND_NS: u64 = SECOND_NS / 40;
 
-/// All rounds together take a small part of the rest before the follow-up reads.
+/// All rounds together take only a small part of the pause before the follow-up reads.
 const ROUNDS_MAX: u32 = 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Lockstep {
     rounds_left: u32,
     round_ends_ns: Option<u64>,
-    /// The network's numbers of the connections that wait for that.
+    /// The network's ids of the connections that are held until the round ends.
     held: BTreeSet<u64>,
 }
 
 impl Run<'_> {
-    /// A request is sent. The rounds last from the racers to the next request.
+    /// Called when a request is sent. Lockstep is on from the racing requests until the next request.
     pub(in crate::supervisor) fn switch_lockstep(&mut self, part: Part) {
         let Some(bus) = &mut self.bus else { return };
         let is_at_once = |trial: &Trial| trial.revision >= 3 && trial.kind() == TrialKind::Timing && trial.gap_us == 0;

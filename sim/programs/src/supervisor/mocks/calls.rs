@@ -1,4 +1,4 @@
-//! The calls that the log has asked for. A request does not name its event, so it is found by its idempotency key.
+//! Tracks the calls that events in the log request. An HTTP request names no event, so its idempotency key identifies its call.
 
 use std::{
     cmp::Reverse,
@@ -20,13 +20,13 @@ use crate::observe::protocols::http::Message;
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// The calls of all logs of a run, since a courier may go on with one that a restore has lost.
+/// The calls of all logs of a run, since a courier may continue one that a restore has lost.
 #[derive(Default)]
 pub(super) struct Calls {
     by_idempotency_key: BTreeMap<String, Vec<Call>>,
     /// The headers that those calls name for their keys.
     key_headers: BTreeSet<String>,
-    /// The calls that have no response, each with its place among those of its idempotency key.
+    /// The calls that have no response, each with its index in its list in `by_idempotency_key`.
     open: BTreeMap<EventId, usize>,
     /// When each call was delivered, less one delivery for each attempt that has arrived.
     deliveries: BTreeMap<EventId, VecDeque<WallTime>>,
@@ -38,44 +38,44 @@ pub(super) struct Call {
     pub(super) courier: ServiceName,
     pub(super) outside: ServiceName,
     pub(super) request: CallRequest,
-    /// The idempotency key in the log. The request gets another once that is forgotten.
+    /// The idempotency key in the log. The request gets another one once the provider has forgotten this one.
     logged_key: String,
     pub(super) timeout: Duration,
     pub(super) deadline: Duration,
-    /// In the time of the plan.
+    /// When the event was committed, on the plan's clock.
     pub(super) committed_us: u64,
     pub(super) attempts: u32,
 }
 
 impl Calls {
-    /// Takes a durable event. Returns its call, if it asks for one.
+    /// Observes a durable event. Returns its call, if it requests one.
     pub(super) fn observe(&mut self, event: &Arc<Event>, now_us: u64) -> Option<&Call> {
         if let Some(cause) = &event.causation {
             self.open.remove(cause);
         }
-        let call = Call::of(event, now_us)?;
+        let call = Call::from_event(event, now_us)?;
         self.key_headers.insert(call.key_header().to_owned());
-        let alike = self.by_idempotency_key.entry(call.request.idempotency_key.clone()).or_default();
-        self.open.insert(event.id.clone(), alike.len());
-        alike.push(call);
-        alike.last()
+        let same_key = self.by_idempotency_key.entry(call.request.idempotency_key.clone()).or_default();
+        self.open.insert(event.id.clone(), same_key.len());
+        same_key.push(call);
+        same_key.last()
     }
 
     /// Counts a request to this mock as an attempt of its call, if it has one. A courier makes the oldest open call first.
     pub(super) fn count_attempt(&mut self, mock: &ServiceName, request: &Message) -> Option<Call> {
         let mut keys = self.key_headers.iter().filter_map(|name| request.header(name));
         let key = keys.find(|key| self.by_idempotency_key.contains_key(*key))?;
-        let alike = self.by_idempotency_key.get_mut(key)?;
-        let fitting = alike.iter_mut().enumerate().filter(|(_, call)| call.has_target_of(request));
-        let (_, call) = fitting.max_by_key(|(place, call)| {
-            let age_if_open = (self.open.get(&call.event.id) == Some(place)).then_some(Reverse(*place));
+        let same_key = self.by_idempotency_key.get_mut(key)?;
+        let fitting = same_key.iter_mut().enumerate().filter(|(_, call)| call.has_target_of(request));
+        let (_, call) = fitting.max_by_key(|(index, call)| {
+            let age_if_open = (self.open.get(&call.event.id) == Some(index)).then_some(Reverse(*index));
             (call.outside == *mock, call.request.body.as_bytes() == request.body.as_slice(), age_if_open)
         })?;
         call.attempts += 1;
         Some(call.clone())
     }
 
-    pub(super) fn note_delivery(&mut self, event: &Event) {
+    pub(super) fn record_delivery(&mut self, event: &Event) {
         if let Some(time) = delivered_at(event) {
             self.deliveries.entry(event.id.clone()).or_default().push_back(time);
         }
@@ -86,15 +86,15 @@ impl Calls {
         self.deliveries.get_mut(&call.event.id).and_then(VecDeque::pop_front).unwrap_or(call.event.time)
     }
 
-    /// How many calls with the idempotency key of this one were committed after that time.
+    /// How many calls with the same idempotency key as `call` were committed after `since_us`.
     pub(super) fn repeats_since(&self, call: &Call, since_us: u64) -> usize {
-        let alike = &self.by_idempotency_key[&call.logged_key];
-        alike.iter().filter(|other| other.committed_us > since_us).count()
+        let same_key = &self.by_idempotency_key[&call.logged_key];
+        same_key.iter().filter(|other| other.committed_us > since_us).count()
     }
 }
 
 impl Call {
-    fn of(event: &Arc<Event>, committed_us: u64) -> Option<Self> {
+    fn from_event(event: &Arc<Event>, committed_us: u64) -> Option<Self> {
         let courier = ServiceName::new(event.event_type.as_str().strip_prefix(CALL_REQUESTED)?).ok()?;
         let (outside, request) = requested_by(event)?;
         let data: Value = event.data.to().ok()?;
@@ -117,7 +117,7 @@ impl Call {
         key_header_of(&self.event).unwrap_or(IDEMPOTENCY_KEY)
     }
 
-    /// The address of an external service may have a path of its own, which comes first.
+    /// Compares only the end of the path, because the address of an external service may add a prefix.
     fn has_target_of(&self, request: &Message) -> bool {
         self.request.method == request.method && request.target.ends_with(self.request.path.trim_start_matches('/'))
     }

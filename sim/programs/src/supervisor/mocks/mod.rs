@@ -1,10 +1,10 @@
-//! The supervisor stands between each mock and its callers, and does there what [`dacapo_harness::outside`] decides.
+//! A proxy between each mock and its callers, which injects the faults that [`dacapo_harness::outside`] chooses.
 //!
-//! * It accepts the mock's connections, and asks the mock over connections of its own. So callers need no code for this, and a
-//!   slow response holds no other up.
-//! * The attempt of a courier meets all faults of calls, and is recorded as with services in Lua.
-//! * Any other request of a program meets only the faults on the way. Those of customers and clients meet none.
-//! * When the faults end, nothing is held up any longer, and the connections of lost responses break.
+//! * It accepts the connections to a mock, and calls the mock over connections of its own. So callers need no code for this,
+//!   and a slow response does not delay others.
+//! * A courier's attempt is subject to all faults of calls, and is recorded as with services in Lua.
+//! * Any other request of a program is subject only to faults in transit, and those of customers and clients to none.
+//! * When the faults end, nothing is delayed any longer, and the connections of lost responses break.
 //!
 //! | module | content |
 //! |---|---|
@@ -43,35 +43,35 @@ use crate::{
     warning::Warning,
 };
 
-/// A message for which there was no room goes on after this time.
+/// A send that has found the socket full is retried after this time.
 const SEND_AGAIN_NS: u64 = SECOND_NS / 100;
 
-/// A late attempt waits so long for the mock to finish the request that has overtaken it.
+/// A late attempt waits at most this long for the mock to finish the request that has overtaken it.
 const FINISHES_WITHIN_NS: u64 = 10 * SECOND_NS;
 
-/// What is under way between all mocks and their callers.
+/// Everything that is in flight between the mocks and their callers.
 #[derive(Default)]
 pub(super) struct Mocks {
     calls: Calls,
     pub(super) keys: KeyMemory,
-    /// The calls that have changed something while a backup waits for its restore, each with the place of its mock.
+    /// The calls that have changed something while a backup waits for its restore, each with the host index of its mock.
     carried_out: Vec<(usize, Call)>,
     providers: BTreeMap<ServiceName, Provider>,
     /// Each mock with a courier that has reached it.
     couriers: BTreeSet<(ServiceName, ServiceName)>,
-    /// Connections are numbered. They wait for their request, for their response, and for room to send that.
-    asking: BTreeMap<u64, (Route, HttpEnd)>,
+    /// A caller's connection moves through these three: it waits for its request, for the response, and for room to send that.
+    reading: BTreeMap<u64, (Route, HttpEnd)>,
     waiting: BTreeMap<u64, HttpEnd>,
     closing: Vec<HttpEnd>,
     /// The attempts that a provider may carry out later, by their connections.
     deferred: BTreeMap<u64, Rc<Attempt>>,
-    /// By the time of arrival, then by number.
-    travelling: BTreeMap<(u64, u64), InFlight>,
+    /// By arrival time, then by sequence number.
+    in_flight: BTreeMap<(u64, u64), InFlight>,
     jobs: Vec<(Job, HttpEnd)>,
     last_number: u64,
 }
 
-/// Hosts are their places.
+/// The host indices of a caller and a mock, and the mock's port.
 #[derive(Clone, Copy)]
 struct Route {
     caller: usize,
@@ -83,27 +83,27 @@ struct Attempt {
     connection: u64,
     route: Route,
     request: Message,
-    /// None unless a courier has sent it.
+    /// `None` unless a courier has sent the request.
     call: Option<Call>,
     id: AttemptId,
-    /// What faults add to each way.
-    way_us: u64,
+    /// The delay that faults add in each direction.
+    delay_us: u64,
 }
 
 enum InFlight {
     Request(Rc<Attempt>, Fate),
-    /// Without a response, that connection is closed.
+    /// The response for this connection. With `None`, the connection is closed without one.
     Response(u64, Option<Message>),
-    /// That connection is closed within the body of this response.
+    /// The connection is closed in the middle of the body of this response.
     BrokenResponse(u64, Message),
 }
 
-/// A request of which the provider has decided.
+/// An attempt for which the simulated provider has decided what happens.
 struct Job {
     attempt: Rc<Attempt>,
     fate: Fate,
     decision: Decision,
-    /// The provider has dealt with its caller earlier.
+    /// The provider carries it out late, and its caller has already been dealt with.
     is_deferred: bool,
     began_ns: u64,
 }
@@ -125,20 +125,20 @@ impl Attempt {
 }
 
 impl Mocks {
-    pub(super) fn of(plan: &Plan) -> Self {
+    pub(super) fn new(plan: &Plan) -> Self {
         Self { keys: KeyMemory::of(plan), ..Self::default() }
     }
 
-    /// Takes a frame that the bus has sent.
-    pub(super) fn note_frame(&mut self, frame: &Frame) {
+    /// Observes a frame that the bus has sent.
+    pub(super) fn observe_frame(&mut self, frame: &Frame) {
         if let Frame::FromBus(frame) = frame
             && let FromBus::Deliver(deliver) = &**frame
         {
-            self.calls.note_delivery(&deliver.event);
+            self.calls.record_delivery(&deliver.event);
         }
     }
 
-    /// The call of a request, if it has one. Both get the name under which the provider knows their idempotency key.
+    /// Finds the call of a request, if it has one. In both, replaces the idempotency key with the one that the provider sees.
     fn identify(&mut self, mock: &ServiceName, request: &mut Message) -> Option<Call> {
         let mut call = self.calls.count_attempt(mock, request)?;
         let delivered = self.calls.take_delivery(&call);
@@ -152,12 +152,12 @@ impl Mocks {
 
     /// When something next happens by itself.
     pub(super) fn next_ns(&self, now_ns: u64) -> u64 {
-        let arrives_ns = self.travelling.keys().next().map_or(u64::MAX, |(at_ns, _)| *at_ns);
+        let arrives_ns = self.in_flight.keys().next().map_or(u64::MAX, |(at_ns, _)| *at_ns);
         let lacks_room = !self.closing.is_empty() || self.jobs.iter().any(|(_, end)| end.has_unsent());
         if lacks_room { arrives_ns.min(now_ns + SEND_AGAIN_NS) } else { arrives_ns }
     }
 
-    /// Whether a mock works on a call, for which no courier may be waiting.
+    /// Whether a mock is working on a call, even one for which no courier waits.
     pub(super) fn is_working(&self, now_ns: u64) -> bool {
         self.recent_calls(now_ns).next().is_some()
     }
@@ -167,7 +167,7 @@ impl Mocks {
         recent.filter_map(|(job, _)| job.attempt.call.as_ref())
     }
 
-    /// Closes a connection once it has sent what it is given now.
+    /// Moves a connection to `closing`, where it is closed as soon as its output has been sent.
     fn close(&mut self, connection: u64) -> &mut HttpEnd {
         self.closing.push(self.waiting.remove(&connection).expect("a request has one response"));
         self.closing.last_mut().expect("it was put there above")
@@ -180,11 +180,11 @@ impl Mocks {
 }
 
 impl Run<'_> {
-    /// Takes a durable event, which may ask for a call.
-    pub(super) fn note_call(&mut self, event: &Arc<Event>) -> io::Result<()> {
+    /// Observes a durable event, which may request a call. Gives advice if that call has no mock.
+    pub(super) fn observe_call(&mut self, event: &Arc<Event>) -> io::Result<()> {
         let now_us = self.plan_us();
         let Some(Call { outside, .. }) = self.mocks.calls.observe(event, now_us) else { return Ok(()) };
-        if self.request.is_of_test() || self.specs.iter().any(|it| it.mock.is_some() && it.written_name() == outside) {
+        if self.request.is_test_run() || self.specs.iter().any(|it| it.mock.is_some() && it.written_name() == outside) {
             return Ok(());
         }
         let advice = format!(
@@ -194,7 +194,7 @@ impl Run<'_> {
         self.report(&Line::Advice(advice))
     }
 
-    /// The log is about to lose what follows this position. Warns of the first call whose whole workflow goes with that.
+    /// Called before a restore cuts the log after `kept`. Warns of the first executed call whose whole workflow is lost.
     pub(super) fn warn_of_orphaned_call(&mut self, kept: Position) -> io::Result<()> {
         let Some(bus) = &self.bus else { return Ok(()) };
         let is_kept =
@@ -214,16 +214,16 @@ impl Run<'_> {
         if self.network.mocks.is_empty() {
             return Ok(());
         }
-        let mut has_moved_bytes = self.take_requests();
-        self.take_responses()?;
-        while let Some(entry) = self.mocks.travelling.first_entry()
+        let mut has_moved_bytes = self.receive_requests();
+        self.receive_responses()?;
+        while let Some(entry) = self.mocks.in_flight.first_entry()
             && entry.key().0 <= self.now_ns
         {
             match entry.remove() {
                 InFlight::Request(attempt, fate) => self.reach_provider(attempt, fate)?,
                 InFlight::Response(connection, None) => _ = self.mocks.close(connection),
                 InFlight::Response(connection, Some(response)) => self.mocks.close(connection).respond(&response),
-                InFlight::BrokenResponse(connection, response) => self.mocks.close(connection).break_off(&response),
+                InFlight::BrokenResponse(connection, response) => self.mocks.close(connection).respond_half(&response),
             }
         }
         self.catch_up_providers()?;
@@ -235,7 +235,7 @@ impl Run<'_> {
         if has_moved_bytes {
             let (network, world) = self.network();
             for mock in network.mocks.clone() {
-                network.has_run(mock, &world);
+                network.after_turn(mock, &world);
             }
             self.mail.append(&mut self.network.touched);
             self.report_news()?;
@@ -243,18 +243,18 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns whether anything has arrived.
-    fn take_requests(&mut self) -> bool {
+    /// Accepts new connections and reads requests. Returns whether anything has arrived.
+    fn receive_requests(&mut self) -> bool {
         for MockConnection { fd, caller, mock, port } in std::mem::take(&mut self.network.intercepted) {
             let connection = self.mocks.next_number();
-            self.mocks.asking.insert(connection, (Route { caller, mock, port }, HttpEnd::of_server(fd)));
+            self.mocks.reading.insert(connection, (Route { caller, mock, port }, HttpEnd::server(fd)));
         }
         let mut has_received = false;
-        for (connection, (route, mut end)) in std::mem::take(&mut self.mocks.asking) {
+        for (connection, (route, mut end)) in std::mem::take(&mut self.mocks.reading) {
             let received = end.receive();
             has_received |= !matches!(received, ReadProgress::Nothing);
             match received {
-                ReadProgress::Nothing | ReadProgress::Part => drop(self.mocks.asking.insert(connection, (route, end))),
+                ReadProgress::Nothing | ReadProgress::Part => drop(self.mocks.reading.insert(connection, (route, end))),
                 ReadProgress::Closed => {}
                 ReadProgress::NotHttp => self.end(Ending::Unusable(format!(
                     "{} sends something other than HTTP/1 to the mock {}; give it the address http://{1}",
@@ -281,11 +281,11 @@ impl Run<'_> {
             }
         };
         let sender = call.as_ref().map_or(Sender::Program, |call| Sender::Courier(&call.event));
-        let (way_us, fates) =
+        let (delay_us, fates) =
             if is_of_server { self.call_faults(route).on_the_way(&id, sender) } else { (0, vec![Fate::Answered]) };
-        let attempt = Rc::new(Attempt { connection, route, request, call, id, way_us });
+        let attempt = Rc::new(Attempt { connection, route, request, call, id, delay_us });
         for fate in fates {
-            self.send_on_way(way_us, InFlight::Request(Rc::clone(&attempt), fate));
+            self.send_delayed(delay_us, InFlight::Request(Rc::clone(&attempt), fate));
         }
     }
 
@@ -305,10 +305,10 @@ impl Run<'_> {
         self.request.plan.settings.duration_us.saturating_sub(self.plan_us())
     }
 
-    fn send_on_way(&mut self, takes_us: u64, what: InFlight) {
-        let arrives_ns = self.now_ns + takes_us.min(self.until_healed_us()) * US_NS;
+    fn send_delayed(&mut self, delay_us: u64, what: InFlight) {
+        let arrives_ns = self.now_ns + delay_us.min(self.until_healed_us()) * US_NS;
         let number = self.mocks.next_number();
-        self.mocks.travelling.insert((arrives_ns, number), what);
+        self.mocks.in_flight.insert((arrives_ns, number), what);
     }
 
     fn reach_provider(&mut self, attempt: Rc<Attempt>, fate: Fate) -> io::Result<()> {
@@ -331,7 +331,7 @@ impl Run<'_> {
         self.begin_job(Job { attempt, fate, decision, is_deferred: false, began_ns: self.now_ns })
     }
 
-    /// Carries out slow and late attempts whose time has come. Heartbeats bring a step often enough, so this needs no timer.
+    /// Carries out slow and late attempts that are due. Heartbeats wake the run often enough, so this needs no timer.
     fn catch_up_providers(&mut self) -> io::Result<()> {
         let now = (!self.faults.is_healed()).then_some(Timestamp(self.plan_us()));
         for (mock, courier) in self.mocks.couriers.clone() {
@@ -361,16 +361,16 @@ impl Run<'_> {
         let Ok(fd) = network.connect_privately(from, (mock, port), &world) else { return self.finish_job(job, None) };
         let end = if self.specs[mock].mock == Some(MockKind::Function) {
             let request = serde_json::to_vec(&job.attempt.call_request())?;
-            HttpEnd::of_client(fd, &http_end::post(self.names[mock].as_str(), "/", request))
+            HttpEnd::client(fd, &http_end::post(self.names[mock].as_str(), "/", request))
         } else {
-            HttpEnd::of_client(fd, &job.attempt.request)
+            HttpEnd::client(fd, &job.attempt.request)
         };
         self.mocks.jobs.push((job, end));
         self.mail.insert(mock);
         Ok(())
     }
 
-    fn take_responses(&mut self) -> io::Result<()> {
+    fn receive_responses(&mut self) -> io::Result<()> {
         for (job, mut end) in std::mem::take(&mut self.mocks.jobs) {
             let has_sent = end.flush();
             let received = end.receive();

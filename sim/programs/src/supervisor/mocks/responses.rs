@@ -1,4 +1,4 @@
-//! What is recorded of an attempt, and what its caller gets.
+//! Finishes an attempt to call a mock: records it in the trace, and builds the response that its caller gets.
 //!
 //! A courier repeats a failing call for ten minutes by default, and a run cannot wait that long. So after the faults, a call that
 //! keeps failing gets a `Retry-After` beyond its deadline. Its courier then ends it as it would have at the deadline.
@@ -20,21 +20,21 @@ use serde::de::IgnoredAny;
 use super::{Attempt, InFlight, Job, calls::Call};
 use crate::{observe::protocols::http::Message, run_request::Ending, supervisor::Run, system::MockKind};
 
-/// For so long after the faults, a call is repeated that the mock itself lets fail.
+/// A call that the mock itself fails is retried for this long after the faults.
 const REPEATED_FOR_US: u64 = 10_000_000;
 
-/// A handler that has asked so often for a call with a stored error will not stop.
+/// A handler that has requested a call with a stored error this many times is taken never to stop.
 const HOPELESS_CALLS_MAX: usize = 50;
 
 impl Run<'_> {
-    /// Takes the mock's response, if it was asked and has given one.
-    pub(super) fn finish_job(&mut self, job: Job, mut of_mock: Option<Message>) -> io::Result<()> {
+    /// Finishes a job. `from_mock` is the mock's response, if the mock was called and has responded.
+    pub(super) fn finish_job(&mut self, job: Job, mut from_mock: Option<Message>) -> io::Result<()> {
         let Job { attempt, fate, decision, is_deferred, .. } = job;
-        let served = match of_mock.clone() {
+        let served = match from_mock.clone() {
             None => Served::Not,
             Some(wrapped) if self.specs[attempt.route.mock].mock == Some(MockKind::Function) => {
                 let MockResponse { served, headers, .. } = serde_json::from_slice(&wrapped.body)?;
-                of_mock = match &served {
+                from_mock = match &served {
                     Served::Answered(status, body) => Some(message_with(*status, body.clone(), headers)),
                     Served::Not | Served::Objected(_) => None,
                 };
@@ -52,19 +52,19 @@ impl Run<'_> {
             self.mocks.carried_out.push((attempt.route.mock, call.clone()));
         }
         let is_late =
-            attempt.call.as_ref().is_some_and(|call| Duration::from_micros(attempt.way_us) * 2 > call.timeout);
+            attempt.call.as_ref().is_some_and(|call| Duration::from_micros(attempt.delay_us) * 2 > call.timeout);
         let (returned, mishap) = fate.settle(decision, &served, is_late);
         self.record_attempt(&attempt, served, mishap)?;
         if is_deferred || fate == Fate::Copy {
             return Ok(());
         }
         let retry_after = attempt.call.as_ref().and_then(|call| self.retry_after(call, fate, &returned));
-        let (takes_us, mut response) = match returned {
-            Returned::OfMock(reply) => (attempt.way_us, of_mock.or_else(|| Some(message_of(reply)))),
-            Returned::OfFault(reply) => (attempt.way_us, Some(message_of(reply))),
+        let (delay_us, mut response) = match returned {
+            Returned::OfMock(reply) => (attempt.delay_us, from_mock.or_else(|| Some(message_of(reply)))),
+            Returned::OfFault(reply) => (attempt.delay_us, Some(message_of(reply))),
             Returned::BrokenOff(reply) => {
-                let response = of_mock.unwrap_or_else(|| message_of(reply));
-                self.send_on_way(attempt.way_us, InFlight::BrokenResponse(attempt.connection, response));
+                let response = from_mock.unwrap_or_else(|| message_of(reply));
+                self.send_delayed(attempt.delay_us, InFlight::BrokenResponse(attempt.connection, response));
                 return Ok(());
             }
             Returned::Lost => (u64::MAX, None),
@@ -74,7 +74,7 @@ impl Run<'_> {
             headers.retain(|(name, _)| name != "retry-after");
             headers.push(("retry-after".into(), pause.as_millis().div_ceil(1_000).to_string()));
         }
-        self.send_on_way(takes_us, InFlight::Response(attempt.connection, response));
+        self.send_delayed(delay_us, InFlight::Response(attempt.connection, response));
         Ok(())
     }
 
@@ -88,13 +88,13 @@ impl Run<'_> {
         } else {
             let Message { method, target, .. } = &attempt.request;
             let Some(mishap) = mishap else { return Ok(()) };
-            return self.say(mock, format!("{method} {target} of {caller}: {mishap}"));
+            return self.log_line(mock, format!("{method} {target} of {caller}: {mishap}"));
         };
         let called = Called { outside, key: attempt.id.key.clone(), request: attempt.call_request(), served, mishap };
         self.record(&node, What::Called { called: Box::new(called) })
     }
 
-    /// The pause that a response asks a courier for, unless that is left to the mock.
+    /// The `Retry-After` to send to a courier, or `None` to leave that header to the mock.
     fn retry_after(&mut self, call: &Call, fate: Fate, returned: &Returned) -> Option<Duration> {
         let healed_us = self.request.plan.settings.duration_us;
         match returned {

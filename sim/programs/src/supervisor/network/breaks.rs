@@ -1,6 +1,6 @@
 //! How connections break: resets, time-outs, keepalive, and hosts that die.
 //!
-//! An end that its machine has forgotten says nothing. Its peer learns of that only if it sends something, or a probe.
+//! An end that its machine has forgotten sends nothing. Its peer finds out only by sending data or a keepalive probe.
 
 use std::collections::BTreeMap;
 
@@ -15,65 +15,65 @@ pub(super) fn timeout_ns(tuning: Tuning) -> Option<u64> {
 }
 
 impl Connection {
-    /// Whether something that this end sends now would be answered, if only with a reset.
-    pub(super) fn is_answered(&self, way: usize, world: &World<'_>) -> bool {
+    /// Whether something that this side sends now would be answered, if only with a reset.
+    pub(super) fn is_answered(&self, side: usize, world: &World<'_>) -> bool {
         let is_muted = self.muted_by.is_some_and(|id| world.faults.active().any(|(fault, _)| fault.id == id));
-        !is_muted && world.is_answered(self.hosts[way], self.hosts[1 - way])
+        !is_muted && world.is_answered(self.hosts[side], self.hosts[1 - side])
     }
 }
 
 impl Network {
-    /// A connected socket is about to be closed without lingering: its peer is to hear a reset.
-    pub(super) fn aborts(&mut self, socket: Socket) {
-        if let Some((connection, way)) =
-            self.connection_of(socket).and_then(|(id, way)| Some((self.connections.get_mut(&id)?, way)))
+    /// Marks a connected socket that is about to be closed without lingering, so that its peer gets a reset.
+    pub(super) fn mark_aborted(&mut self, socket: Socket) {
+        if let Some((connection, side)) =
+            self.connection_of(socket).and_then(|(id, side)| Some((self.connections.get_mut(&id)?, side)))
         {
-            connection.flows[way].is_aborted = true;
+            connection.flows[side].is_aborted = true;
         }
     }
 
-    /// A connection is over for the one end that is still there.
-    pub(super) fn hears_reset(&mut self, id: u64, way: usize, world: &World<'_>) {
+    /// Delivers a reset to the one end that is left, and removes the connection.
+    pub(super) fn deliver_reset(&mut self, id: u64, side: usize, world: &World<'_>) {
         let Some(Connection { mut ends, flows, .. }) = self.connections.remove(&id) else { return };
-        let Some(end) = ends[way].take() else { return };
-        // Who has heard the other side's end before goes on to read that end, and writes to a broken pipe.
-        if flows[1 - way].closed {
+        let Some(end) = ends[side].take() else { return };
+        // A program that has already received the peer's close still reads end-of-file, and its writes get a broken pipe.
+        if flows[1 - side].closed {
             self.touched.insert(end.socket.0);
         } else {
-            self.breaks(&end, errno::ECONNRESET, world);
+            self.fail_socket(&end, errno::ECONNRESET, world);
         }
     }
 
-    fn breaks(&mut self, end: &End, error: i32, world: &World<'_>) {
+    fn fail_socket(&mut self, end: &End, error: i32, world: &World<'_>) {
         world.set_fate(end.socket, error as u32);
-        self.exchanges.fails(end.socket.0, world.now_ns);
+        self.exchanges.on_failure(end.socket.0, world.now_ns);
         self.touched.insert(end.socket.0);
     }
 
-    /// One end gives up, and tells nobody but its program.
-    pub(super) fn times_out(&mut self, id: u64, way: usize, world: &World<'_>) {
+    /// Times out one end. Only its own program is notified.
+    pub(super) fn time_out(&mut self, id: u64, side: usize, world: &World<'_>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        connection.flows[way].give_up();
-        if let Some(end) = self.forget(id, way) {
-            self.breaks(&end, errno::ETIMEDOUT, world);
+        connection.flows[side].drop_in_flight();
+        if let Some(end) = self.forget(id, side) {
+            self.fail_socket(&end, errno::ETIMEDOUT, world);
         }
     }
 
-    fn forget(&mut self, id: u64, way: usize) -> Option<End> {
+    fn forget(&mut self, id: u64, side: usize) -> Option<End> {
         let connection = self.connections.get_mut(&id)?;
-        connection.gone[way] = true;
-        connection.flows[1 - way].drop_unread();
-        let end = connection.ends[way].take().inspect(|end| _ = epoll::delete(&self.epoll, &end.fd));
+        connection.gone[side] = true;
+        connection.flows[1 - side].drop_unread();
+        let end = connection.ends[side].take().inspect(|end| _ = epoll::delete(&self.epoll, &end.fd));
         if connection.gone == [true; 2] {
             self.connections.remove(&id);
         }
         end
     }
 
-    /// Says when keepalive next looks at an end, if it does.
-    pub(super) fn plan_probe(&mut self, id: u64, way: usize, world: &World<'_>) {
+    /// Schedules the next keepalive check of an end, if keepalive is on.
+    pub(super) fn schedule_probe(&mut self, id: u64, side: usize, world: &World<'_>) {
         let Some(Connection { ends, received_ns, .. }) = self.connections.get_mut(&id) else { return };
-        let Some(end) = &mut ends[way] else { return };
+        let Some(end) = &mut ends[side] else { return };
         end.probe.take().and_then(|due| self.agenda.remove(&due));
         let Some([idle_ns, interval_ns, _]) = end.tuning.keepalive.map(|all| all.map(|s| u64::from(s) * SECOND_NS))
         else {
@@ -82,74 +82,74 @@ impl Network {
         let is_idle = *received_ns + idle_ns <= world.now_ns;
         let due_ns = if is_idle { world.now_ns + interval_ns } else { *received_ns + idle_ns };
         end.probe = Some((due_ns, self.next + 1));
-        self.at(due_ns, Event::Probe { connection: id, end: way });
+        self.schedule(due_ns, Event::Probe { connection: id, end: side });
     }
 
-    /// If an end has heard nothing for long, it asks whether the other is still there.
-    pub(super) fn probes(&mut self, id: u64, way: usize, world: &World<'_>) {
+    /// Runs a keepalive check: an end that has received nothing for long probes whether its peer is still there.
+    pub(super) fn check_keepalive(&mut self, id: u64, side: usize, world: &World<'_>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let is_answered = connection.is_answered(way, world);
+        let is_answered = connection.is_answered(side, world);
         let Connection { ends, flows, gone, received_ns, .. } = connection;
-        let Some(end) = &mut ends[way] else { return };
+        let Some(end) = &mut ends[side] else { return };
         let Some([idle, _, probes_max]) = end.tuning.keepalive else { return };
         let silence_ns = world.now_ns - *received_ns;
         let is_over = timeout_ns(end.tuning).map_or(end.probes >= probes_max, |most_ns| silence_ns >= most_ns);
-        // What is sent again has a time-out of its own.
-        if silence_ns < u64::from(idle) * SECOND_NS || flows[way].is_busy() {
+        // Retransmitted data has a time-out of its own.
+        if silence_ns < u64::from(idle) * SECOND_NS || flows[side].is_busy() {
             end.probes = 0;
         } else if end.probes > 0 && is_over {
-            return self.times_out(id, way, world);
+            return self.time_out(id, side, world);
         } else if !is_answered {
             end.probes += 1;
-        } else if gone[1 - way] {
-            return self.hears_reset(id, way, world);
+        } else if gone[1 - side] {
+            return self.deliver_reset(id, side, world);
         } else {
             (end.probes, *received_ns) = (0, world.now_ns);
         }
-        self.plan_probe(id, way, world);
+        self.schedule_probe(id, side, world);
     }
 
-    /// These connections end, and whoever is there hears of it.
+    /// Resets the selected connections, and notifies every end that still exists.
     fn reset_all(&mut self, which: impl Fn(&Connection) -> bool, world: &World<'_>) {
         let all = std::mem::take(&mut self.connections);
         let (ended, others): (BTreeMap<_, _>, _) = all.into_iter().partition(|(_, connection)| which(connection));
         self.connections = others;
         for end in ended.into_values().flat_map(|connection| connection.ends).flatten() {
-            self.breaks(&end, errno::ECONNRESET, world);
+            self.fail_socket(&end, errno::ECONNRESET, world);
         }
     }
 
-    /// All connections between two hosts end, and both hear of it.
+    /// Resets all connections between two hosts, and notifies both.
     pub(in crate::supervisor) fn reset(&mut self, a: Host, b: Host, world: &World<'_>) {
         self.reset_all(|connection| [[a, b], [b, a]].contains(&connection.hosts.map(|host| world.owner(host))), world);
     }
 
-    /// All connections between two hosts end at the second. The first hears nothing of it, nor what was on its way to it.
+    /// Ends all connections between two hosts at `other` only. `unaware` is not notified, and loses the data in flight to it.
     pub(in crate::supervisor) fn leave_half_open(&mut self, unaware: Host, other: Host, fault: u32, world: &World<'_>) {
         let mut ended = Vec::new();
         for (id, connection) in &mut self.connections {
             let hosts = connection.hosts.map(|host| world.owner(host));
-            let way = [[other, unaware], [unaware, other]].iter().position(|pair| *pair == hosts);
-            // A caller without an end has not heard yet that it is connected.
-            if let Some(way) = way.filter(|_| connection.ends.iter().all(Option::is_some)) {
+            let side = [[other, unaware], [unaware, other]].iter().position(|pair| *pair == hosts);
+            // A caller without an end does not know yet that it is connected.
+            if let Some(side) = side.filter(|_| connection.ends.iter().all(Option::is_some)) {
                 connection.muted_by = Some(fault);
-                connection.flows[way].give_up();
-                ended.push((*id, way));
+                connection.flows[side].drop_in_flight();
+                ended.push((*id, side));
             }
         }
-        for (id, way) in ended {
-            if let Some(end) = self.forget(id, way) {
-                self.breaks(&end, errno::ECONNRESET, world);
+        for (id, side) in ended {
+            if let Some(end) = self.forget(id, side) {
+                self.fail_socket(&end, errno::ECONNRESET, world);
             }
         }
-        // The first may wait for room, which it has now.
+        // `unaware` may be waiting for room, which it has now.
         self.has_room = true;
     }
 
-    /// A life is over. What it had open is closed by the system, unless the machine is gone with it.
-    pub(in crate::supervisor) fn died(&mut self, host: Host, silent: bool) {
+    /// Handles the end of an incarnation. The system closes its sockets, unless the machine has lost power (`silent`).
+    pub(in crate::supervisor) fn host_died(&mut self, host: Host, silent: bool) {
         self.listeners.retain(|(of, _), _| *of != host);
-        self.datagrams.died(host);
+        self.datagrams.host_died(host);
         self.sockets.retain(|(of, _), _| *of != host);
         self.time_waits.retain(|(of, _), _| !silent || *of != host);
         let calling = self.agenda.values_mut().filter_map(|event| match event {
@@ -159,21 +159,21 @@ impl Network {
         calling.filter(|socket| socket.0 == host).for_each(|socket| socket.1 = ORPHAN);
         let mut own = Vec::new();
         for (id, Connection { ends, flows, .. }) in &mut self.connections {
-            for (way, end) in ends.iter_mut().enumerate() {
+            for (side, end) in ends.iter_mut().enumerate() {
                 if let Some(end) = end.as_mut().filter(|end| end.socket.0 == host) {
                     end.socket.1 = ORPHAN;
-                    own.push((*id, way));
-                    // The peer may wait for room, and is to hear a reset.
+                    own.push((*id, side));
+                    // The peer may be waiting for room, and must get a reset.
                     self.has_room = true;
-                    flows[1 - way].drop_unread();
+                    flows[1 - side].drop_unread();
                 }
             }
         }
-        own.into_iter().filter(|_| silent).for_each(|(id, way)| drop(self.forget(id, way)));
+        own.into_iter().filter(|_| silent).for_each(|(id, side)| drop(self.forget(id, side)));
     }
 
-    /// A machine has its power again. In older plans, its peers hear at once that their connections are gone.
-    pub(in crate::supervisor) fn is_back(&mut self, host: Host, world: &World<'_>) {
+    /// Handles the return of a machine's power. In older plans, its peers learn at once that their connections are gone.
+    pub(in crate::supervisor) fn power_restored(&mut self, host: Host, world: &World<'_>) {
         if !world.behaviour.linux_network {
             self.reset_all(|it| it.hosts.iter().zip(it.gone).any(|(of, gone)| *of == host && gone), world);
         }

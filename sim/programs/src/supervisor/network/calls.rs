@@ -1,4 +1,4 @@
-//! Listeners, ports, and how connections come to be.
+//! Listeners and ports, and how connections are established. A *call* is one `connect` of a program.
 
 use std::{io, os::fd::OwnedFd};
 
@@ -18,8 +18,8 @@ use crate::{
     supervisor::process::{hand_over, pair},
 };
 
-/// For so long a call is repeated before the caller is told that nobody answers.
-const CALLING_MAX_NS: u64 = 127 * SECOND_NS;
+/// A call is retried for this long before it times out, as in Linux.
+const CONNECT_MAX_NS: u64 = 127 * SECOND_NS;
 
 /// A host's address for itself.
 const LOOPBACK: u32 = 0x7f00_0001;
@@ -29,7 +29,7 @@ const LOOPBACK: u32 = 0x7f00_0001;
 pub(super) struct UnconnectedSocket {
     pub(super) fd: OwnedFd,
     pub(super) tuning: Tuning,
-    /// The connections that it was given as a listener.
+    /// The number of connections that it was given as a listener.
     pub(super) handed: u64,
 }
 
@@ -39,20 +39,20 @@ impl UnconnectedSocket {
     }
 }
 
-/// A socket that takes calls.
+/// A listening socket.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Listener {
     pub(super) socket: Socket,
-    /// 0: all addresses of its host.
+    /// 0 stands for all addresses of its host.
     pub(super) address: u32,
     pub(super) families: u32,
 }
 
-/// A `connect` on its way.
+/// A `connect` in flight.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) socket: Socket,
-    /// The process of all customers calls as each of them.
+    /// The calling host. For the customers' shared process, this is the customer on whose behalf it calls.
     from: Host,
     to: Option<Host>,
     notice: Told,
@@ -68,19 +68,19 @@ impl End {
 }
 
 impl Network {
-    pub(super) fn listens(&mut self, socket: Socket, notice: Told) {
+    pub(super) fn add_listener(&mut self, socket: Socket, notice: Told) {
         let listeners = self.listeners.entry((socket.0, notice.port)).or_default();
         listeners.retain(|listener| listener.socket != socket);
         listeners.push(Listener { socket, address: notice.address, families: notice.families });
     }
 
-    /// A socket without `SO_REUSEADDR` cannot have a port that connections have, or had less than a minute ago.
-    pub(super) fn wants_port(&mut self, socket: Socket, port: u32, world: &World<'_>) {
-        // It may have closed them just now.
+    /// Refuses a bind without `SO_REUSEADDR` to a port that connections use, or used less than a minute ago.
+    pub(super) fn check_bind(&mut self, socket: Socket, port: u32, world: &World<'_>) {
+        // The program may have closed those connections just now.
         self.collect(world);
-        let has_port = |it: &Connection, way: usize| {
-            let is_own = it.ends[way].as_ref().is_some_and(|end| end.socket.0 == socket.0);
-            is_own && it.ports[way] == port && it.flows[way].keeps_port(world.now_ns)
+        let has_port = |it: &Connection, side: usize| {
+            let is_own = it.ends[side].as_ref().is_some_and(|end| end.socket.0 == socket.0);
+            is_own && it.ports[side] == port && it.flows[side].keeps_port(world.now_ns)
         };
         if self.time_waits.get(&(socket.0, port)).is_some_and(|until_ns| *until_ns > world.now_ns)
             || self.connections.values().any(|it| has_port(it, 0) || has_port(it, 1))
@@ -89,75 +89,75 @@ impl Network {
         }
     }
 
-    pub(super) fn calls(&mut self, socket: Socket, mut notice: Told, world: &World<'_>) {
+    pub(super) fn start_call(&mut self, socket: Socket, mut notice: Told, world: &World<'_>) {
         let to = self.route(socket.0, &mut notice, world);
         if to.is_none() {
             self.news.push(News::Outside { from: socket.0, address: notice.address, port: notice.port });
         }
         let from = world.sender(socket.0, self.addresses.get(&notice.local[0]));
         if from != socket.0 {
-            self.lanes.connects((from, notice.local[1]), world.now_ns);
+            self.lanes.on_connect((from, notice.local[1]), world.now_ns);
         }
-        let count = self.calls.entry((from, to.unwrap_or(usize::MAX))).or_default();
+        let count = self.call_counts.entry((from, to.unwrap_or(usize::MAX))).or_default();
         *count += 1;
-        self.exchanges.calls(socket.0, world.now_ns);
+        self.exchanges.on_connect(socket.0, world.now_ns);
         let call = Call { socket, from, to, notice, identity: *count, began_ns: world.now_ns, tries: 0 };
-        self.at(world.now_ns + world.latency_ns(from, to.unwrap_or(from), call.identity, 0), Event::Call(call));
+        self.schedule(world.now_ns + world.latency_ns(from, to.unwrap_or(from), call.identity, 0), Event::Call(call));
     }
 
     /// Whether one host has tried to connect to another.
     pub(in crate::supervisor) fn has_called(&self, from: Host, to: Host) -> bool {
-        self.calls.contains_key(&(from, to))
+        self.call_counts.contains_key(&(from, to))
     }
 
-    /// A call reaches the other host, or is lost.
-    pub(super) fn called(&mut self, call: Call, world: &World<'_>) {
+    /// Handles a call that reaches the other host, or is lost on its way.
+    pub(super) fn deliver_call(&mut self, call: Call, world: &World<'_>) {
         let Call { socket, from, identity, .. } = call;
         let fails = |error: i32| Event::Answer { socket, fate: error as u32, connection: None };
-        let Some(to) = call.to else { return self.at(world.now_ns, fails(errno::ENETUNREACH)) };
-        let to = self.listening(to, call.notice.port, world).unwrap_or(to);
+        let Some(to) = call.to else { return self.schedule(world.now_ns, fails(errno::ENETUNREACH)) };
+        let to = self.listening_host(to, call.notice.port, world).unwrap_or(to);
         let refuses = world.refuses(from, to);
         if world.link(from, to) != LinkState::Open
             || refuses == Some(true)
             || world.silent[to]
             || world.loses(from, to, identity, 0, call.tries)
         {
-            return self.calls_again(call, world);
+            return self.retry_call(call, world);
         }
         // On one host both ends are connected at once.
         let is_at_once = world.are_together(from, to) && world.behaviour.linux_network;
         let back_ns = world.now_ns + if is_at_once { 0 } else { world.latency_ns(to, from, identity, 1) };
         let (port, has_tls) = self.public_port(to, &call.notice, world).unwrap_or((call.notice.port, false));
-        let taken = Call { notice: Told { port, ..call.notice }, ..call };
-        let Some(listener) = self.listener(to, &taken).filter(|_| refuses.is_none()) else {
+        let routed = Call { notice: Told { port, ..call.notice }, ..call };
+        let Some(listener) = self.listener(to, &routed).filter(|_| refuses.is_none()) else {
             self.news.push(News::Seen(Observation::Refused { socket, hosts: [from, to], port: call.notice.port }));
-            return self.at(back_ns, fails(errno::ECONNREFUSED));
+            return self.schedule(back_ns, fails(errno::ECONNREFUSED));
         };
-        match self.connect(listener, &taken, has_tls, back_ns, world) {
-            Ok(id) => self.at(back_ns, Event::Answer { socket, fate: CONNECTED, connection: Some(id) }),
+        match self.connect(listener, &routed, has_tls, back_ns, world) {
+            Ok(id) => self.schedule(back_ns, Event::Answer { socket, fate: CONNECTED, connection: Some(id) }),
             // Linux drops a call for which the listener has no room.
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.calls_again(call, world),
-            Err(_) => self.at(back_ns, fails(errno::ECONNREFUSED)),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.retry_call(call, world),
+            Err(_) => self.schedule(back_ns, fails(errno::ECONNREFUSED)),
         }
     }
 
-    fn calls_again(&mut self, mut call: Call, world: &World<'_>) {
+    fn retry_call(&mut self, mut call: Call, world: &World<'_>) {
         // Nobody repeats the call of a socket that is closed.
         let Some(UnconnectedSocket { tuning, .. }) = self.sockets.get(&call.socket) else { return };
-        let ends_ns = call.began_ns + super::breaks::timeout_ns(*tuning).unwrap_or(CALLING_MAX_NS).min(CALLING_MAX_NS);
+        let ends_ns = call.began_ns + super::breaks::timeout_ns(*tuning).unwrap_or(CONNECT_MAX_NS).min(CONNECT_MAX_NS);
         let again_ns = world.now_ns + (SECOND_NS << call.tries.min(4));
         call.tries += 1;
         if again_ns < ends_ns {
-            self.at(again_ns, Event::Call(call));
+            self.schedule(again_ns, Event::Call(call));
         } else {
             let answer = Event::Answer { socket: call.socket, fate: errno::ETIMEDOUT as u32, connection: None };
-            self.at(ends_ns.max(world.now_ns), answer);
+            self.schedule(ends_ns.max(world.now_ns), answer);
         }
     }
 
-    /// Who takes a call, if anybody does. Several who have one port in common take turns.
+    /// The listener that accepts a call, if any. Listeners that share a port take turns.
     fn listener(&self, host: Host, call: &Call) -> Option<Socket> {
-        let takes = |listener: &&Listener| {
+        let accepts = |listener: &&Listener| {
             let is_for = match listener.address {
                 0 => true,
                 address if is_loopback(address) => is_loopback(call.notice.address),
@@ -165,11 +165,11 @@ impl Network {
             };
             is_for && listener.families & call.notice.families != 0
         };
-        let all: Vec<&Listener> = self.listeners.get(&(host, call.notice.port))?.iter().filter(takes).collect();
+        let all: Vec<&Listener> = self.listeners.get(&(host, call.notice.port))?.iter().filter(accepts).collect();
         Some(all.get(call.identity as usize % all.len().max(1))?.socket)
     }
 
-    /// Gives a listener its end of a new connection, of which the caller hears at `back_ns`.
+    /// Gives a listener its end of a new connection. The caller learns of the connection at `back_ns`.
     fn connect(
         &mut self,
         socket: Socket,
@@ -214,7 +214,7 @@ impl Network {
             identity: call.identity,
             tls,
         };
-        // Nothing overtakes the answer.
+        // No data from the listener may arrive before the caller has learned that it is connected.
         connection.flows[1].last_ns = back_ns;
         self.met.insert(connection.hosts);
         let Connection { hosts, ports, .. } = connection;
@@ -225,16 +225,16 @@ impl Network {
         Ok(id)
     }
 
-    /// The caller hears what became of its call.
-    pub(super) fn answered(&mut self, socket: Socket, fate: u32, connection: Option<u64>, world: &World<'_>) {
+    /// Tells the caller the result of its call.
+    pub(super) fn finish_call(&mut self, socket: Socket, fate: u32, connection: Option<u64>, world: &World<'_>) {
         let Some(UnconnectedSocket { fd, tuning, .. }) = self.sockets.remove(&socket) else {
-            return connection.into_iter().for_each(|id| self.caller_has_left(id, world));
+            return connection.into_iter().for_each(|id| self.abandon_call(id, world));
         };
         world.set_fate(socket, fate);
         self.touched.insert(socket.0);
-        self.exchanges.call_ends(socket.0, world.now_ns);
-        // The socket was filled so that it could not be written to. If that is left unread, `poll` tells of an error.
-        let Some(id) = connection else { return self.exchanges.fails(socket.0, world.now_ns) };
+        self.exchanges.on_connect_end(socket.0, world.now_ns);
+        // The socket was filled with junk to make it unwritable. If we close it with the junk unread, `poll` reports an error.
+        let Some(id) = connection else { return self.exchanges.on_failure(socket.0, world.now_ns) };
         let mut junk = [0; 8_192];
         while let Ok((1.., _)) = recv(&fd, &mut junk[..], RecvFlags::DONTWAIT) {}
         let Some(connection) = self.connections.get_mut(&id) else {
@@ -245,8 +245,8 @@ impl Network {
         self.tune(id, 0, tuning, world);
     }
 
-    /// The caller has closed its socket, or has died, before it heard the answer.
-    fn caller_has_left(&mut self, id: u64, world: &World<'_>) {
+    /// Handles a caller that has closed its socket, or has died, before it learned the result of its call.
+    fn abandon_call(&mut self, id: u64, world: &World<'_>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         if world.silent[connection.hosts[0]] {
             connection.gone[0] = true;

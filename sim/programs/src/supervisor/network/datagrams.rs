@@ -1,5 +1,4 @@
-//! Datagrams between the processes of a run. Each travels for itself: it may be lost or overtaken, and nobody sends it
-//! again.
+//! UDP between the processes of a run. Each datagram travels on its own: it may be lost or overtaken, and is never resent.
 
 use std::{collections::BTreeMap, os::fd::OwnedFd, sync::atomic::Ordering::Relaxed};
 
@@ -14,12 +13,12 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use super::{Host, MS_NS, News, Socket, World, is_loopback, name_server};
 use crate::run_request::Observation;
 
-/// A datagram under way.
+/// A datagram in flight.
 #[derive(Debug)]
 pub(super) struct Datagram {
     pub(super) from: Socket,
     pub(super) to: Host,
-    /// Where it goes.
+    /// Its destination address and port.
     stamp: Stamp,
     /// The sender's address and port.
     sender: [u32; 2],
@@ -27,33 +26,32 @@ pub(super) struct Datagram {
 }
 
 #[derive(Debug)]
-struct Receiver {
+struct UdpSocket {
     fd: OwnedFd,
-    /// Its address and port, and whom it hears.
-    own: Option<([u32; 2], [u32; 2], u32)>,
+    /// Once bound: its `[address, port]`, those of its peer (zeros if it is not connected), and its address families.
+    binding: Option<([u32; 2], [u32; 2], u32)>,
     sent: u64,
-    /// It has asked the name server, so it is no sign that its host serves anybody.
+    /// It has queried the name server, so it is no sign that its host is a server.
     is_resolver: bool,
 }
 
-/// All sockets for datagrams.
+/// All UDP sockets.
 #[derive(Debug, Default)]
 pub(super) struct Datagrams {
-    sockets: BTreeMap<Socket, Receiver>,
-    /// The queries of each host so far.
+    sockets: BTreeMap<Socket, UdpSocket>,
+    /// The number of DNS queries of each host so far.
     queries: BTreeMap<Host, u64>,
 }
 
 impl Datagrams {
-    /// A process has made such a socket.
-    pub(super) fn made(&mut self, socket: Socket, fd: OwnedFd) {
-        self.sockets.insert(socket, Receiver { fd, own: None, sent: 0, is_resolver: false });
+    pub(super) fn add_socket(&mut self, socket: Socket, fd: OwnedFd) {
+        self.sockets.insert(socket, UdpSocket { fd, binding: None, sent: 0, is_resolver: false });
     }
 
-    /// It receives from now on.
-    pub(super) fn receives(&mut self, socket: Socket, notice: Told) {
+    /// Binds a socket, which receives from now on.
+    pub(super) fn bind(&mut self, socket: Socket, notice: Told) {
         if let Some(receiver) = self.sockets.get_mut(&socket) {
-            receiver.own = Some(([notice.address, notice.port], notice.local, notice.families));
+            receiver.binding = Some(([notice.address, notice.port], notice.local, notice.families));
         }
     }
 
@@ -61,19 +59,19 @@ impl Datagrams {
     pub(super) fn is_open(&self, host: Host, port: Option<u32>) -> bool {
         let servers = self.sockets.range((host, 0)..(host + 1, 0)).filter(|(_, receiver)| !receiver.is_resolver);
         servers
-            .filter_map(|(_, receiver)| receiver.own)
+            .filter_map(|(_, receiver)| receiver.binding)
             .any(|(own, peer, _)| peer == [0, 0] && port.is_none_or(|port| port == own[1]))
     }
 
-    pub(super) fn closes(&mut self, socket: Socket) {
+    pub(super) fn close(&mut self, socket: Socket) {
         self.sockets.remove(&socket);
     }
 
-    pub(super) fn died(&mut self, host: Host) {
+    pub(super) fn host_died(&mut self, host: Host) {
         self.sockets.retain(|(of, _), _| *of != host);
     }
 
-    /// What a host has sent, each with the time that it takes.
+    /// Collects the datagrams that a host has sent, each with its latency in nanoseconds. Answers DNS queries itself.
     pub(super) fn collect(
         &mut self,
         host: Host,
@@ -84,7 +82,7 @@ impl Datagrams {
         let mut all = Vec::new();
         let mut buffer = vec![0; 0];
         for (socket, receiver) in self.sockets.range_mut((host, 0)..(host + 1, 0)) {
-            let Some((own, ..)) = receiver.own else { continue };
+            let Some((own, ..)) = receiver.binding else { continue };
             buffer.resize(1 << 16, 0);
             while let Ok((count, _)) = recv(&receiver.fd, &mut buffer[..], RecvFlags::DONTWAIT) {
                 let mut stamp = Stamp::default();
@@ -109,10 +107,10 @@ impl Datagrams {
                     continue;
                 }
                 let from = world.sender(host, hosts.get(&own[0]));
-                let everybody = stamp.address >> 28 >= 14;
+                let is_multicast = stamp.address >> 28 >= 14;
                 let to: Vec<Host> = match hosts.get(&stamp.address) {
                     _ if is_loopback(stamp.address) => vec![host],
-                    _ if everybody => (0..world.hosts.len()).filter(|to| world.owner(*to) == *to).collect(),
+                    _ if is_multicast => (0..world.hosts.len()).filter(|to| world.owner(*to) == *to).collect(),
                     to => to.copied().into_iter().collect(),
                 };
                 for to in to.into_iter().filter(|to| world.has_route(from, *to)) {
@@ -121,11 +119,11 @@ impl Datagrams {
                     if world.link(from, to) == LinkState::Cut || world.loses(from, to, identity, receiver.sent, 0) {
                         continue;
                     }
-                    let takes_ns = world.latency_ns(from, to, identity, receiver.sent);
+                    let latency_ns = world.latency_ns(from, to, identity, receiver.sent);
                     let address = if is_loopback(stamp.address) { stamp.address } else { world.address(from) };
                     let sender = [address, own[1]];
                     all.push((
-                        takes_ns,
+                        latency_ns,
                         Datagram { from: *socket, to, stamp, sender, bytes: buffer[size..count].to_vec() },
                     ));
                 }
@@ -134,8 +132,9 @@ impl Datagrams {
         all
     }
 
-    /// A datagram is there: the hosts that have something to read, or the datagram and how long it waits.
-    pub(super) fn arrives(
+    /// Delivers a datagram. Returns the host that has something to read now, if any.
+    /// If the link is held, returns `Err` with the delay before the next try, and the datagram.
+    pub(super) fn deliver(
         &self,
         datagram: Datagram,
         news: &mut Vec<News>,
@@ -148,8 +147,8 @@ impl Datagrams {
             LinkState::Open if !world.silent[to] => {}
             _ => return Ok(None),
         }
-        let hears = |(_, receiver): &(&Socket, &Receiver)| {
-            receiver.own.is_some_and(|([address, port], peer, families)| {
+        let accepts = |(_, receiver): &(&Socket, &UdpSocket)| {
+            receiver.binding.is_some_and(|([address, port], peer, families)| {
                 let is_for =
                     address == 0 || address == stamp.address || is_loopback(address) && is_loopback(stamp.address);
                 let is_from = peer == [0; 2] || peer == *sender || is_own && peer[1] == sender[1];
@@ -157,10 +156,10 @@ impl Datagrams {
             })
         };
         let receivers = world.neighbours(to).flat_map(|to| self.sockets.range((to, 0)..(to + 1, 0)));
-        // Who hears this sender alone comes first.
+        // Prefer a socket that is connected to this sender.
         let receiver = receivers
-            .filter(hears)
-            .max_by_key(|(socket, it)| (it.own.is_some_and(|own| own.1 != [0; 2]), socket.0 == to));
+            .filter(accepts)
+            .max_by_key(|(socket, it)| (it.binding.is_some_and(|own| own.1 != [0; 2]), socket.0 == to));
         if let Some((&(to, _), receiver)) = receiver {
             let stamp = Stamp { address: sender[0], port: sender[1], families: stamp.families, error: 0 };
             let whole = [stamp.as_bytes(), bytes].concat();
@@ -170,8 +169,8 @@ impl Datagrams {
             // If there is no room, it is lost.
             return Ok(send(&receiver.fd, &whole, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok().map(|_| to));
         }
-        // A sender that has one peer hears that nobody is there.
-        let sender = self.sockets.get(from).filter(|sender| sender.own.is_some_and(|own| own.1 != [0; 2]));
+        // A connected sender gets `ECONNREFUSED`.
+        let sender = self.sockets.get(from).filter(|sender| sender.binding.is_some_and(|own| own.1 != [0; 2]));
         let refused = Stamp { families: SHORT, error: errno::ECONNREFUSED as u32, ..Stamp::default() };
         let sent = sender
             .and_then(|sender| send(&sender.fd, refused.as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok());

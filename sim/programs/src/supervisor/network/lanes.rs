@@ -1,4 +1,4 @@
-//! Which customer of a trial has made a connection. All have one address there, as the tabs of one browser do.
+//! Works out which customer of a trial has made a connection. In a trial all share one address, like the tabs of a browser.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +7,7 @@ use super::Host;
 /// The host whose address a caller uses, and its port.
 type Origin = (Host, u32);
 
-/// The calls of a turn are taken before its records, and both in their order.
+/// Matches connections to requests by their order. The calls of a turn are handled before its records, and each in order.
 #[derive(Debug, Default)]
 pub(in crate::supervisor) struct Lanes {
     /// The calls that no request has claimed, each with its time.
@@ -16,20 +16,20 @@ pub(in crate::supervisor) struct Lanes {
 }
 
 impl Lanes {
-    pub(super) fn connects(&mut self, origin: Origin, now_ns: u64) {
+    pub(super) fn on_connect(&mut self, origin: Origin, now_ns: u64) {
         self.callers.remove(&origin);
         self.unclaimed.retain(|(at_ns, _)| *at_ns == now_ns);
         self.unclaimed.push_back((now_ns, origin));
     }
 
-    /// A customer has begun a request in this turn.
-    pub(in crate::supervisor) fn asks(&mut self, customer: Host, now_ns: u64) {
+    /// Assigns the oldest unclaimed connection of this turn to a customer that has begun a request.
+    pub(in crate::supervisor) fn on_request(&mut self, customer: Host, now_ns: u64) {
         if let Some((_, origin)) = self.unclaimed.pop_front().filter(|(at_ns, _)| *at_ns == now_ns) {
             self.callers.insert(origin, customer);
         }
     }
 
-    /// Who is at this end of a connection.
+    /// The customer at this end of a connection, or else the host itself.
     pub(super) fn at(&self, host: Host, port: u32) -> Host {
         self.callers.get(&(host, port)).copied().unwrap_or(host)
     }

@@ -1,17 +1,18 @@
-//! The network between the processes of a run: it carries bytes from one end of a pair to another, and takes its time.
+//! The simulated network between the processes of a run. Each socket of a program is one half of a Unix socket pair, and
+//! the supervisor carries bytes between the other halves, with latency. A *call* is an attempt to connect.
 //!
-//! How long a part takes depends on the seed and on what it is, not on what else travels.
+//! The latency of a piece of data depends on the seed and on that piece, not on other traffic.
 //!
 //! | module | content |
 //! |---|---|
 //! | `world` | the time, the faults and the hosts |
-//! | `calls` | listeners, and how connections come to be |
+//! | `calls` | listeners, and how connections are established |
 //! | `routes` | where a call leads |
-//! | `tls` | TLS for stand-ins |
+//! | `tls` | TLS for mocks |
 //! | `streams` | what travels over a connection |
 //! | `exchanges` | whether the requests of a host are answered |
 //! | `breaks` | resets, time-outs, keepalive, and hosts that die |
-//! | `frozen` | what moves while a run holds |
+//! | `frozen` | what moves while a run is held |
 //! | `private` | the supervisor's own connections |
 //! | `datagrams` | UDP |
 //! | `name_server` | DNS |
@@ -52,22 +53,22 @@ use crate::run_request::Packet;
 const MS_NS: u64 = 1_000_000;
 const SECOND_NS: u64 = 1_000 * MS_NS;
 
-/// A host's number in the run.
+/// A host's index in the run.
 type Host = usize;
 
-/// A socket, by host and by its number in that host's life.
+/// A socket, by host and by its number in that host's incarnation.
 type Socket = (Host, u32);
 
-/// The number of a socket whose life is over. The next life has the same numbers again.
+/// The number given to a socket whose incarnation has ended, because the next incarnation reuses the same numbers.
 const ORPHAN: u32 = 0;
 
-/// When something happens, and its place among all that happens then.
+/// The time of an event, and a sequence number that orders events of the same time.
 type Due = (u64, u64);
 
-/// Something worth telling about.
+/// Something that the network reports to the supervisor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum News {
-    /// The first bytes of a message that begins like one of HTTP.
+    /// The first line of a message that looks like HTTP.
     Message { from: Host, to: Host, line: String },
     /// A connection is made or refused.
     Seen(crate::run_request::Observation),
@@ -77,7 +78,7 @@ pub(super) enum News {
     UnknownHost { from: Host, name: String },
     /// A sentence about a host, for the trace.
     Remark { from: Host, text: String },
-    /// So many bytes of what was sent at once have arrived, and the rest has not.
+    /// Only `bytes` of the `of` bytes that were sent at once have arrived.
     Piece { id: u32, from: Host, to: Host, bytes: usize, of: usize },
 }
 
@@ -95,51 +96,51 @@ struct End {
     socket: Socket,
     fd: OwnedFd,
     tuning: Tuning,
-    /// When keepalive next looks at it.
+    /// When keepalive next checks it.
     probe: Option<Due>,
-    /// Its probes since the last answer.
+    /// The number of keepalive probes since the last answer.
     probes: u32,
 }
 
-/// A connection. Each pair has the caller's first, and then the listener's.
+/// A connection. Each array is indexed by *side*: 0 is the caller, and 1 is the listener.
 #[derive(Debug)]
 struct Connection {
-    /// The caller has none until it has heard the answer.
+    /// The caller has no end until it has received the answer to its call.
     ends: [Option<End>; 2],
     hosts: [Host; 2],
     ports: [u32; 2],
-    /// The ways from each end.
+    /// The data that each side sends.
     flows: [Flow; 2],
-    /// Ends that their machine has forgotten without a word, in a power cut or after a time-out.
+    /// Ends that their machine has silently forgotten, in a power cut or after a time-out.
     gone: [bool; 2],
     /// The fault that has made it half open. While that lasts, the end that is gone sends no reset.
     muted_by: Option<u32>,
     /// When something last arrived.
     received_ns: u64,
-    /// For latencies: depends on who calls whom, not on other connections.
+    /// The key from which latencies are drawn. It depends on who calls whom, not on other connections.
     identity: u64,
     /// Only the caller speaks TLS.
     tls: Option<Box<tls::Tls>>,
 }
 
-/// What happens at a time.
+/// Something that is scheduled in the network.
 #[derive(Debug)]
 enum Event {
     /// A call reaches the other host.
     Call(Call),
-    /// The caller hears what became of it.
+    /// The caller learns the result of its call.
     Answer { socket: Socket, fate: u32, connection: Option<u64> },
     /// The first part of a flow arrives.
-    Arrival { connection: u64, way: usize },
+    Arrival { connection: u64, side: usize },
     /// A datagram arrives.
     Datagram(Datagram),
-    /// One end hears that nobody is at the other.
+    /// One end learns that the other end is gone.
     Reset { connection: u64, end: usize },
-    /// Keepalive looks at an end.
+    /// Keepalive checks an end.
     Probe { connection: u64, end: usize },
 }
 
-/// See the module.
+/// All sockets and connections of a run, and the events that are scheduled for them.
 pub(super) struct Network {
     epoll: OwnedFd,
     /// Sockets that are not connected yet, and listeners.
@@ -152,30 +153,32 @@ pub(super) struct Network {
     connections: BTreeMap<u64, Connection>,
     agenda: BTreeMap<Due, Event>,
     addresses: BTreeMap<u32, Host>,
-    /// Calls from one host to another.
-    calls: BTreeMap<(Host, Host), u64>,
+    /// The number of calls so far, by caller and callee.
+    call_counts: BTreeMap<(Host, Host), u64>,
+    /// The last number that was given out. Events and connections share this counter.
     next: u64,
-    /// For what is taken from a sender.
+    /// A buffer for reading from a sender.
     buffer: Box<[u8]>,
     /// A flow that was full has room again.
     has_room: bool,
     pub(super) exchanges: Exchanges,
-    /// The user who has last logged in to `MySQL` at each host.
+    /// The user who last logged in to `MySQL` at each host.
     pub(super) mysql_users: BTreeMap<Host, String>,
     /// Hosts for which something has arrived.
     pub(super) touched: BTreeSet<Host>,
     pub(super) news: Vec<News>,
     /// The sender and the receiver of each message since the last turn.
     pub(super) messages: Vec<[Host; 2]>,
-    /// What was sent, while somebody wants to know.
+    /// The packets that were sent, if capturing is on.
     pub(super) sent: Option<Vec<Packet>>,
-    /// How many bytes of each caller have arrived meanwhile, by connection.
+    /// How many bytes from each caller have arrived during capturing, by connection.
     pub(super) arrived_bytes: BTreeMap<u64, usize>,
     /// The hosts between which a connection was made or a datagram has arrived.
     pub(super) met: BTreeSet<[Host; 2]>,
     pub(super) lanes: lanes::Lanes,
-    /// The hosts whose connections the supervisor accepts, and those that it has yet to take.
+    /// The hosts whose incoming connections the supervisor intercepts.
     pub(super) mocks: BTreeSet<Host>,
+    /// The intercepted connections that it has not picked up yet.
     pub(super) intercepted: Vec<MockConnection>,
 }
 
@@ -190,7 +193,7 @@ impl Network {
             connections: BTreeMap::new(),
             agenda: BTreeMap::new(),
             addresses,
-            calls: BTreeMap::new(),
+            call_counts: BTreeMap::new(),
             next: 0,
             buffer: vec![0; 65_536].into(),
             has_room: false,
@@ -213,14 +216,14 @@ impl Network {
         self.agenda.keys().next().map(|(due, _)| *due)
     }
 
-    /// The earliest time before `latest_ns` at which what is under way can change something for a host: by itself, or by
-    /// what another host then does, which takes `reach_ns` to get there.
-    pub(super) fn horizon_ns(&self, host: Host, reach_ns: u64, latest_ns: u64) -> u64 {
-        // Who waits for room hears at once that the other side has read.
+    /// The earliest time, at most `latest_ns`, at which something in flight can affect `host`: directly, or through the reaction
+    /// of another host, which takes at least `min_delay_ns` to arrive.
+    pub(super) fn horizon_ns(&self, host: Host, min_delay_ns: u64, latest_ns: u64) -> u64 {
+        // A sender that waits for room learns at once that the other side has read.
         if self.connections.values().any(|it| it.flows.iter().any(Flow::is_full)) {
             return 0;
         }
-        let latest_ns = latest_ns.min(self.next_due_ns().map_or(u64::MAX, |ns| ns + reach_ns));
+        let latest_ns = latest_ns.min(self.next_due_ns().map_or(u64::MAX, |ns| ns + min_delay_ns));
         let concerns = |event: &Event| match event {
             Event::Arrival { connection, .. } | Event::Reset { connection, .. } | Event::Probe { connection, .. } => {
                 self.connections.get(connection).is_some_and(|it| it.hosts.contains(&host))
@@ -246,103 +249,105 @@ impl Network {
         self.datagrams.is_open(host, port)
     }
 
-    /// Takes what a process of a host has told of a socket, perhaps with its other end.
-    pub(super) fn receive(&mut self, host: Host, notice: Told, fd: Option<OwnedFd>, world: &World<'_>) {
+    /// Handles a process's notice about a socket. `fd` is the supervisor's half of that socket, if the notice carries it.
+    pub(super) fn handle_notice(&mut self, host: Host, notice: Told, fd: Option<OwnedFd>, world: &World<'_>) {
         let socket = (host, notice.socket);
         match (Tell::of(notice.what), fd) {
             (Some(Tell::Socket), Some(fd)) => drop(self.sockets.insert(socket, UnconnectedSocket::new(fd))),
-            (Some(Tell::Listen), _) => self.listens(socket, notice),
-            (Some(Tell::Connect), _) => self.calls(socket, notice, world),
-            (Some(Tell::Close), _) if notice.port == ABORTS => self.aborts(socket),
-            (Some(Tell::Close), _) => self.closes(socket, world),
-            (Some(Tell::Datagrams), Some(fd)) => self.datagrams.made(socket, fd),
-            (Some(Tell::Bind), _) => self.datagrams.receives(socket, notice),
-            (None, _) if notice.what == TUNED => self.tunes(socket, world),
-            (None, _) if notice.what == WANTS_PORT => self.wants_port(socket, notice.port, world),
+            (Some(Tell::Listen), _) => self.add_listener(socket, notice),
+            (Some(Tell::Connect), _) => self.start_call(socket, notice, world),
+            (Some(Tell::Close), _) if notice.port == ABORTS => self.mark_aborted(socket),
+            (Some(Tell::Close), _) => self.close_unconnected(socket, world),
+            (Some(Tell::Datagrams), Some(fd)) => self.datagrams.add_socket(socket, fd),
+            (Some(Tell::Bind), _) => self.datagrams.bind(socket, notice),
+            (None, _) if notice.what == TUNED => self.update_tuning(socket, world),
+            (None, _) if notice.what == WANTS_PORT => self.check_bind(socket, notice.port, world),
             _ => {}
         }
     }
 
-    /// A host has had its turn: it may have written, and it may have read and so made room.
-    pub(super) fn has_run(&mut self, host: Host, world: &World<'_>) {
+    /// Moves data after a host's turn: the host may have written, and it may have read and so made room.
+    pub(super) fn after_turn(&mut self, host: Host, world: &World<'_>) {
         self.collect(world);
         self.collect_datagrams(host, world);
         self.flush_to(host, world);
-        self.use_room(world);
+        self.resume_senders(world);
     }
 
-    /// Everything that arrives by now.
-    pub(super) fn arrive(&mut self, world: &World<'_>) {
+    /// Processes all events that are due by now.
+    pub(super) fn process_due_events(&mut self, world: &World<'_>) {
         while let Some(entry) = self.agenda.first_entry()
             && entry.key().0 <= world.now_ns
         {
             match entry.remove() {
-                Event::Call(call) => self.called(call, world),
-                Event::Answer { socket, fate, connection } => self.answered(socket, fate, connection, world),
-                Event::Arrival { connection, way } => self.arrived(connection, way, world),
-                Event::Reset { connection, end } => self.hears_reset(connection, end, world),
-                Event::Probe { connection, end } => self.probes(connection, end, world),
+                Event::Call(call) => self.deliver_call(call, world),
+                Event::Answer { socket, fate, connection } => self.finish_call(socket, fate, connection, world),
+                Event::Arrival { connection, side } => self.deliver_parts(connection, side, world),
+                Event::Reset { connection, end } => self.deliver_reset(connection, end, world),
+                Event::Probe { connection, end } => self.check_keepalive(connection, end, world),
                 Event::Datagram(datagram) => {
-                    match (datagram.from.0, self.datagrams.arrives(datagram, &mut self.news, world)) {
+                    match (datagram.from.0, self.datagrams.deliver(datagram, &mut self.news, world)) {
                         (from, Ok(touched)) => {
                             self.met.extend(touched.map(|to| [from, to]));
                             self.touched.extend(touched);
                         }
-                        (_, Err((wait_ns, datagram))) => self.at(world.now_ns + wait_ns, Event::Datagram(datagram)),
+                        (_, Err((wait_ns, datagram))) => {
+                            self.schedule(world.now_ns + wait_ns, Event::Datagram(datagram));
+                        }
                     }
                 }
             }
         }
-        self.use_room(world);
+        self.resume_senders(world);
     }
 
-    fn at(&mut self, due_ns: u64, event: Event) {
+    fn schedule(&mut self, due_ns: u64, event: Event) {
         self.next += 1;
         self.agenda.insert((due_ns, self.next), event);
     }
 
     /// A socket without a connection is closed. The datagrams that it has sent still travel.
-    fn closes(&mut self, socket: Socket, world: &World<'_>) {
+    fn close_unconnected(&mut self, socket: Socket, world: &World<'_>) {
         self.collect_datagrams(socket.0, world);
         self.listeners.retain(|_, listeners| {
             listeners.retain(|listener| listener.socket != socket);
             !listeners.is_empty()
         });
         self.sockets.remove(&socket);
-        self.datagrams.closes(socket);
+        self.datagrams.close(socket);
     }
 
     fn collect_datagrams(&mut self, host: Host, world: &World<'_>) {
         for (takes_ns, datagram) in self.datagrams.collect(host, &self.addresses, &mut self.news, world) {
             self.messages.push([datagram.from.0, datagram.to]);
-            self.at(world.now_ns + takes_ns, Event::Datagram(datagram));
+            self.schedule(world.now_ns + takes_ns, Event::Datagram(datagram));
         }
     }
 
-    /// The connection of a socket, and which end it is.
+    /// The connection of a socket, and the socket's side of it.
     fn connection_of(&self, socket: Socket) -> Option<(u64, usize)> {
-        let is_it = |end: &Option<End>| end.as_ref().is_some_and(|end| end.socket == socket);
-        self.connections.iter().rev().find_map(|(id, it)| Some((*id, it.ends.iter().position(is_it)?)))
+        let is_match = |end: &Option<End>| end.as_ref().is_some_and(|end| end.socket == socket);
+        self.connections.iter().rev().find_map(|(id, it)| Some((*id, it.ends.iter().position(is_match)?)))
     }
 
-    /// A program has set options of a socket.
-    fn tunes(&mut self, socket: Socket, world: &World<'_>) {
+    /// Applies the options that a program has set on a socket.
+    fn update_tuning(&mut self, socket: Socket, world: &World<'_>) {
         let Some(tuning) = world.life(socket.0).and_then(|life| life.tuning(socket.1)) else { return };
         if let Some(unconnected) = self.sockets.get_mut(&socket) {
             unconnected.tuning = tuning;
-        } else if let Some((id, way)) = self.connection_of(socket) {
-            self.tune(id, way, tuning, world);
+        } else if let Some((id, side)) = self.connection_of(socket) {
+            self.tune(id, side, tuning, world);
         }
     }
 
-    fn tune(&mut self, id: u64, way: usize, tuning: Tuning, world: &World<'_>) {
-        let Some(end) = self.connections.get_mut(&id).and_then(|it| it.ends[way].as_mut()) else { return };
+    fn tune(&mut self, id: u64, side: usize, tuning: Tuning, world: &World<'_>) {
+        let Some(end) = self.connections.get_mut(&id).and_then(|it| it.ends[side].as_mut()) else { return };
         end.tuning = tuning;
         if tuning.receive_bytes > 0 {
-            // What we have sent and the program has not read is its buffer. Any size is accepted.
+            // Our send buffer acts as the program's receive buffer. The kernel accepts any size.
             let _ = rustix::net::sockopt::set_socket_send_buffer_size(&end.fd, tuning.receive_bytes as usize);
         }
-        self.plan_probe(id, way, world);
+        self.schedule_probe(id, side, world);
     }
 }
 

@@ -9,7 +9,7 @@ const HEADER_BYTES: usize = 12;
 const LABEL_BYTES_MAX: usize = 63;
 const NAME_BYTES_MAX: usize = 255;
 
-/// Every resolver takes a reply of this size. Addresses that do not fit are left out.
+/// Every resolver accepts a reply of this size. Addresses that do not fit are left out.
 const REPLY_BYTES_MAX: usize = 512;
 
 const TTL_SECONDS: u32 = 600;
@@ -34,7 +34,7 @@ enum Code {
     NotImplemented = 4,
 }
 
-/// What becomes of a query.
+/// The response to a query.
 pub(super) struct Reply {
     pub(super) bytes: Vec<u8>,
     /// The name whose address was asked for, if no host has it.
@@ -48,11 +48,11 @@ struct Question<'a> {
     kind: u16,
 }
 
-/// Answers a datagram, unless it is no query. `rotation` says which of several addresses comes first.
+/// Answers a datagram, or returns `None` if it is not a query. `rotation` selects which of several addresses comes first.
 pub(super) fn answer(query: &[u8], page: &SharedPage, rotation: usize) -> Option<Reply> {
     let (header, body) = query.split_first_chunk().filter(|(header, _)| header[2] & IS_REPLY == 0)?;
     let reply = |code, question, records| Reply { bytes: encode(header, code, question, records), unknown: None };
-    let Some(Question { bytes, name, kind }) = question(body).filter(|_| header[4..6] == [0, 1]) else {
+    let Some(Question { bytes, name, kind }) = parse_question(body).filter(|_| header[4..6] == [0, 1]) else {
         return Some(reply(Code::FormatError, &[], Vec::new()));
     };
     Some(match records(page, &name) {
@@ -71,7 +71,7 @@ pub(super) fn answer(query: &[u8], page: &SharedPage, rotation: usize) -> Option
     })
 }
 
-fn question(body: &[u8]) -> Option<Question<'_>> {
+fn parse_question(body: &[u8]) -> Option<Question<'_>> {
     let (mut labels, mut at) = (Vec::new(), 0);
     while let length @ 1.. = usize::from(*body.get(at)?) {
         let label = body.get(at + 1..=at + length).filter(|_| length <= LABEL_BYTES_MAX)?;

@@ -1,4 +1,4 @@
-//! The supervisor's own connections to programs. They are no part of the network: no fault meets them, and nobody sees them.
+//! The supervisor's own connections to programs. They bypass the simulated network, so they have no faults and no trace.
 
 use std::{io, os::fd::OwnedFd};
 

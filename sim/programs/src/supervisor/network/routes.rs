@@ -1,4 +1,4 @@
-//! Where a call leads: to a neighbour in a shared network, to a published port, or to the port of a stand-in.
+//! Decides where a `connect` leads: to a neighbour in a shared network, to a published port, or to the port of a mock.
 
 use dacapo_preload::shared_page::{SHORT, Told};
 
@@ -12,13 +12,13 @@ use crate::{
 const PUBLIC_PORTS: [(u32, bool); 5] = [(25, false), (80, false), (443, true), (465, true), (587, false)];
 
 impl Network {
-    /// The host that is called, if one has the address. `notice` becomes what that host sees.
+    /// The host that is called, if one has the address. Rewrites `notice` to what that host sees.
     pub(super) fn route(&self, caller: Host, notice: &mut Told, world: &World<'_>) -> Option<Host> {
         let to = if is_loopback(notice.address) {
             let is_of_machine =
-                world.has_mode(caller, &Mode::Host) && self.listening(caller, notice.port, world).is_none();
+                world.has_mode(caller, &Mode::Host) && self.listening_host(caller, notice.port, world).is_none();
             let mut others = (0..world.specs.len()).filter(|n| is_of_machine && !world.are_together(caller, *n));
-            let Some((to, port)) = others.find_map(|n| Some((n, world.specs[n].published_as(notice.port as u16)?)))
+            let Some((to, port)) = others.find_map(|n| Some((n, world.specs[n].port_behind(notice.port as u16)?)))
             else {
                 return Some(caller);
             };
@@ -38,18 +38,18 @@ impl Network {
     /// The host and the port to which a port of the machine leads.
     fn behind_gateway(&self, port: u32, world: &World<'_>) -> Option<(Host, u32)> {
         let machine = (0..world.specs.len()).find(|n| world.has_mode(*n, &Mode::Host));
-        let is_taken = machine.is_some_and(|machine| self.listening(machine, port, world).is_some());
+        let is_taken = machine.is_some_and(|machine| self.listening_host(machine, port, world).is_some());
         let mut others = (0..world.specs.len()).filter(|n| !world.has_mode(*n, &Mode::Host));
-        let published = others.find_map(|n| Some((n, world.specs[n].published_as(port as u16)?.into())));
+        let published = others.find_map(|n| Some((n, world.specs[n].port_behind(port as u16)?.into())));
         published.filter(|_| world.behaviour.compose_keys && !is_taken).or(machine.map(|machine| (machine, port)))
     }
 
-    /// The host that listens at a port in the network of this one.
-    pub(super) fn listening(&self, host: Host, port: u32, world: &World<'_>) -> Option<Host> {
+    /// The host that listens on `port`, among those that share the network of `host`.
+    pub(super) fn listening_host(&self, host: Host, port: u32, world: &World<'_>) -> Option<Host> {
         world.neighbours(host).find(|other| self.listeners.contains_key(&(*other, port)))
     }
 
-    /// The port at which a mock takes calls.
+    /// The port on which a mock accepts connections.
     pub(super) fn mock_port(&self, host: Host, world: &World<'_>) -> Option<u32> {
         if !self.mocks.contains(&host) {
             return None;
@@ -57,7 +57,8 @@ impl Network {
         world.specs[host].port.map(u32::from).or_else(|| self.first_port(host))
     }
 
-    /// The port at which a stand-in takes a call to one at which it does not listen, and whether the caller speaks TLS.
+    /// Redirects a call to a mock from a port on which the mock does not listen.
+    /// Returns the mock's real port, and whether the caller speaks TLS.
     pub(super) fn public_port(&self, host: Host, notice: &Told, world: &World<'_>) -> Option<(u32, bool)> {
         if let Some(own) = self.mock_port(host, world)
             && !is_loopback(notice.address)

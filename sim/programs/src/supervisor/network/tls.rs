@@ -1,4 +1,4 @@
-//! TLS for a service that stands in for a public name, and speaks none itself. It ends right at the caller's socket, so plain
+//! Terminates TLS for a mock that has a public name and speaks no TLS itself. TLS ends right at the caller's socket, so plain
 //! bytes travel, with all faults, and the handshake takes no time. Nothing in it is random, so that runs repeat.
 
 use std::{
@@ -23,13 +23,13 @@ static GROUPS: [Group; 2] =
 #[derive(Debug)]
 pub(super) struct Tls {
     session: ServerConnection,
-    /// The caller has said that it sends no more, or has failed.
+    /// The caller has sent `close_notify`, or the session has failed.
     pub(super) is_over: bool,
     has_sent: bool,
 }
 
 impl Tls {
-    /// A caller that asks for no name gets a certificate for these.
+    /// A caller that sends no server name gets a certificate for `names`.
     pub(super) fn new(names: &[String]) -> Result<Self, Error> {
         let kx_groups = GROUPS.iter().map(|group| group as &dyn SupportedKxGroup).collect();
         let provider =
@@ -39,14 +39,14 @@ impl Tls {
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(Names(names.to_vec())));
         (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
-        // Only a caller that knows nothing else gets HTTP/2, as one of gRPC.
+        // Only a caller that offers nothing else, such as a gRPC client, gets HTTP/2.
         config.alpn_protocols = ["http/1.1", "http/1.0", "h2"].map(Vec::from).into();
         let mut session = ServerConnection::new(config.into())?;
         session.set_buffer_limit(None);
         Ok(Self { session, is_over: false, has_sent: false })
     }
 
-    /// The plain bytes in what the caller has sent. The error is a sentence about the caller.
+    /// Decrypts what the caller has sent. The error continues a sentence that begins with the caller's name.
     pub(super) fn decrypt(&mut self, mut bytes: &[u8]) -> Result<Vec<u8>, String> {
         let mut plain = Vec::new();
         while !bytes.is_empty() && !self.is_over {
@@ -64,7 +64,7 @@ impl Tls {
         Ok(plain)
     }
 
-    /// All that is due to the caller, with these plain bytes at its end. They wait if the handshake is not over.
+    /// Returns all bytes to send to the caller, ending with `plain`, encrypted. `plain` is buffered until the handshake is over.
     pub(super) fn encrypt(&mut self, plain: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::new();
         // Its buffer has no limit.
@@ -123,7 +123,7 @@ impl SigningKey for Constant {
 
 impl Signer for Constant {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        Key::of_servers().signature(message).ok_or(Error::FailedToGetRandomBytes)
+        Key::for_server().signature(message).ok_or(Error::FailedToGetRandomBytes)
     }
 
     fn scheme(&self) -> SignatureScheme {
@@ -138,7 +138,7 @@ struct Exchange(Group, EphemeralPrivateKey, PublicKey);
 
 impl SupportedKxGroup for Group {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let private = EphemeralPrivateKey::generate(self.1, &authority::constant(3)).map_err(|_| GetRandomFailed)?;
+        let private = EphemeralPrivateKey::generate(self.1, &authority::fixed_rng(3)).map_err(|_| GetRandomFailed)?;
         let public = private.compute_public_key().map_err(|_| GetRandomFailed)?;
         Ok(Box::new(Exchange(*self, private, public)))
     }

@@ -20,10 +20,10 @@ use crate::{
     topology::{self, Mode},
 };
 
-/// How long anything takes on one host.
+/// The latency within one host.
 const LOOPBACK_NS: u64 = 10_000;
 
-/// See the module.
+/// A read-only view of the run, which is passed to the network's methods.
 pub(in crate::supervisor) struct World<'a> {
     pub(in crate::supervisor) now_ns: u64,
     pub(in crate::supervisor) faults: &'a FaultTable,
@@ -39,13 +39,13 @@ pub(in crate::supervisor) struct World<'a> {
 }
 
 impl World<'_> {
-    /// The name under which faults meet the network of a host.
+    /// The name by which faults refer to the network of a host.
     fn name(&self, host: Host) -> &NodeName {
         &self.hosts[self.owner(host)].name
     }
 
     pub(super) fn owner(&self, host: Host) -> Host {
-        topology::owner(self.specs, host)
+        topology::network_owner(self.specs, host)
     }
 
     pub(super) fn address(&self, host: Host) -> u32 {
@@ -72,9 +72,9 @@ impl World<'_> {
         from == to || !(self.has_mode(from, &Mode::None) || self.has_mode(to, &Mode::None))
     }
 
-    /// Who sends from this address through a socket of this host. The process of all customers has the address of each.
-    pub(super) fn sender(&self, host: Host, of_address: Option<&Host>) -> Host {
-        of_address.copied().filter(|other| !self.are_together(host, *other)).unwrap_or(host)
+    /// The real sender behind a socket of `host`, given the owner of its source address. One process sends for all customers.
+    pub(super) fn sender(&self, host: Host, address_owner: Option<&Host>) -> Host {
+        address_owner.copied().filter(|other| !self.are_together(host, *other)).unwrap_or(host)
     }
 
     /// How long the `nth` part of a `connection` takes.
@@ -88,7 +88,7 @@ impl World<'_> {
         (drawn + self.faults.extra_latency_us(one, other)) * 1_000
     }
 
-    /// What happens to what is sent. Nothing is in the way of a host that talks to itself.
+    /// The state of the link between two hosts. A host's link to itself is always open.
     pub(super) fn link(&self, from: Host, to: Host) -> LinkState {
         if self.are_together(from, to) {
             LinkState::Open
@@ -102,7 +102,7 @@ impl World<'_> {
         !self.silent[to] && self.link(from, to) == LinkState::Open && self.link(to, from) == LinkState::Open
     }
 
-    /// Whether new connections are refused, and whether they hang.
+    /// `Some(false)` if new connections are refused, `Some(true)` if they hang, and `None` if they work.
     pub(super) fn refuses(&self, from: Host, to: Host) -> Option<bool> {
         if let Some(hold) = self.faults.hold()
             && let Some(outside) = hold.outside()
@@ -124,7 +124,7 @@ impl World<'_> {
         self.hosts[host].process.as_ref().map(|process| process.page.life())
     }
 
-    /// Tells a program what has become of its socket.
+    /// Tells a program the new state of its socket: `CONNECTED`, or an `errno`.
     pub(super) fn set_fate(&self, (host, number): Socket, fate: u32) {
         if let Some(life) = self.life(host).filter(|_| number != super::ORPHAN) {
             life.page.fates[number as usize % FDS_MAX].store(fate, Relaxed);

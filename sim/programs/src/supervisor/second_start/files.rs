@@ -1,22 +1,22 @@
-//! Which changes of files make two starts differ from one. A wrong yes costs only time, so what is in doubt counts.
+//! Decides which file changes make two starts differ from one. A false positive costs only time, so doubtful cases count.
 //!
 //! * A file that is replaced without being read, such as one with a process id, does not depend on the first start.
-//! * A log is no data. It is only added to, is not read, and what is added has a time of day.
-//! * A foreign image that changes binary files is a store with its own format, which rewrites its files at each start. Of such
-//!   a host only text counts that is blindly appended, as a script does.
+//! * A log is not data. It is only appended to, is never read, and what is appended contains a time of day.
+//! * A third-party image that changes binary files is a store with its own format, which rewrites its files at each start.
+//!   On such a host, only text that is appended without reading the file counts, as a script would write it.
 
 use std::path::PathBuf;
 
 use crate::tables::has_time_of_day;
 
-/// What a start has done to a file first, other than to write to it.
+/// The first thing that a start has done to a file, other than writing to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FirstUse {
     Read,
     Replaced,
 }
 
-/// A file that the second start has left otherwise than the first.
+/// A file that differs between the first start and the second.
 #[derive(Debug)]
 pub(super) struct Change {
     name: PathBuf,
@@ -26,16 +26,16 @@ pub(super) struct Change {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    Made,
+    Created,
     Appended,
     Edited,
 }
 
 impl Change {
-    /// Compares the contents of a file. Returns none if no data differs.
-    pub(super) fn of(name: PathBuf, before: Option<&[u8]>, after: &[u8], first_use: Option<FirstUse>) -> Option<Self> {
+    /// Compares the contents of a file. Returns `None` if no data differs.
+    pub(super) fn new(name: PathBuf, before: Option<&[u8]>, after: &[u8], first_use: Option<FirstUse>) -> Option<Self> {
         let (kind, added) = match (before, first_use) {
-            (None, _) => (Kind::Made, after),
+            (None, _) => (Kind::Created, after),
             (Some(before), _) if before == after => return None,
             (Some(_), Some(FirstUse::Replaced)) => return None,
             (Some(before), None) if after.starts_with(before) => (Kind::Appended, &after[before.len()..]),
@@ -47,12 +47,12 @@ impl Change {
     }
 }
 
-/// What the second start of a host does to its data, as the end of a sentence.
+/// Describes what the second start of a host does to its data, as the predicate of a sentence.
 pub(super) fn effect(changes: &[Change], is_own_code: bool) -> Option<String> {
     let is_store = !is_own_code && changes.iter().any(|change| !change.is_text);
     let change = changes.iter().find(|change| !is_store || change.is_text && change.kind == Kind::Appended)?;
     let verb = match change.kind {
-        Kind::Made => "makes",
+        Kind::Created => "makes",
         Kind::Appended => "adds to",
         Kind::Edited => "changes",
     };
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     fn change(before: &str, after: &str, first_use: Option<FirstUse>) -> Option<Change> {
-        Change::of("/f".into(), Some(before.as_bytes()), after.as_bytes(), first_use)
+        Change::new("/f".into(), Some(before.as_bytes()), after.as_bytes(), first_use)
     }
 
     #[test]

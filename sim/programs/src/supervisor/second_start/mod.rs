@@ -1,6 +1,6 @@
-//! Starts and stops the prepared services once more, from their prepared disks, and tells what that has changed.
+//! Starts and stops the prepared services once more, from their prepared disks, and reports what that has changed.
 //!
-//! Each run would begin with such a second start. The [engine](crate::engine) decides what follows from the evidence:
+//! Every run would begin with such a second start. The [engine](crate::engine) draws conclusions from this evidence:
 //!
 //! * a service ends, and does not come up;
 //! * rows of a database differ;
@@ -30,13 +30,13 @@ use crate::{
     tables::Files as _,
 };
 
-/// The commands of Redis that leave more behind if they are sent twice.
+/// The Redis commands that are not idempotent: each repetition adds something.
 const ADDING: &str = "LPUSH RPUSH LINSERT APPEND XADD INCR INCRBY INCRBYFLOAT DECR DECRBY HINCRBY HINCRBYFLOAT ZINCRBY";
 
 /// What is seen during a second start.
 #[derive(Default)]
 pub(super) struct Watch {
-    /// By the host, and its name for the file.
+    /// By host and by the path under which the host sees the file.
     first_uses: BTreeMap<(usize, PathBuf), FirstUse>,
     conversations: BTreeMap<u64, Conversation>,
     /// The hosts that serve SQL or Redis. Their data is not judged by their files.
@@ -45,8 +45,8 @@ pub(super) struct Watch {
 }
 
 impl Run<'_> {
-    /// The whole of such a run.
-    pub(super) fn start_again(&mut self) -> io::Result<Ending> {
+    /// Performs a whole second-start run.
+    pub(super) fn run_second_start(&mut self) -> io::Result<Ending> {
         self.second_start = Some(Watch::default());
         self.network.sent.get_or_insert_default();
         self.preparing.completed = (0..self.starts.len()).filter(|n| self.starts[*n].is_done).collect();
@@ -61,8 +61,8 @@ impl Run<'_> {
             watch.found.effects.insert(n, "does not come up".to_owned());
         }
         watch.found.calls.clone_from(&self.network.met);
-        watch.databases.extend(self.hosts_of_databases());
-        // The first start was stopped too, which removes files of locks and the rows by which workers announce themselves.
+        watch.databases.extend(self.database_hosts());
+        // The first start was stopped too, which removes lock files and the rows by which workers announce themselves.
         for program in programs.into_iter().rev().filter(|it| !watch.databases.contains(&it.start)) {
             self.stop_program(program)?;
         }
@@ -74,7 +74,7 @@ impl Run<'_> {
         Ok(Ending::Done)
     }
 
-    /// The hosts of each program that has had its first start, and that runs start again.
+    /// The hosts of each program whose first start is prepared, and that each run starts again.
     fn prepared_programs(&self) -> Vec<Range<usize>> {
         let (mut programs, mut first) = (Vec::new(), 0);
         for instances in prepared_hosts(self.specs).chunk_by(|one, other| one.service == other.service) {
@@ -88,7 +88,7 @@ impl Run<'_> {
 }
 
 impl Watch {
-    pub(super) fn take_call(&mut self, host: usize, call: &StepCall<'_>) {
+    pub(super) fn observe_call(&mut self, host: usize, call: &StepCall<'_>) {
         let (name, first_use) = match call.kind {
             _ if call.result < 0 => return,
             StepKind::Open | StepKind::Read => (call.path, FirstUse::Read),
@@ -99,7 +99,7 @@ impl Watch {
         self.first_uses.entry((host, String::from_utf8_lossy(name).into_owned().into())).or_insert(first_use);
     }
 
-    pub(super) fn take_packet(&mut self, packet: &Packet) {
+    pub(super) fn observe_packet(&mut self, packet: &Packet) {
         if packet.bytes.is_empty() {
             return;
         }
@@ -122,18 +122,18 @@ impl Watch {
     fn compare_files(&mut self, files: &MachineFiles<'_>) {
         let opened = files.opened_plain_files();
         for host in files.hosts.iter().filter(|host| host.spec.first_start.is_prepared) {
-            if self.databases.contains(&host.place) {
+            if self.databases.contains(&host.index) {
                 continue;
             }
             let mut changes = Vec::new();
             for path in &opened {
                 let Some(name) = host.name_of(path) else { continue };
                 let [before, after] = [files.original(path), files.current(path)].map(|real| fs::read(real?).ok());
-                let first_use = self.first_uses.get(&(host.place, name.clone())).copied();
-                changes.extend(Change::of(name, before.as_deref(), &after.unwrap_or_default(), first_use));
+                let first_use = self.first_uses.get(&(host.index, name.clone())).copied();
+                changes.extend(Change::new(name, before.as_deref(), &after.unwrap_or_default(), first_use));
             }
             if let Some(effect) = files::effect(&changes, host.spec.first_start.is_own_code) {
-                self.found.effects.entry(host.place).or_insert(effect);
+                self.found.effects.entry(host.index).or_insert(effect);
             }
         }
     }

@@ -1,6 +1,6 @@
-//! Instances of `epoll`: what they watch, and which events they have not reported yet.
+//! Saves and recreates `epoll` instances: what they watch, and which events they have not reported yet.
 //!
-//! Adding a descriptor that is ready makes an edge. So the watches without an event are added first, and their edges are
+//! Adding a descriptor that is ready triggers an edge. So the watches without an event are added first, and their edges are
 //! thrown away. Those with an event follow, in the order in which they would have been reported.
 
 use std::{fs::File, io, os::fd::RawFd};
@@ -15,7 +15,7 @@ use rustix::{
 };
 
 use super::{
-    descriptors::{Holder, info_of},
+    descriptors::{Holder, read_fdinfo},
     ensure, number_after,
     remote::Remote,
     system,
@@ -37,11 +37,11 @@ pub(super) struct Epoll {
 }
 
 impl Epoll {
-    /// Saves an instance, and uses its events up. `adder` gets the descriptor and the inode of each watch.
-    pub(super) fn take(file: &File, adder: impl Fn(RawFd, u64) -> io::Result<Adder>) -> io::Result<Self> {
+    /// Saves an instance, which consumes its events. `find_adder` gets the descriptor and the inode of each watch.
+    pub(super) fn save(file: &File, find_adder: impl Fn(RawFd, u64) -> io::Result<Adder>) -> io::Result<Self> {
         let (mut quiet, mut pending) = (Vec::new(), Vec::new());
         for (watch, inode) in watches(file)? {
-            quiet.push((watch, adder(watch.fd, inode)?));
+            quiet.push((watch, find_adder(watch.fd, inode)?));
         }
         for data in take_events(file, quiet.len())? {
             let before = pending.len();
@@ -73,7 +73,7 @@ impl Epoll {
 impl Watch {
     /// The kernel knows a watch by the descriptor's number, so a process with that number has to add it.
     fn add(self, file: &File, (holder, instance): Adder, processes: &[Remote<'_>]) -> io::Result<()> {
-        let Holder::Process(place) = holder else {
+        let Holder::Process(index) = holder else {
             let (data, events) = (EventData::new_u64(self.data), EventFlags::from_bits_retain(self.events));
             return Ok(system::with_own(self.fd, |fd| epoll::add(file, fd, data, events))?);
         };
@@ -81,14 +81,14 @@ impl Watch {
         event[..4].copy_from_slice(&self.events.to_ne_bytes());
         event[size_of::<libc::epoll_event>() - 8..].copy_from_slice(&self.data.to_ne_bytes());
         let arguments = [instance, libc::EPOLL_CTL_ADD, self.fd].map(|number| number as usize);
-        processes[place].call_with(nr::EPOLL_CTL, &arguments, &mut event).map(drop)
+        processes[index].call_with(nr::EPOLL_CTL, &arguments, &mut event).map(drop)
     }
 }
 
 /// Returns the watches in order, each with the inode of its file.
 fn watches(file: &File) -> io::Result<Vec<(Watch, u64)>> {
     let mut all = Vec::new();
-    for line in info_of(file)?.lines().filter(|line| line.starts_with("tfd:")) {
+    for line in read_fdinfo(file)?.lines().filter(|line| line.starts_with("tfd:")) {
         let (fd, events) = (number_after(line, "tfd:", 10)? as RawFd, number_after(line, "events:", 16)? as u32);
         all.push((Watch { fd, events, data: number_after(line, "data:", 16)? }, number_after(line, "ino:", 16)?));
     }

@@ -1,4 +1,4 @@
-//! Open files and folders, and the locks on them.
+//! Saves and reopens the open files and folders of a snapshot, and the locks on them.
 
 use std::{
     fs::{self, File},
@@ -13,12 +13,12 @@ use rustix::fs::{Mode, OFlags, SeekFrom, fcntl_getfl, open, seek};
 use super::{
     ensure,
     remote::Remote,
-    store::{Store, link_to, open_own},
+    store::{Store, fd_path, open_own},
     tree::Tree,
-    unknown,
+    unsupported,
 };
 
-/// How a file is opened again.
+/// What is needed to open a file again.
 pub(super) struct OpenFile {
     path: PathBuf,
     flags: OFlags,
@@ -28,8 +28,8 @@ pub(super) struct OpenFile {
 }
 
 impl OpenFile {
-    pub(super) fn of(file: &File, tree: &Tree, store: &mut Store) -> io::Result<Self> {
-        let (mut path, mut flags, status) = (fs::read_link(link_to(file))?, fcntl_getfl(file)?, file.metadata()?);
+    pub(super) fn save(file: &File, tree: &Tree, store: &mut Store) -> io::Result<Self> {
+        let (mut path, mut flags, status) = (fs::read_link(fd_path(file))?, fcntl_getfl(file)?, file.metadata()?);
         let label = path.to_string_lossy().into_owned();
         let is_of_process = label.strip_prefix("/proc/").is_some_and(|rest| rest.starts_with(char::is_numeric));
         ensure(!is_of_process, "an open file below /proc/self")?;
@@ -63,7 +63,7 @@ impl OpenFile {
 
 /// A lock that is held through a descriptor.
 pub(super) struct Lock {
-    /// The command of `fcntl` that takes it; none for `flock`.
+    /// The `fcntl` command that takes it, or `None` for `flock`.
     command: Option<i32>,
     is_exclusive: bool,
     start: u64,
@@ -73,9 +73,9 @@ pub(super) struct Lock {
 
 impl Lock {
     /// Reads the locks in the text of `fdinfo`.
-    pub(super) fn all(info: &str) -> io::Result<Vec<Self>> {
+    pub(super) fn parse_all(info: &str) -> io::Result<Vec<Self>> {
         let lines = info.lines().filter(|line| line.starts_with("lock:"));
-        lines.map(|line| Self::parse(line).ok_or_else(|| unknown("a file lock of an unknown kind"))).collect()
+        lines.map(|line| Self::parse(line).ok_or_else(|| unsupported("a file lock of an unknown kind"))).collect()
     }
 
     /// Reads a line such as `lock: 1: POSIX ADVISORY READ 71 00:1a:9 128 128`.

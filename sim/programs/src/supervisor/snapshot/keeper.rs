@@ -1,4 +1,5 @@
-//! The supervisor of a branch is a sibling of the processes that it supervises, and cannot wait for them. It asks the keeper.
+//! Connects the supervisor of a branch to the *keeper*, the supervisor that has frozen the run. A branch's supervisor is a
+//! sibling of the processes that it supervises, so it cannot reap them, and asks the keeper to.
 
 use std::{
     io::{self, BufRead as _, BufReader, Write as _},
@@ -11,7 +12,7 @@ use rustix::process::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{descriptors::readiness, ensure, system, unknown};
+use super::{descriptors::readiness, ensure, system, unsupported};
 use crate::supervisor::process::{End, reap};
 
 /// Set only in the supervisor of a branch.
@@ -29,7 +30,7 @@ pub(super) struct Branch {
     socket: UnixStream,
 }
 
-/// Forks the supervisor of a branch, in which it returns none.
+/// Forks the supervisor of a branch. Returns `None` in that child.
 pub(super) fn fork() -> io::Result<Option<Branch>> {
     let ((socket, theirs), keeper) = (UnixStream::pair()?, getpid());
     if let pid @ 1.. = system::fork()? {
@@ -43,7 +44,7 @@ pub(super) fn fork() -> io::Result<Option<Branch>> {
 }
 
 impl Branch {
-    /// Answers it until it has ended.
+    /// Answers the branch's requests until it has ended.
     pub(super) fn serve(self) -> io::Result<()> {
         let mut failure = None;
         while let Some(message) = receive(&self.socket) {
@@ -51,7 +52,7 @@ impl Branch {
                 ToKeeper::Reap { pid, options } => {
                     send(&self.socket, &reap(pid, WaitOptions::from_bits_retain(options)))?;
                 }
-                ToKeeper::Failed(why) => failure = Some(unknown(why)),
+                ToKeeper::Failed(reason) => failure = Some(unsupported(reason)),
             }
         }
         let has_ended_well = reap(self.pid, WaitOptions::empty()) == Some(End::Code(0));
@@ -59,7 +60,7 @@ impl Branch {
     }
 }
 
-/// Waits for a child of the keeper. Returns none if that has not ended, or if this is no branch.
+/// Reaps a child of the keeper. Returns `None` if the child has not ended, or if this process is not a branch.
 pub(in crate::supervisor) fn reap_through_keeper(pid: u32, options: WaitOptions) -> Option<End> {
     let keeper = KEEPER.get()?;
     if options.contains(WaitOptions::NOHANG) && is_running(pid) {
@@ -69,16 +70,16 @@ pub(in crate::supervisor) fn reap_through_keeper(pid: u32, options: WaitOptions)
     receive(keeper)?
 }
 
-/// Spares the keeper a question at each look at a busy process. Returns false if the kernel does not tell.
+/// Avoids a request to the keeper at each check of a busy process. Returns `false` if the kernel cannot tell.
 fn is_running(pid: u32) -> bool {
     let handle = Pid::from_raw(pid as i32).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
     handle.is_some_and(|handle| readiness(&handle.into()).is_ok_and(|events| events.is_empty()))
 }
 
 /// Ends a branch that cannot begin.
-pub(super) fn give_up(error: &io::Error) -> ! {
+pub(super) fn fail_branch(error: &io::Error) -> ! {
     if let Some(keeper) = KEEPER.get() {
-        // The exit code tells of the failure too.
+        // The exit code reports the failure too.
         let _ = send(keeper, &ToKeeper::Failed(error.to_string()));
     }
     system::exit(1)

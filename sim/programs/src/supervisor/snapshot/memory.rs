@@ -1,6 +1,6 @@
-//! The mappings that a fork does not copy: shared ones, and those that a program has excluded with `madvise`.
+//! Saves and restores the mappings that a fork does not copy: shared ones, and those that a program excludes with `madvise`.
 //!
-//! Shared memory to which no path and no descriptor leads is moved into a file of the keeper, which can then roll it back.
+//! Shared memory that no path or descriptor refers to is moved into a file of the keeper, which can then roll it back.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -19,21 +19,21 @@ use super::{
     remote::Remote,
     store::{Store, open_own},
     tree::Tree,
-    unknown,
+    unsupported,
 };
 
 /// What `/proc` calls memory that was mapped with `MAP_SHARED | MAP_ANONYMOUS`.
 const ANONYMOUS: &str = "/dev/zero (deleted)";
 
-/// A flag of a mapping, the advice that sets it, and the advice that clears it.
+/// Each entry is a flag in `VmFlags`, the advice that sets it, and the advice that clears it.
 const ADVICE: [(&str, i32, i32); 2] =
     [("dc", libc::MADV_DONTFORK, libc::MADV_DOFORK), ("wf", libc::MADV_WIPEONFORK, libc::MADV_KEEPONFORK)];
 
-/// What the copies of processes need. Each entry begins with the place of its process.
+/// What the forked copies of processes need. Each entry begins with the index of its process.
 #[derive(Default)]
 pub(super) struct Memory {
     /// Shared mappings of files that a rollback may replace.
-    of_disks: Vec<(usize, Mapping)>,
+    disk_mappings: Vec<(usize, Mapping)>,
     /// The arguments of `madvise`.
     advice: Vec<(usize, [usize; 3])>,
 }
@@ -47,26 +47,26 @@ struct Mapping {
     path: PathBuf,
     flags: String,
     page_bytes: usize,
-    /// Takes the `flock` that has outlived the descriptor from which it was mapped. A JVM has one.
+    /// The operation that retakes an `flock` which has outlived the descriptor of this mapping. A JVM has such a lock.
     lock: Option<FlockOperation>,
 }
 
-/// Shared memory that was moved, by its former path and inode: its new file, and the ranges that were copied.
+/// Shared memory that was moved, by its original path and inode: its new file, and the ranges that were copied.
 type MovedMemory = BTreeMap<(PathBuf, u64), (File, Vec<Range<usize>>)>;
 
 impl Memory {
-    pub(super) fn take(processes: &[Remote<'_>], tree: &mut Tree, store: &mut Store) -> io::Result<Self> {
+    pub(super) fn capture(processes: &[Remote<'_>], tree: &mut Tree, store: &mut Store) -> io::Result<Self> {
         let (mut memory, mut moved) = (Self::default(), MovedMemory::new());
-        store.count(private_bytes(std::process::id())?)?;
-        for (place, process) in processes.iter().enumerate() {
-            store.count(private_bytes(process.pid)?)?;
-            for mapping in Mapping::all(process.pid)? {
-                if !memory.note((place, process), &mapping, tree, store).map_err(|error| process.blame(&error))? {
+        store.charge(private_bytes(std::process::id())?)?;
+        for (index, process) in processes.iter().enumerate() {
+            store.charge(private_bytes(process.pid)?)?;
+            for mapping in Mapping::read_all(process.pid)? {
+                if !memory.track((index, process), &mapping, tree, store).map_err(|error| process.blame(&error))? {
                     mapping.move_to_file(process, &mut moved).map_err(|error| process.blame(&error))?;
                 }
                 for (_, sets, clears) in ADVICE.iter().filter(|(flag, ..)| mapping.has(flag)) {
                     process.call(nr::MADVISE, &[mapping.start, mapping.bytes, *clears as usize])?;
-                    memory.advice.push((place, [mapping.start, mapping.bytes, *sets as usize]));
+                    memory.advice.push((index, [mapping.start, mapping.bytes, *sets as usize]));
                 }
             }
         }
@@ -77,35 +77,35 @@ impl Memory {
     }
 
     pub(super) fn restore(&self, processes: &[Remote<'_>]) -> io::Result<()> {
-        for (place, mapping) in &self.of_disks {
-            // The frozen process keeps the former file alive, so no other has its inode.
+        for (index, mapping) in &self.disk_mappings {
+            // The frozen process keeps the original file alive, so no other file can have its inode number.
             if mapping.lock.is_some() || mapping.path.metadata()?.ino() != mapping.inode {
-                mapping.map_anew(&processes[*place])?;
+                mapping.remap(&processes[*index])?;
             }
         }
-        for (place, arguments) in &self.advice {
-            processes[*place].call(nr::MADVISE, arguments)?;
+        for (index, arguments) in &self.advice {
+            processes[*index].call(nr::MADVISE, arguments)?;
         }
         Ok(())
     }
 
-    /// Returns whether a mapping can stay as it is: it is private, it cannot change, or its file is rolled back.
-    fn note(
+    /// Registers a mapping. Returns whether it can stay as it is: it is private, it cannot change, or its file is rolled back.
+    fn track(
         &mut self,
-        (place, process): (usize, &Remote<'_>),
+        (index, process): (usize, &Remote<'_>),
         mapping: &Mapping,
         tree: &mut Tree,
         store: &Store,
     ) -> io::Result<bool> {
         let (is_shared, is_on_disk) = (mapping.has("ms"), mapping.path.starts_with(&tree.root));
         if is_on_disk {
-            // It may have lost the name by which it was mapped, and have another.
+            // The file may have lost the name by which it was mapped, and have another.
             let path = tree.path_of(mapping.inode).unwrap_or(&mapping.path).to_owned();
-            if let Some(inode) = tree.note_mapping(&path, is_shared, mapping.has("mw")) {
+            if let Some(inode) = tree.record_mapping(&path, is_shared, mapping.has("mw")) {
                 if is_shared {
                     let mut named = Mapping { inode, path, ..mapping.clone() };
                     named.take_lock(process)?;
-                    self.of_disks.push((place, named));
+                    self.disk_mappings.push((index, named));
                 }
                 return Ok(true);
             }
@@ -113,11 +113,11 @@ impl Memory {
         if !is_shared {
             return Ok(true);
         }
-        let (label, namesakes) = (mapping.path.to_string_lossy(), store.unnamed_inodes(&mapping.path));
-        if namesakes.contains(&mapping.inode) {
+        let (label, same_name) = (mapping.path.to_string_lossy(), store.unnamed_inodes(&mapping.path));
+        if same_name.contains(&mapping.inode) {
             return Ok(true);
         }
-        let is_deleted = is_on_disk && label.ends_with(" (deleted)") && namesakes.is_empty();
+        let is_deleted = is_on_disk && label.ends_with(" (deleted)") && same_name.is_empty();
         if is_deleted || label == ANONYMOUS || label.starts_with("/memfd:") {
             return Ok(false);
         }
@@ -126,11 +126,11 @@ impl Memory {
 }
 
 impl Mapping {
-    fn all(pid: u32) -> io::Result<Vec<Self>> {
+    fn read_all(pid: u32) -> io::Result<Vec<Self>> {
         let text = fs::read_to_string(format!("/proc/{pid}/smaps"))?;
         let (mut rest, mut all) = (text.as_str(), Vec::new());
         while !rest.is_empty() {
-            all.push(Self::parse(&mut rest).ok_or_else(|| unknown("a kernel whose `smaps` has another form"))?);
+            all.push(Self::parse(&mut rest).ok_or_else(|| unsupported("a kernel whose `smaps` has another form"))?);
         }
         Ok(all)
     }
@@ -156,12 +156,12 @@ impl Mapping {
         })
     }
 
-    /// Each flag has two letters.
+    /// Whether the mapping has this flag in `VmFlags`. A substring search is enough, since each flag has two letters.
     fn has(&self, flag: &str) -> bool {
         self.flags.contains(flag)
     }
 
-    /// Takes its lock from the process, if it holds one. The locks of descriptors are released by now.
+    /// Takes the mapping's lock away from the process, if it holds one. The locks of descriptors are already released.
     fn take_lock(&mut self, process: &Remote<'_>) -> io::Result<()> {
         let (shared, exclusive) = (FlockOperation::NonBlockingLockShared, FlockOperation::NonBlockingLockExclusive);
         let can_take = |lock| open_own(&self.path, OFlags::RDONLY).map(|file| flock(file, lock).is_ok());
@@ -169,14 +169,14 @@ impl Mapping {
             return Ok(());
         }
         let lock = if can_take(shared)? { shared } else { exclusive };
-        self.map_anew(process)?;
+        self.remap(process)?;
         ensure(can_take(exclusive)?, "a lock that several mappings hold")?;
         self.lock = Some(lock);
         Ok(())
     }
 
     /// Maps the file at its path again, through a description of its own.
-    fn map_anew(&self, process: &Remote<'_>) -> io::Result<()> {
+    fn remap(&self, process: &Remote<'_>) -> io::Result<()> {
         let file = open_own(&self.path, if self.has("mw") { OFlags::RDWR } else { OFlags::RDONLY })?;
         if let Some(lock) = self.lock {
             flock(&file, lock)?;
@@ -202,7 +202,7 @@ impl Mapping {
         })
     }
 
-    /// Returns the parts that may hold something. Reading the others would give them memory.
+    /// Returns the parts that may hold data. Reading the others would allocate memory for them.
     fn used_parts(&self, process: &Remote<'_>) -> io::Result<Vec<Range<usize>>> {
         let (mut parts, step) = (Vec::new(), BUFFER_BYTES * self.page_bytes);
         for mut at in (0..self.bytes).step_by(step) {

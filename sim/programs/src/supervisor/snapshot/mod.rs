@@ -1,9 +1,9 @@
-//! Freezes all processes of a run between two steps, and lets the run go on from there many times, one *branch* after the other.
+//! Freezes all processes of a run between two steps, and resumes the run from there many times, one *branch* after the other.
 //!
 //! * Private memory is forked, the supervisor's too. Threads, timers and signals are data of the library, and come along.
 //! * Files and shared memory are saved, and rolled back before each branch.
-//! * Each open file description is made anew, so that closing it and dying have their usual effects.
-//! * Whatever is not known here is an error, which says what it is. A run cannot go on after an error.
+//! * Each open file description is recreated, so that a close or an exit has its usual effects.
+//! * Anything unsupported is an error that names it. A run cannot continue after an error.
 //!
 //! The supervisor that has frozen its run is the *keeper*. It stays the parent of the frozen processes and of their copies, so
 //! all die with it.
@@ -12,7 +12,7 @@
 //! |---|---|
 //! | `remote` | system calls in a process that waits |
 //! | `descriptors` | who has which open file description |
-//! | `files`, `pipes`, `sockets`, `epoll` | the kinds of descriptions; locks |
+//! | `files`, `pipes`, `sockets`, `epoll` | the kinds of open file descriptions; locks |
 //! | `memory` | mappings that a fork does not copy |
 //! | `tree`, `store` | the folder of the disks; the saved content of files |
 //! | `keeper` | the supervisor of a branch, and how it waits for the keeper's children |
@@ -46,7 +46,7 @@ use super::process::{self, Process};
 
 /// A frozen run. Dropping it in the keeper ends the frozen processes.
 pub(super) struct Snapshot<'a> {
-    lives: Vec<&'a Process>,
+    incarnations: Vec<&'a Process>,
     processes: Vec<Remote<'a>>,
     store: Store,
     tree: Tree,
@@ -58,39 +58,39 @@ pub(super) struct Snapshot<'a> {
 pub(super) enum Side {
     /// The branch is over.
     Keeper,
-    /// The run goes on here, and this process must end with [`exit`].
+    /// The run continues in this process, which must end with [`exit`].
     Branch,
 }
 
 impl<'a> Snapshot<'a> {
-    /// Freezes these lives, each with its host's name, and the disks in `folder`. All branches share the descriptor `shared`.
+    /// Freezes these incarnations, each with its host's name, and the disks in `folder`. All branches share the fd `shared`.
     pub(super) fn take(
-        lives: &[(&'a str, &'a Process)],
+        incarnations: &[(&'a str, &'a Process)],
         folder: &Path,
         shared: RawFd,
         bytes_max: u64,
     ) -> io::Result<Self> {
-        let processes: Vec<_> = lives.iter().flat_map(|(host, life)| Remote::all(host, life)).collect();
-        let lives: Vec<&Process> = lives.iter().map(|(_, life)| *life).collect();
+        let processes: Vec<_> = incarnations.iter().flat_map(|(host, life)| Remote::all(host, life)).collect();
+        let incarnations: Vec<&Process> = incarnations.iter().map(|(_, life)| *life).collect();
         let mut own = descriptors::of_supervisor()?;
         own.retain(|fd| *fd != shared);
-        for life in &lives {
+        for life in &incarnations {
             ensure(life.notices().is_empty(), "a socket that the network does not know yet")?;
             own.retain(|fd| life.control_sockets().iter().all(|socket| socket.as_raw_fd() != *fd));
         }
         let mut store = Store::new(bytes_max)?;
         let mut tree = Tree::save(folder, &mut store)?;
-        let descriptors = Descriptors::take(&own, &processes, &tree, &mut store)?;
-        let memory = Memory::take(&processes, &mut tree, &mut store)?;
+        let descriptors = Descriptors::capture(&own, &processes, &tree, &mut store)?;
+        let memory = Memory::capture(&processes, &mut tree, &mut store)?;
         for process in &processes {
             process.order(Order::Freeze)?;
         }
-        // The lives are among these files, and each order has changed them.
+        // Save these last: the hosts' shared memory is among them, and each order has changed it.
         store.save_unnamed()?;
-        Ok(Self { lives, processes, store, tree, descriptors, memory })
+        Ok(Self { incarnations, processes, store, tree, descriptors, memory })
     }
 
-    /// Returns the memory that it holds: that of its processes, its files, and their saved copies.
+    /// The bytes of memory that the snapshot holds: that of its processes, its files, and their saved copies.
     pub(super) fn bytes(&self) -> u64 {
         self.store.held_bytes()
     }
@@ -101,13 +101,13 @@ impl<'a> Snapshot<'a> {
         self.tree.roll_back(&self.store)?;
         let Some(branch) = keeper::fork()? else {
             if let Err(error) = self.thaw() {
-                keeper::give_up(&error);
+                keeper::fail_branch(&error);
             }
             self.processes.clear();
             return Ok(Side::Branch);
         };
         branch.serve()?;
-        for life in &self.lives {
+        for life in &self.incarnations {
             life.kill();
             drop(life.notices());
             ensure(!life.page.life().has_seen_rebuilder(), "a program asks who is at the other end of a Unix socket")?;
@@ -115,7 +115,7 @@ impl<'a> Snapshot<'a> {
         Ok(Side::Keeper)
     }
 
-    /// Plants a mistake: files keep what a branch has written to them.
+    /// Plants a bug for tests: files keep what a branch has written to them.
     #[cfg(test)]
     pub(super) fn forget_contents(&mut self) {
         self.tree.forget_contents();
@@ -125,10 +125,10 @@ impl<'a> Snapshot<'a> {
         for process in &self.processes {
             process.order(Order::Fork)?;
         }
-        // Mapping a file closes a descriptor of it, which would end the locks on it.
+        // Memory comes first. Mapping a file closes a descriptor of it, which would release the locks on it.
         self.memory.restore(&self.processes)?;
         self.descriptors.restore(&self.processes, &self.tree)?;
-        for life in &self.lives {
+        for life in &self.incarnations {
             life.page.life().is_rebuilt_by(std::process::id());
         }
         self.tree.await_next_tick()
@@ -140,23 +140,23 @@ impl Drop for Snapshot<'_> {
         for frozen in &self.processes {
             process::signal(frozen.pid, libc::SIGKILL);
             process::reap(frozen.pid, WaitOptions::empty());
-            frozen.life.page.life().is_gone(frozen.pid);
+            frozen.incarnation.page.life().is_gone(frozen.pid);
         }
     }
 }
 
-/// The error for something that a snapshot cannot hold.
-fn unknown(what: impl Into<String>) -> io::Error {
+/// The error for something that a snapshot cannot capture.
+fn unsupported(what: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::Unsupported, what.into())
 }
 
-fn ensure(is_known: bool, otherwise: &str) -> io::Result<()> {
-    if is_known { Ok(()) } else { Err(unknown(otherwise)) }
+fn ensure(is_supported: bool, otherwise: &str) -> io::Result<()> {
+    if is_supported { Ok(()) } else { Err(unsupported(otherwise)) }
 }
 
 /// Returns the number that follows a label in a text of `/proc`.
 fn number_after(text: &str, label: &str, radix: u32) -> io::Result<u64> {
     let word = text.split_once(label).and_then(|(_, rest)| rest.split_ascii_whitespace().next());
     let number = word.and_then(|word| u64::from_str_radix(word, radix).ok());
-    number.ok_or_else(|| unknown(format!("a kernel without `{label}` in /proc")))
+    number.ok_or_else(|| unsupported(format!("a kernel without `{label}` in /proc")))
 }

@@ -1,4 +1,4 @@
-//! Pipes with their unread bytes, and counters of events. Saving one uses it up.
+//! Saves and recreates pipes, with their unread bytes, and `eventfd`s. Saving one consumes its content.
 
 use std::{
     fs::{self, File},
@@ -13,13 +13,13 @@ use rustix::{
 };
 
 use super::{
-    descriptors::info_of,
+    descriptors::read_fdinfo,
     ensure, number_after,
-    store::{link_to, open_own},
+    store::{fd_path, open_own},
     system,
 };
 
-/// Of more unread bytes it is not known how many pages they take, and so when the pipe is full.
+/// With more unread bytes, it is unknown how many pages they take, and therefore when the pipe is full.
 const UNREAD_MAX: u64 = 4_096;
 
 pub(super) struct Pipe {
@@ -28,18 +28,18 @@ pub(super) struct Pipe {
 }
 
 impl Pipe {
-    /// Saves the pipe of which this is either end.
-    pub(super) fn take(end: &File) -> io::Result<Self> {
-        ensure(fs::read_link(link_to(end))?.is_relative(), "an open named pipe")?;
+    /// Saves a pipe, given either of its ends.
+    pub(super) fn save(end: &File) -> io::Result<Self> {
+        ensure(fs::read_link(fd_path(end))?.is_relative(), "an open named pipe")?;
         let bytes = ioctl_fionread(end)?;
         ensure(bytes <= UNREAD_MAX, "a pipe with many unread bytes")?;
         let mut unread = vec![0; bytes as usize];
-        open_own(&link_to(end), OFlags::NONBLOCK)?.read_exact(&mut unread)?;
+        open_own(&fd_path(end), OFlags::NONBLOCK)?.read_exact(&mut unread)?;
         Ok(Self { size: system::pipe_size(end)?, unread })
     }
 
     /// Returns both ends of an equal pipe.
-    pub(super) fn make(&self) -> io::Result<[File; 2]> {
+    pub(super) fn recreate(&self) -> io::Result<[File; 2]> {
         let (reader, mut writer) = io::pipe()?;
         system::set_pipe_size(&writer, self.size)?;
         writer.write_all(&self.unread)?;
@@ -55,20 +55,20 @@ impl Pipe {
                 return end.try_clone();
             }
         }
-        open_own(&link_to(&ends[0]), flags)
+        open_own(&fd_path(&ends[0]), flags)
     }
 }
 
-/// An `eventfd`. The library's timers and signals have one in the place of their descriptors.
-pub(super) struct Counter {
+/// An `eventfd`. The library also uses one as the descriptor of each simulated timer and signal source.
+pub(super) struct EventFd {
     count: u64,
     flags: EventfdFlags,
 }
 
-impl Counter {
-    pub(super) fn take(mut file: &File) -> io::Result<Self> {
-        let (count, mut read) = (number_after(&info_of(file)?, "eventfd-count:", 16)?, [0; 8]);
-        // Older kernels do not say whether it is a semaphore. One gives 1, however much it holds.
+impl EventFd {
+    pub(super) fn save(mut file: &File) -> io::Result<Self> {
+        let (count, mut read) = (number_after(&read_fdinfo(file)?, "eventfd-count:", 16)?, [0; 8]);
+        // Older kernels do not report whether it is a semaphore. So test it: a semaphore reads as 1, however much it holds.
         fcntl_setfl(file, OFlags::NONBLOCK)?;
         file.write_all(&2_u64.to_ne_bytes())?;
         file.read_exact(&mut read)?;
@@ -76,7 +76,7 @@ impl Counter {
         Ok(Self { count, flags })
     }
 
-    pub(super) fn make(&self) -> io::Result<File> {
+    pub(super) fn recreate(&self) -> io::Result<File> {
         let mut file = File::from(eventfd(0, self.flags | EventfdFlags::CLOEXEC)?);
         file.write_all(&self.count.to_ne_bytes())?;
         Ok(file)

@@ -1,4 +1,4 @@
-//! System calls in a process that waits for its turn, and descriptors that go to it or come from it.
+//! Makes system calls inside a process that waits for its turn, and passes descriptors to it and from it.
 
 use std::{
     fs::File,
@@ -13,21 +13,21 @@ use rustix::net::{
     recvmsg, sendmsg,
 };
 
-use super::unknown;
+use super::unsupported;
 use crate::supervisor::process::Process;
 
-/// A process of a life. Once it is frozen, calls are made in its latest copy.
+/// One process of a host. Once it is frozen, calls are made in its latest forked copy.
 pub(super) struct Remote<'a> {
     host: &'a str,
-    pub(super) life: &'a Process,
-    place: usize,
-    /// The kernel's number of the original.
+    pub(super) incarnation: &'a Process,
+    slot: usize,
+    /// The real pid of the original process.
     pub(super) pid: u32,
 }
 
 impl<'a> Remote<'a> {
-    pub(super) fn all(host: &'a str, life: &'a Process) -> impl Iterator<Item = Self> + use<'a> {
-        life.page.life().places().map(move |(place, pid)| Self { host, life, place, pid })
+    pub(super) fn all(host: &'a str, incarnation: &'a Process) -> impl Iterator<Item = Self> + use<'a> {
+        incarnation.page.life().places().map(move |(slot, pid)| Self { host, incarnation, slot, pid })
     }
 
     /// Adds the host's name to an error.
@@ -52,30 +52,30 @@ impl<'a> Remote<'a> {
     pub(super) fn fetch(&self, fd: RawFd) -> io::Result<File> {
         self.order(Order::Send(fd))?;
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut beside = RecvAncillaryBuffer::new(&mut space);
+        let mut ancillary = RecvAncillaryBuffer::new(&mut space);
         let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
-        recvmsg(self.life.control_sockets()[0], &mut [IoSliceMut::new(&mut [0])], &mut beside, flags)?;
-        let fetched = match beside.drain().next() {
+        recvmsg(self.incarnation.control_sockets()[0], &mut [IoSliceMut::new(&mut [0])], &mut ancillary, flags)?;
+        let fetched = match ancillary.drain().next() {
             Some(RecvAncillaryMessage::ScmRights(mut fds)) => fds.next(),
             _ => None,
         };
-        fetched.map(File::from).ok_or_else(|| unknown("too many open files"))
+        fetched.map(File::from).ok_or_else(|| unsupported("too many open files"))
     }
 
-    /// Gives it a descriptor for the time of `work`, which gets its number there.
+    /// Gives the process a descriptor for the duration of `work`, which gets the descriptor's number in that process.
     pub(super) fn lend<T>(&self, file: impl AsFd, work: impl FnOnce(usize) -> io::Result<T>) -> io::Result<()> {
         let fds = [file.as_fd()];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut beside = SendAncillaryBuffer::new(&mut space);
-        beside.push(SendAncillaryMessage::ScmRights(&fds));
-        sendmsg(self.life.control_sockets()[0], &[IoSlice::new(&[0])], &mut beside, SendFlags::DONTWAIT)?;
+        let mut ancillary = SendAncillaryBuffer::new(&mut space);
+        ancillary.push(SendAncillaryMessage::ScmRights(&fds));
+        sendmsg(self.incarnation.control_sockets()[0], &[IoSlice::new(&[0])], &mut ancillary, SendFlags::DONTWAIT)?;
         let fd = self.order(Order::Receive)?;
         work(fd)?;
         self.call(nr::CLOSE, &[fd]).map(drop)
     }
 
     fn order_with(&self, order: Order, buffer: &mut [u8]) -> io::Result<usize> {
-        let result = self.life.page.life().order(self.place, order, buffer);
+        let result = self.incarnation.page.life().order(self.slot, order, buffer);
         usize::try_from(result).map_err(|_| {
             let name = match order {
                 Order::Call(number, _) | Order::CallWithBuffer(number, ..) => {
@@ -84,7 +84,7 @@ impl<'a> Remote<'a> {
                 Order::Freeze | Order::Fork => "fork",
                 _ => "passing a descriptor",
             };
-            unknown(format!("{} fails: {}", name.to_lowercase(), io::Error::from_raw_os_error(-result as i32)))
+            unsupported(format!("{} fails: {}", name.to_lowercase(), io::Error::from_raw_os_error(-result as i32)))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Unix sockets, of which the simulated network is made too: their names, peers, options and unread bytes.
+//! Saves and recreates Unix sockets, including those of the simulated network: their names, peers, options and unread bytes.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +17,7 @@ use rustix::{
     },
 };
 
-use super::{descriptors::readiness, ensure, store::link_to, system, tree::Tree, unknown};
+use super::{descriptors::readiness, ensure, store::fd_path, system, tree::Tree, unsupported};
 
 /// The options that have an effect on a Unix socket, or that programs set on any socket.
 const OPTIONS: [i32; 10] = [
@@ -44,7 +44,7 @@ struct Socket {
     path: Option<PathBuf>,
     options: Vec<[i32; 4]>,
     queued_bytes: i32,
-    /// Its peer was closed with unread bytes, and it has not heard of that yet.
+    /// Its peer was closed with unread bytes, and the reset has not been reported yet.
     is_reset: bool,
     unread: Vec<Vec<u8>>,
 }
@@ -54,17 +54,17 @@ struct Socket {
 struct Diagnosis {
     name: Vec<u8>,
     file: Option<u64>,
-    /// 0 if that is closed.
+    /// The inode of its peer, or 0 if the peer is closed.
     peer: Option<u64>,
     backlog: Option<i32>,
     shutdown: Option<Shutdown>,
 }
 
 impl Sockets {
-    /// Saves all of a socket that can be seen without a change to its peer.
+    /// Saves everything about a socket that can be read without affecting its peer.
     pub(super) fn add(&mut self, inode: u64, file: &File, tree: &Tree) -> io::Result<()> {
         ensure(sockopt::socket_domain(file)? == AddressFamily::UNIX, "a socket of an unknown family")?;
-        let diagnosis = Diagnosis::of(inode).ok_or_else(|| unknown("a kernel without `unix_diag`"))?;
+        let diagnosis = Diagnosis::query(inode).ok_or_else(|| unsupported("a kernel without `unix_diag`"))?;
         let mut path = None;
         if diagnosis.peer.is_none() {
             let has_callers = readiness(file)?.contains(rustix::event::PollFlags::IN);
@@ -85,7 +85,7 @@ impl Sockets {
         Ok(())
     }
 
-    /// Takes the unread bytes of a socket, once all are added.
+    /// Takes the unread bytes of a socket. All sockets must have been added before.
     pub(super) fn drain(&mut self, inode: u64, file: &File) -> io::Result<()> {
         let Some(socket) = self.0.get_mut(&inode).filter(|it| it.diagnosis.peer.is_some()) else { return Ok(()) };
         loop {
@@ -104,30 +104,30 @@ impl Sockets {
         }
     }
 
-    /// Returns equal sockets, by the inodes of the former ones.
-    pub(super) fn make(&self, tree: &Tree) -> io::Result<BTreeMap<u64, File>> {
-        let mut made = BTreeMap::new();
+    /// Creates equal sockets, and returns them by the inodes of the originals.
+    pub(super) fn recreate(&self, tree: &Tree) -> io::Result<BTreeMap<u64, File>> {
+        let mut created = BTreeMap::new();
         // Connections come first, since they borrow the names of their listeners.
         for (inode, socket) in &self.0 {
-            let Some(peer) = socket.diagnosis.peer.filter(|_| !made.contains_key(inode)) else { continue };
+            let Some(peer) = socket.diagnosis.peer.filter(|_| !created.contains_key(inode)) else { continue };
             let other = self.0.get(&peer).filter(|other| other.diagnosis.peer == Some(*inode));
             ensure(other.is_some() || peer == 0, "a Unix socket whose peer is not connected to it")?;
             let [near, far] = socket.make_connection(other, tree)?;
-            made.insert(*inode, near);
-            made.extend(other.map(|_| (peer, far)));
+            created.insert(*inode, near);
+            created.extend(other.map(|_| (peer, far)));
         }
         for (inode, socket) in &self.0 {
             if socket.diagnosis.peer.is_none() {
-                made.insert(*inode, socket.make_unconnected(tree)?);
+                created.insert(*inode, socket.make_unconnected(tree)?);
             }
             if let Some(how) = socket.diagnosis.shutdown {
-                net::shutdown(&made[inode], how)?;
+                net::shutdown(&created[inode], how)?;
             }
-            // The kernel counts each piece, and that decides when the socket is full.
-            let is_as_full = system::queued_bytes(&made[inode])? == socket.queued_bytes;
+            // The kernel charges each message separately, which decides when the socket is full.
+            let is_as_full = system::queued_bytes(&created[inode])? == socket.queued_bytes;
             ensure(is_as_full, "a socket with several unread messages")?;
         }
-        Ok(made)
+        Ok(created)
     }
 }
 
@@ -140,7 +140,7 @@ impl Socket {
             }
             (true, None) => self.make_accepted(tree)?,
             (false, Some(peer)) => peer.make_accepted(tree).map(|(far, near)| (near, far))?,
-            (true, Some(_)) => return Err(unknown("a connection between two Unix sockets with names")),
+            (true, Some(_)) => return Err(unsupported("a connection between two Unix sockets with names")),
         };
         self.set_options(&near)?;
         if let Some(peer) = peer {
@@ -156,7 +156,7 @@ impl Socket {
     /// Returns a socket with this one's name, and its caller.
     fn make_accepted(&self, tree: &Tree) -> io::Result<(File, File)> {
         ensure(self.kind != SocketType::DGRAM, "a connected Unix socket for datagrams that has a name")?;
-        let (listener, caller) = (self.blank()?, self.blank()?);
+        let (listener, caller) = (self.new_socket()?, self.new_socket()?);
         self.bind(&listener, tree, |address| {
             net::listen(&listener, 1)?;
             net::connect(&caller, address)
@@ -165,7 +165,7 @@ impl Socket {
     }
 
     fn make_unconnected(&self, tree: &Tree) -> io::Result<File> {
-        let socket = self.blank()?;
+        let socket = self.new_socket()?;
         self.set_options(&socket)?;
         if self.has_name() {
             self.bind(&socket, tree, |_| Ok(()))?;
@@ -184,13 +184,14 @@ impl Socket {
         if let Some(name) = name.strip_prefix(&[0]) {
             return Ok(bind_to(SocketAddrUnix::new_abstract_name(name)?)?);
         }
-        let rest = name.strip_prefix(b"/proc/self/fd/").ok_or_else(|| unknown("a Unix socket outside of the disks"))?;
+        let rest =
+            name.strip_prefix(b"/proc/self/fd/").ok_or_else(|| unsupported("a Unix socket outside of the disks"))?;
         let rest: Vec<u8> = rest.iter().copied().skip_while(u8::is_ascii_digit).take_while(|byte| *byte != 0).collect();
         // No machine has this name, and the next rollback removes it.
         let scratch = tree.root.join(".sockets");
         fs::create_dir_all(&scratch)?;
         let folder = File::open(scratch)?;
-        let mut bound = link_to(&folder).into_os_string();
+        let mut bound = fd_path(&folder).into_os_string();
         bound.push(OsStr::from_bytes(&rest));
         bind_to(SocketAddrUnix::new(&bound)?)?;
         let Some(path) = &self.path else { return fs::remove_file(bound) };
@@ -202,7 +203,7 @@ impl Socket {
         !self.diagnosis.name.is_empty()
     }
 
-    fn blank(&self) -> io::Result<File> {
+    fn new_socket(&self) -> io::Result<File> {
         Ok(net::socket_with(AddressFamily::UNIX, self.kind, SocketFlags::CLOEXEC, None)?.into())
     }
 
@@ -228,7 +229,7 @@ fn send_all(socket: &File, messages: &[Vec<u8>]) -> io::Result<()> {
 
 impl Diagnosis {
     /// The numbers are those of `linux/unix_diag.h`.
-    fn of(inode: u64) -> Option<Self> {
+    fn query(inode: u64) -> Option<Self> {
         const BY_FAMILY: u32 = 20;
         const IS_REQUEST: u32 = 1 << 16;
         const SHOW_NAME_FILE_PEER_AND_QUEUES: u32 = 0x17;

@@ -1,4 +1,4 @@
-//! The saved content of files, the files without a name, and the count of a snapshot's memory.
+//! Stores the saved content of files for a snapshot, rolls back files that have no name, and enforces the memory limit.
 //!
 //! Content is kept in a file, since the keeper's heap is copied into every branch.
 
@@ -23,7 +23,6 @@ use rustix::{
 
 use super::ensure;
 
-/// See the module.
 pub(super) struct Store {
     file: File,
     held_bytes: u64,
@@ -31,11 +30,11 @@ pub(super) struct Store {
     unnamed: Vec<AnonymousFile>,
 }
 
-/// What a file has held.
+/// The saved content of a file.
 #[derive(Default)]
 pub(super) struct Content {
     size: u64,
-    /// The ranges that are no holes, each with where it begins in the store.
+    /// The ranges that are not holes, each with its offset in the store.
     extents: Vec<(Range<u64>, u64)>,
 }
 
@@ -59,8 +58,8 @@ impl Store {
         self.held_bytes
     }
 
-    /// Counts memory that the snapshot holds.
-    pub(super) fn count(&mut self, bytes: u64) -> io::Result<()> {
+    /// Adds to the memory that the snapshot holds. Fails beyond the limit.
+    pub(super) fn charge(&mut self, bytes: u64) -> io::Result<()> {
         self.held_bytes += bytes;
         ensure(self.held_bytes <= self.bytes_max, crate::run_request::SNAPSHOTS_ARE_FULL)
     }
@@ -73,8 +72,8 @@ impl Store {
                 start => start?,
             };
             end = seek(file, SeekFrom::Hole(start))?;
-            // The file itself is in memory too, on most machines.
-            self.count(2 * (end - start))?;
+            // Charged twice, because on most machines the original file is in memory too.
+            self.charge(2 * (end - start))?;
             content.extents.push((start..end, seek(&self.file, SeekFrom::End(0))?));
             copy(file, start..end, &self.file)?;
         }
@@ -96,20 +95,20 @@ impl Store {
         Ok(clear(end..content.size)?)
     }
 
-    /// Takes note of a file without a name. Returns a path by which the keeper and its branches can open it.
+    /// Registers a file without a name. Returns a path by which the keeper and its branches can open it.
     pub(super) fn add_unnamed(&mut self, file: &File) -> io::Result<PathBuf> {
-        let (label, status) = (fs::read_link(link_to(file))?, file.metadata()?);
+        let (label, status) = (fs::read_link(fd_path(file))?, file.metadata()?);
         let is_same = |known: &&AnonymousFile| (known.status.dev(), known.status.ino()) == (status.dev(), status.ino());
         if let Some(known) = self.unnamed.iter().find(is_same) {
-            return Ok(link_to(&known.file));
+            return Ok(fd_path(&known.file));
         }
-        let file = open_own(&link_to(file), OFlags::RDWR)?;
-        let (path, seals) = (link_to(&file), fcntl_get_seals(&file).ok());
+        let file = open_own(&fd_path(file), OFlags::RDWR)?;
+        let (path, seals) = (fd_path(&file), fcntl_get_seals(&file).ok());
         self.unnamed.push(AnonymousFile { file, label, status, seals, content: Content::default() });
         Ok(path)
     }
 
-    /// Returns the inodes of those that `/proc` calls so.
+    /// Returns the inodes of the unnamed files that have this label in `/proc`.
     pub(super) fn unnamed_inodes(&self, label: &Path) -> Vec<u64> {
         self.unnamed.iter().filter(|known| known.label == label).map(|known| known.status.ino()).collect()
     }
@@ -129,21 +128,21 @@ impl Store {
             if !seals.is_some_and(|seals| seals.contains(SealFlags::WRITE)) {
                 self.restore(content, file)?;
             }
-            restore_status(&link_to(file), status)?;
+            restore_status(&fd_path(file), status)?;
         }
         Ok(())
     }
 }
 
-/// Gives a file its former owner, permissions and times. The library keeps its number in those.
-pub(super) fn restore_status(path: &Path, former: &Metadata) -> io::Result<()> {
-    let flags = if former.is_symlink() { AtFlags::SYMLINK_NOFOLLOW } else { AtFlags::empty() };
-    chownat(CWD, path, Some(Uid::from_raw(former.uid())), Some(Gid::from_raw(former.gid())), flags)?;
-    if !former.is_symlink() {
-        fs::set_permissions(path, former.permissions())?;
+/// Gives a file its saved owner, permissions and times. The library keeps its own number for the file in those.
+pub(super) fn restore_status(path: &Path, saved: &Metadata) -> io::Result<()> {
+    let flags = if saved.is_symlink() { AtFlags::SYMLINK_NOFOLLOW } else { AtFlags::empty() };
+    chownat(CWD, path, Some(Uid::from_raw(saved.uid())), Some(Gid::from_raw(saved.gid())), flags)?;
+    if !saved.is_symlink() {
+        fs::set_permissions(path, saved.permissions())?;
     }
-    let last_access = Timespec { tv_sec: former.atime(), tv_nsec: former.atime_nsec() };
-    let last_modification = Timespec { tv_sec: former.mtime(), tv_nsec: former.mtime_nsec() };
+    let last_access = Timespec { tv_sec: saved.atime(), tv_nsec: saved.atime_nsec() };
+    let last_modification = Timespec { tv_sec: saved.mtime(), tv_nsec: saved.mtime_nsec() };
     Ok(utimensat(CWD, path, &Timestamps { last_access, last_modification }, flags)?)
 }
 
@@ -160,11 +159,11 @@ pub(super) fn open_own(path: &Path, flags: OFlags) -> io::Result<File> {
     Ok(opened?.into())
 }
 
-pub(super) fn link_to(file: &File) -> PathBuf {
+pub(super) fn fd_path(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
-/// Copies a range to the position of another file.
+/// Copies a range of one file to the current position of another.
 fn copy(from: &File, mut range: Range<u64>, to: &File) -> io::Result<()> {
     while let left @ 1.. = range.end - range.start {
         if sendfile(to, from, Some(&mut range.start), left as usize)? == 0 {

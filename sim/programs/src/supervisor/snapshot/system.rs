@@ -5,13 +5,13 @@ use std::{
     os::fd::{AsFd, AsRawFd as _, BorrowedFd, RawFd},
 };
 
-/// Returns the child's number, or 0 in the child.
+/// Returns the child's pid, or 0 in the child.
 pub(super) fn fork() -> io::Result<u32> {
     // SAFETY: a supervisor starts no thread, so no other thread holds a lock that the child needs.
     checked(unsafe { libc::fork() }).map(i32::cast_unsigned)
 }
 
-/// Ends the supervisor of a branch. It drops nothing, since the disks are the keeper's.
+/// Ends the supervisor of a branch. It runs no destructors, since the disks belong to the keeper.
 pub(in crate::supervisor) fn exit(code: i32) -> ! {
     // SAFETY: `_exit` takes a number.
     unsafe { libc::_exit(code) }
@@ -29,7 +29,7 @@ pub(super) fn with_own<T>(fd: RawFd, work: impl FnOnce(BorrowedFd<'_>) -> T) -> 
     work(unsafe { BorrowedFd::borrow_raw(fd) })
 }
 
-/// Lets a descriptor that the frozen run owns lead to another description.
+/// Makes a descriptor that the frozen run owns refer to another open file description.
 pub(super) fn replace_own(fd: RawFd, new: impl AsFd) -> io::Result<()> {
     // SAFETY: the call takes numbers. `fd` stays open, so its owner can still use and close it.
     checked(unsafe { libc::dup3(new.as_fd().as_raw_fd(), fd, libc::O_CLOEXEC) }).map(drop)
@@ -48,7 +48,7 @@ pub(super) fn set_pipe_size(pipe: impl AsFd, bytes: i32) -> io::Result<()> {
 /// Returns the value of an option at the level `SOL_SOCKET`, followed by zeros.
 pub(super) fn option(socket: impl AsFd, name: i32) -> io::Result<[i32; 4]> {
     let (fd, mut value, mut length) = (socket.as_fd().as_raw_fd(), [0; 4], 16);
-    // SAFETY: the kernel writes at most `length` bytes to the local `value`, which has so many.
+    // SAFETY: the kernel writes at most `length` bytes to the local `value`, which is that large.
     checked(unsafe { libc::getsockopt(fd, libc::SOL_SOCKET, name, value.as_mut_ptr().cast(), &raw mut length) })?;
     Ok(value)
 }

@@ -1,8 +1,8 @@
 //! Saves the folder of a run's disks, and rolls it back.
 //!
-//! A file with its former inode and `st_ctime` is left alone. Writes through memory change neither, so a file that was mapped
-//! when the run was frozen is always written, and the library changes `st_ctime` of those that are mapped later.
-//! A deleted file is made anew. Programs cannot tell, since they do not see real inodes.
+//! A file whose inode and `st_ctime` are unchanged is left alone. Writes through a mapping change neither. So a file that was
+//! mapped when the run was frozen is always rewritten, and the library changes `st_ctime` of those that are mapped later.
+//! A deleted file is recreated. Programs cannot tell, since they do not see real inodes.
 
 use std::{
     collections::BTreeMap,
@@ -22,16 +22,16 @@ use rustix::{
 use super::{
     ensure,
     store::{Content, Store, open_own, restore_status},
-    unknown,
+    unsupported,
 };
 
-/// The kernel's memory for a file, and ours.
+/// The memory that one file costs, in the kernel and here.
 const NODE_BYTES: u64 = 1_500;
 
 /// The clock of file systems ticks at least every 10 ms, unless somebody sets it back.
 const TICK_MS_MAX: u32 = 1_000;
 
-/// See the module.
+/// The saved state of the folder.
 pub(super) struct Tree {
     pub(super) root: PathBuf,
     /// The inode that each path had. A folder comes before what is in it.
@@ -42,7 +42,7 @@ pub(super) struct Tree {
 
 struct Node {
     status: Metadata,
-    /// The inode and `st_ctime` with which it was last known to be right.
+    /// The inode and `st_ctime` that the file had when it was last known to match the saved state.
     stamp: Stamp,
     body: Body,
     is_always_written: bool,
@@ -56,9 +56,10 @@ enum Body {
     None,
 }
 
+/// An inode, and the seconds and nanoseconds of `st_ctime`.
 type Stamp = (u64, i64, i64);
 
-/// What a rollback has found of the saved files: by their former inodes, their paths and stamps.
+/// The saved files that a rollback has found: the paths and the stamp of each, by its saved inode.
 type Found = BTreeMap<u64, (Vec<OsString>, Stamp)>;
 
 impl Tree {
@@ -74,8 +75,8 @@ impl Tree {
         self.names.iter().find(|(_, its)| **its == inode).map(|(path, _)| Path::new(path))
     }
 
-    /// Takes note that a process has mapped this file. Returns its inode, or none if there is no such file.
-    pub(super) fn note_mapping(&mut self, path: &Path, is_shared: bool, may_write: bool) -> Option<u64> {
+    /// Records that a process has mapped this file. Returns its inode, or `None` if there is no such file.
+    pub(super) fn record_mapping(&mut self, path: &Path, is_shared: bool, may_write: bool) -> Option<u64> {
         let inode = *self.names.get(path.as_os_str())?;
         let node = self.nodes.get_mut(&inode)?;
         node.is_always_written |= is_shared && may_write;
@@ -86,8 +87,8 @@ impl Tree {
     pub(super) fn roll_back(&mut self, store: &Store) -> io::Result<()> {
         let mut found = Found::new();
         self.prune(&self.root, &mut found)?;
-        self.make_missing(&mut found)?;
-        // Both have the same keys now.
+        self.create_missing(&mut found)?;
+        // `nodes` and `found` have the same keys now.
         for (node, (paths, stamp)) in self.nodes.values_mut().zip(found.values()) {
             if *stamp == node.stamp && !node.is_always_written {
                 continue;
@@ -104,7 +105,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Gives a file that was made anew after the rollback, and its folder, their former status.
+    /// Restores the saved status of a file that was recreated after the rollback, and of its folder.
     pub(super) fn restore_status(&self, path: &Path) -> io::Result<()> {
         for path in path.ancestors().take(2) {
             if let Some(inode) = self.names.get(path.as_os_str()) {
@@ -114,7 +115,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Waits until any change of a file gives it another `st_ctime` than the rollback has.
+    /// Waits until any later change of a file gets a different `st_ctime` than the changes of the rollback.
     pub(super) fn await_next_tick(&self) -> io::Result<()> {
         for _ in 0..TICK_MS_MAX {
             if clock_gettime(ClockId::RealtimeCoarse) > self.rolled_back_at {
@@ -122,7 +123,7 @@ impl Tree {
             }
             poll(&mut [], Some(&Timespec { tv_sec: 0, tv_nsec: 1_000_000 }))?;
         }
-        Err(unknown("the clock of this machine was set back"))
+        Err(unsupported("the clock of this machine was set back"))
     }
 
     #[cfg(test)]
@@ -140,15 +141,15 @@ impl Tree {
             if self.nodes.contains_key(&status.ino()) {
                 continue;
             }
-            store.count(NODE_BYTES)?;
+            store.charge(NODE_BYTES)?;
             let body = match FileType::from_raw_mode(status.mode()) {
                 FileType::RegularFile => Body::File(store.save(&open_own(&path, OFlags::NOATIME)?)?),
                 FileType::Symlink => Body::Link(fs::read_link(&path)?),
                 FileType::Directory => self.save_inside(&path, store).map(|()| Body::None)?,
                 FileType::Fifo | FileType::Socket => Body::None,
-                _ => return Err(unknown("a device on a disk")),
+                _ => return Err(unsupported("a device on a disk")),
             };
-            // The rollback itself changes folders, and each new life maps the state that lies beside its disk.
+            // The rollback itself changes folders, and each new incarnation maps the state file that lies beside its disk.
             let is_always_written = status.is_dir() || folder == self.root;
             let node = Node { stamp: stamp_of(&status), status, body, is_always_written, must_not_change: false };
             self.nodes.insert(node.status.ino(), node);
@@ -156,7 +157,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes each name that is new, or leads to another file than it did.
+    /// Removes each name that is new, or refers to a different file than it did.
     fn prune(&self, folder: &Path, found: &mut Found) -> io::Result<()> {
         for entry in fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()? {
             let (path, status) = (entry.path(), entry.metadata()?);
@@ -175,7 +176,7 @@ impl Tree {
         Ok(())
     }
 
-    fn make_missing(&self, found: &mut Found) -> io::Result<()> {
+    fn create_missing(&self, found: &mut Found) -> io::Result<()> {
         for (path, inode) in &self.names {
             let (paths, _) = found.entry(*inode).or_default();
             if paths.contains(path) {
@@ -195,7 +196,7 @@ impl Tree {
 }
 
 impl Node {
-    /// Returns whether what is at one of its paths can be made right in place.
+    /// Whether the file that is now at one of the node's paths can be restored in place.
     fn can_stay(&self, now: &Metadata) -> bool {
         let is_same = if now.is_file() { now.ino() == self.stamp.0 } else { stamp_of(now) == self.stamp };
         now.file_type() == self.status.file_type() && (now.is_dir() || is_same)

@@ -1,4 +1,4 @@
-//! Puts the question of a script to all servers of SQL. Its player waits meanwhile.
+//! Sends a script's question, about the catalogue or the counters, to all SQL servers. The script's player waits meanwhile.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl Run<'_> {
-    /// Answers the question that is due, if one is.
+    /// Answers the pending question, if there is one.
     pub(super) fn ask_databases(&mut self) -> io::Result<()> {
         let Some(question) = self.tables.question.take() else { return Ok(()) };
         let (mut catalogue, mut counters) = (Catalogue::default(), Counters::default());

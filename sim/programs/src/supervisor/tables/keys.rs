@@ -1,9 +1,9 @@
-//! Dumps the [keys of Redis](crate::tables::redis) for a test that is recorded, and loads those of a fixture.
+//! Dumps the [keys of Redis](crate::tables::redis) while a test is recorded, and loads the keys of a fixture.
 //!
 //! * A server is dumped before the test's first command arrives there, and with the next two dumps of rows after any command.
-//! * For a test that speaks HTTP, all servers that any program uses are dumped when a scene begins.
-//! * Keys go back to their server. Those of a test client also go to each other host that listens at the usual port, since a
-//!   suite may have a server of its own.
+//! * For a test that speaks HTTP, all servers that any program uses are dumped when a test case begins.
+//! * Keys are loaded into the server that they came from. Those of a test client also go to each other host that listens at the
+//!   usual port, since a suite may have a server of its own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use std::{
     path::Path,
 };
 
-use super::{arguments, is_of_application, link::HostLink};
+use super::{arguments, is_application, link::HostLink};
 use crate::{
     run_request::{Line, Packet, StoreNews, Task},
     supervisor::Run,
@@ -22,16 +22,16 @@ use crate::{
     },
 };
 
-/// A command that nobody waits for may arrive only after the first of them.
+/// Two, because a command that nobody waits for may arrive only after the first dump.
 const DUMPS_AFTER_COMMAND: u8 = 2;
 
-/// The place of a host, and a port.
-type Place = (usize, u16);
+/// A host index and a port.
+type Endpoint = (usize, u16);
 
 #[derive(Debug, Default)]
 pub(super) struct Keys {
     clients: Clients,
-    servers: BTreeMap<Place, Server>,
+    servers: BTreeMap<Endpoint, Server>,
     /// Whether the test has sent a command that writes since its last request over the network.
     pub(super) are_written: bool,
 }
@@ -43,48 +43,48 @@ struct Server {
     own_keys: OwnKeys,
     is_used_by_test: bool,
     is_unreadable: bool,
-    due_dumps: u8,
+    dumps_left: u8,
 }
 
 impl Run<'_> {
-    /// Takes a packet before it is told, and before it arrives.
-    pub(in crate::supervisor) fn follow_keys(&mut self, packet: &Packet) -> io::Result<()> {
+    /// Tracks the Redis commands in a packet, before the packet is reported and before it arrives.
+    pub(in crate::supervisor) fn track_keys(&mut self, packet: &Packet) -> io::Result<()> {
         let [Some(caller), Some(listener)] = packet.hosts.map(|n| self.specs.get(n)) else { return Ok(()) };
         if !matches!(self.request.task, Task::Record) || listener.is_test {
             return Ok(());
         }
-        let place = (packet.hosts[1], packet.ports[1] as u16);
-        for command in self.tables.keys.clients.take(packet) {
+        let endpoint = (packet.hosts[1], packet.ports[1] as u16);
+        for command in self.tables.keys.clients.feed(packet) {
             if caller.is_test {
-                if !std::mem::replace(&mut self.redis(place).is_used_by_test, true) {
-                    self.dump_redis(place)?;
+                if !std::mem::replace(&mut self.redis(endpoint).is_used_by_test, true) {
+                    self.dump_redis(endpoint)?;
                 }
-                self.redis(place).due_dumps = DUMPS_AFTER_COMMAND;
+                self.redis(endpoint).dumps_left = DUMPS_AFTER_COMMAND;
                 self.tables.keys.are_written |= command.may_write;
             }
-            self.redis(place).mirror.take(&command);
+            self.redis(endpoint).mirror.observe(&command);
         }
         Ok(())
     }
 
-    /// Tells what has changed at the servers that the test has used of late.
+    /// Reports what has changed at the servers that the test has used recently.
     pub(super) fn dump_used_keys(&mut self) -> io::Result<()> {
-        let due = self.tables.keys.servers.iter().filter(|(_, server)| server.due_dumps > 0);
-        for place in due.map(|(place, _)| *place).collect::<Vec<_>>() {
-            self.redis(place).due_dumps -= 1;
-            self.dump_redis(place)?;
+        let due = self.tables.keys.servers.iter().filter(|(_, server)| server.dumps_left > 0);
+        for endpoint in due.map(|(endpoint, _)| *endpoint).collect::<Vec<_>>() {
+            self.redis(endpoint).dumps_left -= 1;
+            self.dump_redis(endpoint)?;
         }
         Ok(())
     }
 
     pub(super) fn dump_all_keys(&mut self) -> io::Result<()> {
-        for place in self.tables.keys.servers.keys().copied().collect::<Vec<_>>() {
-            self.dump_redis(place)?;
+        for endpoint in self.tables.keys.servers.keys().copied().collect::<Vec<_>>() {
+            self.dump_redis(endpoint)?;
         }
         Ok(())
     }
 
-    /// The outer error ends the run. The inner one says why keys are missing.
+    /// Loads the keys of fixtures. The outer error ends the run. The inner one says why keys are missing.
     pub(super) fn load_keys(&mut self, sources: &[Source<'_>]) -> io::Result<Result<(), String>> {
         let Some(all) = sources.iter().map(KeyFixture::of).collect::<Option<Vec<_>>>() else {
             return Ok(Err("its keys of Redis are damaged; record the test again".to_owned()));
@@ -102,7 +102,7 @@ impl Run<'_> {
         let copied: Vec<&KeyFixture> = all.iter().filter(|it| !it.copies.is_empty()).collect();
         for host in (0..self.specs.len()).filter(|host| !copied.is_empty() && !loaded.contains(host)) {
             let listens = self.network.ports(host).any(|(port, _)| port == u32::from(USUAL_PORT));
-            if listens && is_of_application(&self.specs[host]) {
+            if listens && is_application(&self.specs[host]) {
                 // A replica refuses them. The check of each request shows whether that matters.
                 let _ = self.load_redis((host, USUAL_PORT), &copied)?;
             }
@@ -110,31 +110,31 @@ impl Run<'_> {
         Ok(result)
     }
 
-    fn redis(&mut self, place: Place) -> &mut Server {
-        self.tables.keys.servers.entry(place).or_default()
+    fn redis(&mut self, endpoint: Endpoint) -> &mut Server {
+        self.tables.keys.servers.entry(endpoint).or_default()
     }
 
-    fn dump_redis(&mut self, place: Place) -> io::Result<()> {
-        if self.redis(place).is_unreadable {
+    fn dump_redis(&mut self, endpoint: Endpoint) -> io::Result<()> {
+        if self.redis(endpoint).is_unreadable {
             return Ok(());
         }
         let now_us = self.plan_us();
-        let changes = self.visit_redis(place, &|session, server| server.mirror.dump(session, now_us))?;
-        self.redis(place).is_unreadable = changes.is_err();
-        let address = Address { host: self.specs[place.0].name.to_string(), port: place.1 };
+        let changes = self.visit_redis(endpoint, &|session, server| server.mirror.dump(session, now_us))?;
+        self.redis(endpoint).is_unreadable = changes.is_err();
+        let address = Address { host: self.specs[endpoint.0].name.to_string(), port: endpoint.1 };
         self.report(&Line::Store(self.plan_us(), StoreNews::Keys(address, changes.map_err(|why| why.to_string()))))
     }
 
-    fn load_redis(&mut self, place: Place, fixtures: &[&KeyFixture]) -> io::Result<Result<(), Failure>> {
-        self.visit_redis(place, &|session, server| redis::load(session, fixtures, &mut server.own_keys))
+    fn load_redis(&mut self, endpoint: Endpoint, fixtures: &[&KeyFixture]) -> io::Result<Result<(), Failure>> {
+        self.visit_redis(endpoint, &|session, server| redis::load(session, fixtures, &mut server.own_keys))
     }
 
     fn visit_redis<T>(
         &mut self,
-        place @ (host, port): Place,
+        endpoint @ (host, port): Endpoint,
         work: &impl Fn(&mut Session<'_>, &mut Server) -> Result<T, Failure>,
     ) -> io::Result<Result<T, Failure>> {
-        let mut server = std::mem::take(self.redis(place));
+        let mut server = std::mem::take(self.redis(endpoint));
         let mut logins = server.logins.take().unwrap_or_else(|| self.redis_logins(host));
         self.tables.is_copying = true;
         let mut link = HostLink::to_port(host, port, self);
@@ -146,7 +146,7 @@ impl Run<'_> {
         };
         link.finish()?;
         self.tables.is_copying = false;
-        *self.redis(place) = Server { logins: Some(logins), ..server };
+        *self.redis(endpoint) = Server { logins: Some(logins), ..server };
         Ok(result)
     }
 

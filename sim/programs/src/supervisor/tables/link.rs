@@ -1,4 +1,4 @@
-//! The connection over which a server is read. While the reader waits for it, the run goes on without its player.
+//! The connection over which the supervisor reads a database server. While it waits, the run continues without the player.
 
 use std::{io, os::fd::OwnedFd};
 
@@ -16,10 +16,10 @@ use crate::{
     },
 };
 
-/// How long a server may be silent. It gives up waiting for a lock much sooner.
+/// How long a server may be silent. A server stops waiting for a lock much sooner.
 const SILENCE_MAX_NS: u64 = 10 * SECOND_NS;
 
-/// How long all readings of a run wait for servers that start again, unless the user allows more.
+/// How long all readings of a run may wait in total for servers that restart, unless the user allows more.
 const RECOVERY_NS: u64 = 60 * SECOND_NS;
 const RETRY_EVERY_NS: u64 = SECOND_NS / 4;
 
@@ -28,7 +28,7 @@ pub(super) struct HostLink<'a, 'run> {
     host: usize,
     usual_port: u32,
     socket: Option<OwnedFd>,
-    /// Why the run itself cannot go on.
+    /// An error that ends the run itself.
     error: Option<io::Error>,
 }
 
@@ -45,7 +45,7 @@ impl<'a, 'run> HostLink<'a, 'run> {
         self.error.map_or(Ok(()), Err)
     }
 
-    /// Moves the clock to what is due next, but not beyond a time, and lets the programs do that.
+    /// Advances the clock to the next event, but not beyond `until_ns`, and lets the programs run.
     fn step(&mut self, until_ns: u64) -> Result<(), Failure> {
         if self.error.is_some() || self.run.ending.is_some() {
             return Err(Failure::Broken("the run has ended".to_owned()));
@@ -57,8 +57,8 @@ impl<'a, 'run> HostLink<'a, 'run> {
         Ok(())
     }
 
-    fn wait(&mut self, lasting_ns: u64) -> Result<(), Failure> {
-        let until_ns = self.run.now_ns + lasting_ns;
+    fn wait(&mut self, duration_ns: u64) -> Result<(), Failure> {
+        let until_ns = self.run.now_ns + duration_ns;
         while self.run.now_ns < until_ns {
             self.step(until_ns)?;
         }
@@ -84,7 +84,7 @@ impl<'a, 'run> HostLink<'a, 'run> {
         Err(self.outage("it does not answer"))
     }
 
-    /// Waiting helps only if the host is starting.
+    /// Classifies a connection failure: `Unavailable` if the host may be starting, so that waiting helps, and otherwise `Broken`.
     fn outage(&self, why: &str) -> Failure {
         let is_starting =
             self.was_down() || self.run.tables.is_copying || matches!(self.run.request.task, Task::ReadFixtures(_));
@@ -95,7 +95,7 @@ impl<'a, 'run> HostLink<'a, 'run> {
 
 impl Link for HostLink<'_, '_> {
     fn connect(&mut self, from: u32, port: Option<u16>) -> Result<(), Failure> {
-        // The clock of the host may be so far ahead of the run.
+        // The clock of the host may be ahead of the run by up to the minimum latency.
         self.wait(self.run.request.plan.settings.latency_us.0 * US_NS)?;
         let (network, world) = self.run.network();
         let likeliest = network.ports(self.host).map(|(port, _)| port).min_by_key(|port| *port != self.usual_port);
@@ -124,7 +124,7 @@ impl Link for HostLink<'_, '_> {
 
     fn close(&mut self) {
         self.run.mail.insert(self.host);
-        // The server has logged all about the session when it closes its end.
+        // When the server closes its end, it has logged everything about the session.
         if self.socket.as_ref().is_some_and(|socket| shutdown(socket, Shutdown::Write).is_ok()) {
             while self.receive(&mut Vec::new()).is_ok() {}
         }
@@ -153,7 +153,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Gives one host its next turn. To all others, and to the network, that is a pause.
+    /// Gives only host `n` its next turn. All other hosts, and the network, are paused.
     fn step_alone(&mut self, n: usize, until_ns: u64) -> io::Result<()> {
         let has_mail = self.mail.contains(&n) && self.hosts[n].process.is_some();
         let due_ns = if has_mail { self.now_ns + US_NS } else { self.hosts[n].wakes_ns };
@@ -174,11 +174,11 @@ impl Run<'_> {
         // No host may run ahead, since the reader's next bytes come at once.
         self.until_ns = self.now_ns;
         self.change_faults()?;
-        self.move_hosts()?;
+        self.update_hosts()?;
         self.deliver()?;
         player_has_mail |= self.mail.remove(&player);
         self.take_turns()?;
-        self.look_at_starts();
+        self.check_starts();
         (self.until_ns, self.hosts[player].wakes_ns) = (phase_ends_ns, player_wakes_ns);
         self.mail.extend(player_has_mail.then_some(player));
         Ok(())

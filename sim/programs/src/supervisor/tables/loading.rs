@@ -1,4 +1,4 @@
-//! Gives the running services the rows and the time of a fixture. The player waits meanwhile, and the programs go on.
+//! Loads the rows and the time of a fixture into the running services. The player waits, while the programs keep running.
 
 use std::{
     io,
@@ -25,10 +25,10 @@ use crate::{
     },
 };
 
-/// Clocks are set so far past the fixture's time. That is rounded, and nothing that the test has made may lie in the future.
+/// Clocks are set this far past the fixture's time. That time is rounded, and nothing from the test may lie in the future.
 const CLOCK_MARGIN_US: u64 = 2_000;
 
-/// How long the process may take that loads a file. It gives up waiting for a lock much sooner.
+/// How long the process that loads an SQLite file may take. It stops waiting for a lock much sooner.
 const WRITER_MAX_NS: u64 = 30 * SECOND_NS;
 
 #[derive(Debug, Default)]
@@ -37,20 +37,20 @@ pub(in crate::supervisor) struct Loader {
     pub(in crate::supervisor) due: Option<u32>,
     /// What wall clocks would have shown when the run began, once a fixture has set them.
     epoch_us: Option<u64>,
-    /// The databases that an earlier fixture has looked for.
-    targets: Vec<(Target, Place)>,
+    /// The databases that were found for an earlier fixture.
+    targets: Vec<(Target, Location)>,
     writer: Option<Writer>,
 }
 
 #[derive(Debug, Clone)]
-enum Place {
-    /// The server at this place among [`Run::servers`].
+enum Location {
+    /// The server at this index in [`Run::servers`].
     Server(usize),
-    /// A file, by each host that sees it and the path that it has there.
+    /// An SQLite file: each host that sees it, with its path there.
     File(Vec<(usize, PathBuf)>),
 }
 
-/// The process that loads a file of SQLite.
+/// The process that loads rows into an SQLite file.
 #[derive(Debug)]
 struct Writer {
     host: usize,
@@ -62,8 +62,8 @@ struct Writer {
 type Loaded<Why = String> = io::Result<Result<(), Why>>;
 
 impl Loader {
-    /// Takes what is heard of a host if it belongs to the loading of a file, and returns whether it does.
-    pub(in crate::supervisor) fn takes(&mut self, host: usize, item: &InboxItem, has_health_check: bool) -> bool {
+    /// Consumes an inbox item of a host if it comes from the loading of a file. Returns whether it did.
+    pub(in crate::supervisor) fn intercept(&mut self, host: usize, item: &InboxItem, has_health_check: bool) -> bool {
         let (Some(writer), InboxItem::Message(message)) = (self.writer.as_mut().filter(|it| it.host == host), item)
         else {
             return false;
@@ -90,7 +90,7 @@ impl Run<'_> {
         self.tables.loader.epoch_us.unwrap_or_else(|| self.details.epoch_us())
     }
 
-    /// Loads the fixture that is due, if one is.
+    /// Loads the fixture that the player has asked for, if any.
     pub(in crate::supervisor) fn load_fixture(&mut self) -> io::Result<()> {
         let Some((id, trial)) = self.tables.loader.due.take().zip(self.details.trial.as_ref()) else { return Ok(()) };
         let Some(fixture) = trial.request(id).and_then(|request| request.fixture.clone()) else { return Ok(()) };
@@ -98,7 +98,7 @@ impl Run<'_> {
         let (unnamed, named): (Vec<_>, _) =
             Source::all(&Vec::from_iter(&tables)).into_iter().partition(|source| source.name.service.is_empty());
         let (keys, named): (Vec<_>, Vec<_>) = named.into_iter().partition(|source| source.name.kind == REDIS);
-        // Workers must not meet the rows at another time than theirs.
+        // Set the time first, so that background workers never see the rows at another time than that of the fixture.
         self.set_time(fixture.time_us);
         let mut result = Ok(());
         for source in &named {
@@ -125,23 +125,24 @@ impl Run<'_> {
     /// Loads rows into the very database from which they were read.
     fn load_named(&mut self, source: &Source<'_>) -> Loaded {
         let DatabaseName { kind, service, name } = &source.name;
-        let place = if kind == SQLITE {
+        let location = if kind == SQLITE {
             let hosts = (0..self.specs.len()).filter(|n| shown_name(&self.specs[*n]) == *service);
-            Some(Place::File(hosts.map(|n| (n, PathBuf::from(name))).collect()))
+            Some(Location::File(hosts.map(|n| (n, PathBuf::from(name))).collect()))
         } else {
-            self.servers().iter().position(|server| server.database(name) == source.name).map(Place::Server)
+            self.servers().iter().position(|server| server.database(name) == source.name).map(Location::Server)
         };
-        match place {
-            Some(place) => self.load_into(&source.name, &place, source),
+        match location {
+            Some(location) => self.load_into(&source.name, &location, source),
             None => Ok(Err(format!("{service} runs no database of the kind {kind}"))),
         }
     }
 
+    /// Loads rows that name no service, into the databases whose tables match.
     fn load_by_tables(&mut self, sources: &[Source<'_>]) -> Loaded<LoadFailure> {
-        let (mut targets, mut unread) = (std::mem::take(&mut self.tables.loader.targets), None);
+        let (mut targets, mut read_error) = (std::mem::take(&mut self.tables.loader.targets), None);
         // Each search costs more than the one before.
         if placed(&targets, sources).is_empty() {
-            targets = self.open_targets(&mut unread)?;
+            targets = self.open_targets(&mut read_error)?;
         }
         if placed(&targets, sources).is_empty() {
             targets.extend(self.unopened_targets());
@@ -150,10 +151,10 @@ impl Run<'_> {
         if chosen.is_empty() {
             chosen.extend(targets.iter().filter_map(|it| Some((it, placing::by_definition(&it.0, sources)?))));
         }
-        let mut result = if chosen.is_empty() { Err(unplaced(&targets, sources, unread)) } else { Ok(()) };
-        for ((target, place), source) in chosen {
+        let mut result = if chosen.is_empty() { Err(no_match_failure(&targets, sources, read_error)) } else { Ok(()) };
+        for ((target, location), source) in chosen {
             let is_of_other_kind = target.name.kind != source.name.kind;
-            let loaded = self.load_into(&target.name, place, source)?;
+            let loaded = self.load_into(&target.name, location, source)?;
             result = result.and(loaded.map_err(|why| LoadFailure { is_of_other_kind, why }));
         }
         self.tables.loader.targets = targets;
@@ -161,12 +162,12 @@ impl Run<'_> {
     }
 
     /// The databases of all servers, and the files that programs have opened.
-    fn open_targets(&mut self, unread: &mut Option<String>) -> io::Result<Vec<(Target, Place)>> {
+    fn open_targets(&mut self, read_error: &mut Option<String>) -> io::Result<Vec<(Target, Location)>> {
         let mut targets = Vec::new();
         for nth in 0..self.servers().len() {
             match self.visit(nth, copying::Access::targets)? {
-                Ok(all) => targets.extend(all.into_iter().map(|target| (target, Place::Server(nth)))),
-                Err(why) => *unread = Some(format!("{} cannot be read: {why}", self.servers()[nth].server.name)),
+                Ok(all) => targets.extend(all.into_iter().map(|target| (target, Location::Server(nth)))),
+                Err(why) => *read_error = Some(format!("{} cannot be read: {why}", self.servers()[nth].server.name)),
             }
         }
         for files in self.machines.files(self.specs) {
@@ -175,8 +176,8 @@ impl Run<'_> {
         Ok(targets)
     }
 
-    /// Many services open their file only for a request.
-    fn unopened_targets(&self) -> Vec<(Target, Place)> {
+    /// The SQLite files that no program has opened yet. Many services open their file only for a request.
+    fn unopened_targets(&self) -> Vec<(Target, Location)> {
         let mut targets = Vec::new();
         for files in self.machines.files(self.specs) {
             targets.extend(files.unopened_sqlite().iter().filter_map(|path| file_target(&files, path)));
@@ -184,15 +185,15 @@ impl Run<'_> {
         targets
     }
 
-    fn load_into(&mut self, target: &DatabaseName, place: &Place, source: &Source<'_>) -> Loaded {
+    fn load_into(&mut self, target: &DatabaseName, location: &Location, source: &Source<'_>) -> Loaded {
         let mut result = Err("no program runs that sees it".to_owned());
-        match place {
-            Place::Server(nth) => {
+        match location {
+            Location::Server(nth) => {
                 let loaded = self.visit(*nth, |server, visit| server.load(visit, &target.name, source))?;
                 result = loaded.map_err(|why| why.to_string());
             }
-            // A host may be allowed only to read it.
-            Place::File(paths) => {
+            // Try each host, since some may have only read access.
+            Location::File(paths) => {
                 for (host, path) in paths {
                     if result.is_err() && self.hosts[*host].process.is_some() {
                         result = self.write_file(*host, path, source)?;
@@ -213,7 +214,7 @@ impl Run<'_> {
             // The service may not have synced the file that these rows build on.
             rustix::fs::sync();
             HostMessage::Note(Note::Written(result)).send();
-            // What a process does at its usual end depends on the heap that it has inherited.
+            // Skip the exit handlers, whose behaviour depends on the inherited heap.
             snapshot::exit(0)
         };
         let code = Code::Function(Vec::new(), Box::new(write));
@@ -234,23 +235,27 @@ impl Run<'_> {
     }
 }
 
-fn file_target(files: &MachineFiles<'_>, path: &Path) -> Option<(Target, Place)> {
+fn file_target(files: &MachineFiles<'_>, path: &Path) -> Option<(Target, Location)> {
     let SqliteFile { name, paths } = SqliteFile::of(files, path)?;
-    Some((Target { name, tables: sqlite::table_names(files, path) }, Place::File(paths)))
+    Some((Target { name, tables: sqlite::table_names(files, path) }, Location::File(paths)))
 }
 
-fn placed<'a>(targets: &'a [(Target, Place)], sources: &'a [Source<'a>]) -> Vec<(&'a (Target, Place), &'a Source<'a>)> {
+/// Pairs each target with the source whose tables match it, if there is one.
+fn placed<'a>(
+    targets: &'a [(Target, Location)],
+    sources: &'a [Source<'a>],
+) -> Vec<(&'a (Target, Location), &'a Source<'a>)> {
     let all: Vec<&Target> = targets.iter().map(|(target, _)| target).collect();
     targets.iter().filter_map(|it| Some((it, placing::by_tables(&it.0, &all, sources)?))).collect()
 }
 
-fn unplaced(targets: &[(Target, Place)], sources: &[Source<'_>], unread: Option<String>) -> LoadFailure {
+fn no_match_failure(targets: &[(Target, Location)], sources: &[Source<'_>], read_error: Option<String>) -> LoadFailure {
     let is_of_same_kind =
-        |(target, _): &(Target, Place)| sources.iter().any(|source| source.name.kind == target.name.kind);
+        |(target, _): &(Target, Location)| sources.iter().any(|source| source.name.kind == target.name.kind);
     let lacking =
         "no database of the services has the tables of the test; let a service or its `prepare` step make them";
     LoadFailure {
-        is_of_other_kind: unread.is_none() && !targets.is_empty() && !targets.iter().any(is_of_same_kind),
-        why: unread.unwrap_or_else(|| lacking.to_owned()),
+        is_of_other_kind: read_error.is_none() && !targets.is_empty() && !targets.iter().any(is_of_same_kind),
+        why: read_error.unwrap_or_else(|| lacking.to_owned()),
     }
 }

@@ -1,6 +1,6 @@
-//! Reads the [tables](crate::tables) of all machines when a script asks for that. Its player waits meanwhile.
+//! Reads the [tables](crate::tables) of all machines when a script asks for that. The script's player waits meanwhile.
 //!
-//! `dumping` reads the fixtures of a test that is recorded, and `loading` gives one to the services. `keys` does both for Redis.
+//! `dumping` saves the fixtures of a test that is being recorded, and `loading` loads one. `keys` does both for Redis.
 
 mod actors;
 mod asking;
@@ -43,14 +43,14 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) struct TableReader {
     /// The reading that the player has asked for.
-    pub(super) due: Option<Part>,
+    pub(super) pending_reading: Option<Part>,
     pub(super) question: Option<Question>,
     /// The host to which a connection is open.
     connected: Option<usize>,
     /// How long all readings have waited for servers to recover.
     waited_ns: u64,
     servers: Option<Vec<Access>>,
-    /// A server is asked for the rows of a fixture, or given them.
+    /// The rows of a fixture are being read from a server, or written to it.
     is_copying: bool,
     pub(super) dumper: dumping::Dumper,
     pub(super) loader: loading::Loader,
@@ -66,12 +66,12 @@ struct SqliteFile {
 }
 
 impl TableReader {
-    /// What a server logs and does to its files while it is read is not the application's work.
+    /// Whether an item is left out of the trace. A server's logs and file calls while it is read are not the application's work.
     pub(super) fn hides(&self, host: usize, item: &InboxItem) -> bool {
         self.connected == Some(host) && (matches!(item, InboxItem::Line(_)) || is_call_on_file(item))
     }
 
-    /// Whether a server works for a fixture, which is in no footprint.
+    /// Whether a server is working on a fixture. That work belongs to no request's access set.
     pub(super) fn is_copying_at(&self, host: usize) -> bool {
         self.connected == Some(host) && self.is_copying
     }
@@ -85,16 +85,16 @@ impl SqliteFile {
         let name = project.and_then(|folder| name.strip_prefix(folder).ok()).unwrap_or(&name).display().to_string();
         Some(Self {
             name: DatabaseName { kind: SQLITE.to_owned(), service: shown_name(host.spec), name },
-            paths: viewers(files, path).map(|(host, name)| (host.place, name)).collect(),
+            paths: viewers(files, path).map(|(host, name)| (host.index, name)).collect(),
         })
     }
 }
 
 impl<'a> Run<'a> {
-    /// Makes the reading or asks the question that is due, if one is.
+    /// Answers the pending question and makes the pending reading, if there are any.
     pub(super) fn read_tables(&mut self) -> io::Result<()> {
         self.ask_databases()?;
-        let Some(part) = self.tables.due.take() else { return Ok(()) };
+        let Some(part) = self.tables.pending_reading.take() else { return Ok(()) };
         let mut raw = RawReading::empty(part);
         for files in self.machines.files(self.specs) {
             for (path, store) in files.stores() {
@@ -109,7 +109,7 @@ impl<'a> Run<'a> {
         self.report(&Line::Tables(raw))
     }
 
-    /// Reads each database by itself. Returns it after the hosts that may have written to it.
+    /// Reads each database separately. Returns each reading with the hosts that may have written to that database.
     pub(super) fn read_each_store(&mut self) -> io::Result<Vec<(Vec<usize>, RawReading)>> {
         let mut all = Vec::new();
         for files in self.machines.files(self.specs) {
@@ -120,7 +120,7 @@ impl<'a> Run<'a> {
                     writers.extend(calls.map(|[from, _]| *from));
                 }
                 if writers.is_empty() {
-                    writers.extend(viewers(&files, &path).map(|(host, _)| host.place));
+                    writers.extend(viewers(&files, &path).map(|(host, _)| host.index));
                 }
                 let mut raw = RawReading::empty(Part::Before);
                 if writers.iter().any(|n| self.hosts[*n].incarnation > 0) {
@@ -132,12 +132,12 @@ impl<'a> Run<'a> {
         Ok(all)
     }
 
-    /// The hosts that run a server of SQL.
-    pub(super) fn hosts_of_databases(&mut self) -> Vec<usize> {
+    /// The hosts that run an SQL server.
+    pub(super) fn database_hosts(&mut self) -> Vec<usize> {
         self.servers().iter().map(|access| access.server.host).collect()
     }
 
-    /// The whole of a run in which only one server starts.
+    /// Performs a whole run in which only one server starts, in order to read fixtures from it.
     pub(super) fn read_fixtures(&mut self, query: &FixtureQuery) -> io::Result<Ending> {
         let server = &query.database.server;
         let files = &self.files_of(server.host);
@@ -146,7 +146,7 @@ impl<'a> Run<'a> {
         link.finish()?;
         match result {
             Ok(dump) => self.report(&Line::Fixtures(dump)).map(|()| Ending::Done),
-            Err(why) => Ok(Ending::Unusable(why.to_string())),
+            Err(reason) => Ok(Ending::Unusable(reason.to_string())),
         }
     }
 
@@ -171,12 +171,12 @@ impl<'a> Run<'a> {
 
     fn server_of(&self, files: &MachineFiles<'_>, path: &Path, store: &Store) -> Option<Server> {
         let Store::Server { product, is_open } = *store else { return None };
-        let owner = viewers(files, path).max_by_key(|(host, name)| self.signs_of_server(host, name, product));
-        let (owner, _) = owner.filter(|(host, _)| is_open || !self.is_listening(host.place))?;
-        Some(Server { product, host: owner.place, name: shown_name(owner.spec), folder: path.to_owned() })
+        let owner = viewers(files, path).max_by_key(|(host, name)| self.server_evidence(host, name, product));
+        let (owner, _) = owner.filter(|(host, _)| is_open || !self.is_listening(host.index))?;
+        Some(Server { product, host: owner.index, name: shown_name(owner.spec), folder: path.to_owned() })
     }
 
-    /// The servers that fixtures are read from and loaded into. They are looked for once, when all programs have started.
+    /// The servers that fixtures are read from and loaded into. They are discovered once, when all programs have started.
     fn servers(&mut self) -> &mut [Access] {
         if self.tables.servers.is_none() {
             let mut servers = Vec::new();
@@ -190,7 +190,7 @@ impl<'a> Run<'a> {
         self.tables.servers.get_or_insert_default()
     }
 
-    /// Does some work for a fixture at one of the [servers](Self::servers).
+    /// Runs `work` for a fixture on the `nth` of the [servers](Self::servers).
     fn visit<T>(
         &mut self,
         nth: usize,
@@ -198,7 +198,7 @@ impl<'a> Run<'a> {
     ) -> io::Result<Result<T, Failure>> {
         let mut access = self.servers()[nth].clone();
         let (server, files) = (access.server.clone(), self.files_of(access.server.host));
-        // Clients may have named their users since.
+        // Clients may have revealed more user names since the last visit.
         access.add_logins(&files, &self.accounts(server.host, &files));
         self.tables.is_copying = true;
         let mut link = HostLink::to(&server, self);
@@ -209,7 +209,7 @@ impl<'a> Run<'a> {
         Ok(result)
     }
 
-    /// Whether a server is dumped. Nothing else runs then.
+    /// Whether a server is being dumped. Nothing else runs meanwhile.
     pub(super) fn is_dumping(&self) -> bool {
         self.tables.is_copying && matches!(self.request.task, Task::Record)
     }
@@ -217,17 +217,18 @@ impl<'a> Run<'a> {
     /// The files of a host's machine.
     fn files_of(&self, n: usize) -> MachineFiles<'a> {
         let mut all = self.machines.files(self.specs).into_iter();
-        all.find(|files| files.hosts.iter().any(|host| host.place == n)).expect("each program has a disk")
+        all.find(|files| files.hosts.iter().any(|host| host.index == n)).expect("each program has a disk")
     }
 
-    /// Which of the hosts that see a data directory runs its server. The strongest sign is the first.
-    fn signs_of_server(&self, Viewer { place, spec, .. }: &Viewer<'_>, folder: &Path, product: Product) -> [bool; 4] {
+    /// The evidence that a host which sees a data directory runs its server, strongest first: it has not exited, its settings
+    /// name the directory, it listens on the usual port, and another program has connected to it.
+    fn server_evidence(&self, Viewer { index, spec, .. }: &Viewer<'_>, folder: &Path, product: Product) -> [bool; 4] {
         let mut settings = spec.variables.iter().map(|(_, value)| value).chain(arguments(spec));
         [
-            !self.starts[*place].is_done,
+            !self.starts[*index].is_done,
             settings.any(|it| it.ends_with(&*folder.to_string_lossy())),
-            self.network.ports(*place).any(|(port, _)| port == u32::from(product.usual_port())),
-            self.network.met.iter().any(|[from, to]| to == place && *from < self.specs.len()),
+            self.network.ports(*index).any(|(port, _)| port == u32::from(product.usual_port())),
+            self.network.met.iter().any(|[from, to]| to == index && *from < self.specs.len()),
         ]
     }
 
@@ -257,17 +258,17 @@ impl<'a> Run<'a> {
     }
 }
 
-/// What the bus, the providers and the test keep is not the application's state.
-fn is_of_application(spec: &HostSpec) -> bool {
+/// The data of the bus, the providers and the test is not the application's state.
+fn is_application(spec: &HostSpec) -> bool {
     !spec.is_bus && !spec.is_test && spec.network.public_names.is_empty()
 }
 
-/// The hosts of the application that see a path of the disk, each with its name for it.
+/// The application's hosts that see a path of the disk, each with the path under which it sees that.
 fn viewers<'a>(files: &'a MachineFiles<'a>, path: &Path) -> impl Iterator<Item = (&'a Viewer<'a>, PathBuf)> {
     files
         .hosts
         .iter()
-        .filter(|host| is_of_application(host.spec))
+        .filter(|host| is_application(host.spec))
         .filter_map(move |host| Some((host, host.name_of(path)?)))
 }
 

@@ -1,4 +1,4 @@
-//! Finds out whether a test has opened a file of SQLite that, outside the simulator, it would share with a service.
+//! Finds out whether a test has opened an SQLite file that, outside the simulator, it would share with a service.
 
 use std::{
     io,
@@ -21,19 +21,19 @@ impl Run<'_> {
         test: &HostSpec,
         has_failed: bool,
     ) -> io::Result<()> {
-        if self.tables.dumper.has_asked_itself && !has_failed {
+        if self.tables.dumper.has_called_itself && !has_failed {
             Ok(())
         } else {
             self.report_service_disk(test, has_failed)
         }
     }
 
-    /// Ends the recording if the test has to run on another disk, before a service can fail for lack of its rows.
-    /// A test client that gets along with its own copy of the file keeps that.
+    /// Ends the recording if the test has to run on a service's disk, before that service can fail for lack of the test's rows.
+    /// A test client that works with its own copy of the file keeps that copy.
     pub(super) fn report_service_disk(&mut self, test: &HostSpec, has_failed: bool) -> io::Result<()> {
         let dumper = &self.tables.dumper;
         let has_moved = self.specs.iter().any(|other| !other.is_test && other.machine == test.machine);
-        if has_moved || dumper.files.is_empty() || (dumper.of_hook.is_some() && !has_failed) {
+        if has_moved || dumper.files.is_empty() || (dumper.hook_databases.is_some() && !has_failed) {
             return Ok(());
         }
         let names: Vec<&Path> = dumper.files.keys().map(Path::new).collect();
@@ -44,18 +44,18 @@ impl Run<'_> {
     }
 }
 
-/// `names` are the files of SQLite that the test has opened.
+/// Finds the disk of a service that has one of `names`, the SQLite files that the test has opened.
 fn service_disk(files: &MachineFiles<'_>, test: &HostSpec, names: &[&Path]) -> Option<ServiceDisk> {
     let mut found = Vec::new();
-    for host in files.hosts.iter().filter(|host| super::is_of_application(host.spec)) {
+    for host in files.hosts.iter().filter(|host| super::is_application(host.spec)) {
         for name in names {
             let is_mounted = |spec: &HostSpec| spec.mounts.iter().any(|mount| name.starts_with(&mount.target));
             if host.spec.root.is_none() && test.root.is_none() || is_mounted(host.spec) && is_mounted(test) {
-                found.push((host.spec, files.path_of(host.place, name)?, None));
+                found.push((host.spec, files.path_of(host.index, name)?, None));
             }
             for (target, source) in binds(host.spec).filter(|_| test.root.is_none()) {
                 let Ok(rest) = name.strip_prefix(source) else { continue };
-                let folder = files.path_of(host.place, target)?;
+                let folder = files.path_of(host.index, target)?;
                 let mount = MountSpec::new(source.clone(), MountSource::Installed(folder.clone()));
                 found.push((host.spec, below(&folder, rest), Some(mount)));
             }
@@ -65,7 +65,7 @@ fn service_disk(files: &MachineFiles<'_>, test: &HostSpec, names: &[&Path]) -> O
     Some(ServiceDisk { machine: spec.machine.clone(), mount })
 }
 
-/// Where a host has files of the real machine, and which.
+/// The bind mounts and copies of a host, each as (path in the host, path on the real machine).
 pub(in crate::supervisor) fn binds(spec: &HostSpec) -> impl Iterator<Item = (&PathBuf, &PathBuf)> {
     let mounted = spec.mounts.iter().filter_map(|mount| match &mount.source {
         MountSource::Bind(source) => Some((&mount.target, source)),

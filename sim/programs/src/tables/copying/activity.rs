@@ -1,4 +1,4 @@
-//! Which process and thread of a recorded test does what. That tells the databases of its cases apart.
+//! Which process and thread of a recorded test does what. This shows which database belongs to which test case.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +17,12 @@ pub(crate) struct Actor {
 pub(crate) enum Activity {
     /// The services are ready at this time of the wall clocks, in microseconds since 1970. The recording's times count from there.
     Begins(u64),
-    /// It writes the next line of a hook.
+    /// This thread writes the next line of a hook.
     Reports(Actor),
-    /// It begins to listen at this port.
+    /// This thread begins to listen on this port.
     Listens(Actor, u16),
-    /// They have used this database since its previous dump. A connection counts for the thread that has opened it.
+    /// These threads have used this database since its previous dump. A connection counts for the thread that has opened it.
     Used(DatabaseName, BTreeSet<Actor>),
-    /// A request is about to use this database first, so the dump just told has the rows from before that request.
+    /// A request is about to use this database for the first time, so the dump just reported has the rows from before it.
     Opens(DatabaseName),
 }

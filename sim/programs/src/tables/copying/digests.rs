@@ -13,15 +13,15 @@ pub(crate) struct TableDigests(BTreeMap<DatabaseName, BTreeMap<TableName, Digest
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Digests {
     rows: u64,
-    /// Of its next ids and its definition.
+    /// The digest of its next ids and its definition.
     rest: u64,
 }
 
-/// What makes a table news.
+/// Which differences make a table count as changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Any,
-    /// An id that was issued and not used is no effect of a request.
+    /// Only its rows. An id that was issued and not used is not an effect of a request.
     OfRows,
 }
 
@@ -30,24 +30,24 @@ impl TableDigests {
         self.0.contains_key(database)
     }
 
-    /// Returns the tables that have changed. One that was dropped is empty.
-    pub(crate) fn news(&mut self, database: &DatabaseName, dump: DatabaseDump, change: Change) -> Vec<TableRows> {
+    /// Returns the tables that have changed since the previous call. A dropped table is returned as empty.
+    pub(crate) fn changed(&mut self, database: &DatabaseName, dump: DatabaseDump, change: Change) -> Vec<TableRows> {
         let mut tables: BTreeMap<_, _> = dump.tables.into_iter().map(|table| (name_of(&table), table)).collect();
         let digests = self.0.entry(database.clone()).or_default();
         for name in digests.keys().filter(|name| !dump.too_large.contains(name)) {
             tables.entry(name.clone()).or_default();
         }
-        let mut news = Vec::new();
+        let mut changed = Vec::new();
         for (name, mut table) in tables {
             let now = Digests::of(&table);
             if digests.get(&name).is_none_or(|old| old.rows != now.rows || (change == Change::Any && *old != now)) {
                 digests.insert(name.clone(), now);
                 (table.schema, table.table) = name;
                 DatabaseName { kind: table.kind, service: table.service, name: table.database } = database.clone();
-                news.push(table);
+                changed.push(table);
             }
         }
-        news
+        changed
     }
 }
 
@@ -79,7 +79,7 @@ mod tests {
                 dump.add((String::new(), (*table).to_owned()), vec!["n".to_owned()], rows);
             }
             let database = DatabaseName { kind: "sqlite".to_owned(), service: String::new(), name: name.to_owned() };
-            let all = digests.news(&database, dump, Change::Any);
+            let all = digests.changed(&database, dump, Change::Any);
             all.iter().map(|it| format!("{}.{} {}", it.database, it.table, it.rows.len())).collect::<Vec<_>>()
         };
         assert_eq!(news("one", &[("a", &[1, 2]), ("b", &[]), ("large", &[0; ROWS_MAX + 1])]), ["one.a 2", "one.b 0"]);

@@ -3,7 +3,7 @@
 //! * Values travel as the database's own text, so no type needs code of its own.
 //! * A table that a fixture lists gets exactly its rows, in one durable transaction. No trigger fires, and no foreign key is
 //!   checked, since the rows already are the result of both.
-//! * Tables and columns are matched by name. Missing tables are made if the fixture defines them. Whatever is still missing is
+//! * Tables and columns are matched by name. Missing tables are created if the fixture defines them. What is still missing is
 //!   left out: the check of each request shows whether it mattered.
 //! * The next ids depend only on the fixture, and not on what was loaded before.
 //!
@@ -13,7 +13,7 @@
 //! | `placing` | which database of the services gets the rows of which database of the test |
 //! | `server`, `postgres`, `mysql` | what is the same for all servers; the statements of each |
 //! | `sqlite` | loads a file, in a process of the service's host |
-//! | `digests` | which dumped tables are news |
+//! | `digests` | which dumped tables have changed |
 
 pub(crate) mod activity;
 pub(crate) mod digests;
@@ -41,18 +41,18 @@ pub(crate) use self::server::{Access, SchemaCache, database_of_client};
 use super::values;
 use crate::{root::MountSpec, system::HostSpec};
 
-/// A table with more rows is in no fixture. Each plan holds its fixtures, and each run loads them.
+/// A table with more rows is left out of fixtures, because each plan holds its fixtures, and each run loads them.
 pub(crate) const ROWS_MAX: usize = 5_000;
 
-/// The kinds of [`TableRows`].
+/// The values of `kind` in [`TableRows`].
 pub(crate) const SQLITE: &str = "sqlite";
 const POSTGRES: &str = "postgres";
 const MYSQL: &str = "mysql";
 
-/// The schema, which is empty if it is the usual one, and the name.
+/// The schema, which is empty for the default one, and the name.
 pub(crate) type TableName = (String, String);
 
-/// What tells a database from all others. See the fields of [`TableRows`].
+/// Identifies a database. See the fields of [`TableRows`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct DatabaseName {
     pub(crate) kind: String,
@@ -66,7 +66,7 @@ pub(crate) struct Source<'a> {
     pub(super) tables: Vec<&'a TableRows>,
 }
 
-/// What was read of one database. Its tables do not name it yet.
+/// What was read of one database. The fields of its tables that name the database are not filled in yet.
 #[derive(Debug, Default)]
 pub(crate) struct DatabaseDump {
     pub(crate) tables: Vec<TableRows>,
@@ -74,11 +74,11 @@ pub(crate) struct DatabaseDump {
     pub(crate) too_large: BTreeSet<TableName>,
 }
 
-/// The disk of a service, on which a test has to run since it opens a file of SQLite there.
+/// The disk of a service on which a test has to run, because the test opens an SQLite file there.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ServiceDisk {
     pub(crate) machine: String,
-    /// What shows the file to the test, if the service has it at another path.
+    /// The mount that makes the file visible to the test, if the service has it at another path.
     pub(crate) mount: Option<MountSpec>,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Source<'a> {
         self.tables.iter().copied().cloned().collect()
     }
 
-    /// The statements that make its tables in a database of this kind.
+    /// The statements that create its tables in a database of this kind.
     fn definitions(&self, kind: &str) -> Vec<&'a String> {
         self.tables.iter().filter(|table| table.kind == kind).flat_map(|table| &table.definition).collect()
     }
@@ -144,8 +144,8 @@ impl DatabaseDump {
 }
 
 impl ServiceDisk {
-    /// Moves the host of a test there.
-    pub(crate) fn receive(self, mut test: HostSpec, others: &[HostSpec]) -> HostSpec {
+    /// Moves the host of a test to this disk.
+    pub(crate) fn move_test(self, mut test: HostSpec, others: &[HostSpec]) -> HostSpec {
         for neighbour in others.iter().filter(|other| other.machine == self.machine && other.root.is_none()) {
             // A second copy would undo the preparation.
             test.program.copies.retain(|copy| !neighbour.copies.contains(copy));
@@ -175,7 +175,7 @@ pub(super) fn bytes_value(bytes: &[u8]) -> Value {
     json!({ "hex": values::hex(bytes) })
 }
 
-/// Bytes as a value of a fixture, which is a text where they allow that.
+/// Bytes as a value of a fixture: a string if they are UTF-8 without NUL, and otherwise hex.
 pub(super) fn text_or_bytes(bytes: &[u8]) -> Value {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => text.into(),
@@ -192,8 +192,8 @@ fn next_id(table: &TableRows, column: &str) -> i64 {
     if let Some(next) = table.next_ids.get(column) {
         return *next;
     }
-    let Some(place) = table.columns.iter().position(|name| name == column) else { return 1 };
-    let number = |row: &Vec<Value>| match row.get(place)? {
+    let Some(index) = table.columns.iter().position(|name| name == column) else { return 1 };
+    let number = |row: &Vec<Value>| match row.get(index)? {
         Value::String(text) => {
             text.parse().ok().or_else(|| text.rsplit(|it: char| !it.is_ascii_digit()).next()?.parse().ok())
         }

@@ -1,4 +1,4 @@
-//! The statements that copy tables of `MySQL` and MariaDB. A table is the sequence of its own `AUTO_INCREMENT`.
+//! The statements that copy tables of `MySQL` and MariaDB. A table's name also names the sequence of its `AUTO_INCREMENT`.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::tables::{
     values::hex,
 };
 
-/// The mode lets in all that a table can hold. Only `MySQL` reads the comment.
+/// This `sql_mode` accepts every value that a table can hold. Only `MySQL` executes the versioned comment.
 const CATALOGUE: &str = "
     set session lock_wait_timeout = 2, innodb_lock_wait_timeout = 5, foreign_key_checks = 0, autocommit = 1,
         sql_safe_updates = 0, sql_select_limit = 18446744073709551615,
@@ -26,7 +26,7 @@ const CATALOGUE: &str = "
         where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED'))
     order by ordinal_position";
 
-/// These select the kind and the name of objects, in the order in which they can be made.
+/// These select the kind and the name of objects, in the order in which they can be created.
 const OBJECTS: &str = "
     select routine_type, routine_name from information_schema.routines where routine_schema = database() order by 2;
     select 'table', table_name from information_schema.tables where table_schema = database()
@@ -34,7 +34,7 @@ const OBJECTS: &str = "
 const TRIGGERS: &str = "
     select 'trigger', trigger_name from information_schema.triggers where trigger_schema = database() order by action_order, 2";
 
-/// A server may be set not to sync at each commit. MariaDB then does not sync at a flush either.
+/// Forces a sync. A server may be set not to sync at each commit, and MariaDB then does not sync at a flush either.
 const SYNC: [&str; 4] = [
     "set @syncing = @@global.innodb_flush_log_at_trx_commit",
     "set global innodb_flush_log_at_trx_commit = 1",
@@ -94,7 +94,7 @@ impl Copying for MySql {
             session.execute(&sql)?;
         }
         replaced.map_err(|failure| match failure {
-            // Values stand in such quotes.
+            // Remove the quoted value from the error message.
             Failure::Refused(why) => Failure::Refused(without_quotation(&why)),
             other => other,
         })?;
@@ -107,7 +107,7 @@ impl Copying for MySql {
     }
 }
 
-/// No session can switch triggers off. Adds the statements that bring them back.
+/// Drops all triggers, since a session cannot disable them. Adds the statements that recreate them to `dropped`.
 fn drop_triggers(session: &mut Session<'_>, dropped: &mut Vec<String>) -> Result<(), Failure> {
     for [kind, name] in session.execute(TRIGGERS)?.iter().map(texts) {
         let statements = definition(session, &kind, &name)?;
@@ -117,12 +117,12 @@ fn drop_triggers(session: &mut Session<'_>, dropped: &mut Vec<String>) -> Result
     Ok(())
 }
 
-/// The statements that make an object. Code keeps the mode in which it was written.
+/// The statements that create an object. Stored code keeps the `sql_mode` in which it was written.
 fn definition(session: &mut Session<'_>, kind: &str, name: &str) -> Result<Vec<String>, Failure> {
     let rows = session.execute(&format!("show create {kind} {}", quoted(name)))?;
     let [_, second, third] = rows.first().map(texts).ok_or_else(Failure::malformed)?;
     let (mode, statement) = if kind == "table" { (String::new(), second) } else { (second, third) };
-    // Without grant tables, MariaDB shows a definer that it does not take.
+    // Without grant tables, MariaDB shows an empty definer, which it then does not accept.
     Ok(vec![format!("set sql_mode = '{mode}'"), statement.replacen(" DEFINER=`` ", " ", 1)])
 }
 

@@ -1,8 +1,8 @@
 //! Chooses the databases of the services that get the rows of a fixture.
 //!
 //! * Rows that were read from a service's own database go back there.
-//! * Test runners make databases with other names, or of another kind. Their rows go to the database that has most of their
-//!   tables. If several have as many, all get them, since nothing tells which one the service will use.
+//! * Test runners create databases with other names, or of another kind. Their rows go to the database that has most of their
+//!   tables. If several tie, all get the rows, since nothing shows which one the service will use.
 //! * If none has the tables, the empty databases get them, provided that the fixture defines them.
 
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub(crate) struct Target {
     pub(crate) tables: BTreeSet<TableName>,
 }
 
-/// Returns the database of the test whose rows a target gets, among all targets.
+/// Returns the test's database whose rows `target` gets, given that it competes with `all` targets.
 pub(crate) fn by_tables<'a>(target: &Target, all: &[&Target], sources: &'a [Source<'a>]) -> Option<&'a Source<'a>> {
     let mut chosen = None;
     for source in sources {
@@ -31,13 +31,13 @@ pub(crate) fn by_tables<'a>(target: &Target, all: &[&Target], sources: &'a [Sour
     chosen.map(|(source, _)| source)
 }
 
-/// Returns the database of the test whose tables are made in a target.
+/// Returns the test's database whose tables are created in `target`, if that is empty.
 pub(crate) fn by_definition<'a>(target: &Target, sources: &'a [Source<'a>]) -> Option<&'a Source<'a>> {
     let defined = sources.iter().filter(|source| !source.definitions(&target.name.kind).is_empty());
     defined.max_by_key(|source| source.tables.len()).filter(|_| target.tables.is_empty())
 }
 
-/// How many tables both have, and whether they are of one kind. Returns nothing for less than half of the smaller one.
+/// How many tables the two share, and whether they are of the same kind. `None` if that is less than half of the smaller one.
 fn fit(source: &Source<'_>, target: &Target) -> Option<(usize, bool)> {
     let shared = source.tables.iter().filter(|table| target.tables.contains(&name_of(table))).count();
     let is_enough = shared > 0 && shared * 2 >= source.tables.len().min(target.tables.len());

@@ -14,7 +14,7 @@ use crate::tables::{
     values::hex,
 };
 
-/// The tables of extensions are left out. A lock is awaited for a shorter time than the link waits for an answer.
+/// The tables of extensions are left out. The lock time-out is shorter than the time that the link waits for a response.
 const CATALOGUE: &str = "
     set client_encoding = utf8; set timezone = utc; set enable_seqscan = on; set lock_timeout = '5s';
     set search_path = public; set default_transaction_read_only = off;
@@ -99,14 +99,14 @@ impl Copying for Postgres {
         }
         all.push("commit".to_owned());
         session.execute_all(&all).map_err(|failure| match failure {
-            // A value follows the colon.
+            // Remove the value, which follows the colon, from the error message.
             Failure::Refused(why) => Failure::Refused(why.split(": \"").next().unwrap_or_default().to_owned()),
             other => other,
         })
     }
 }
 
-/// It means the same under all settings.
+/// A string literal that means the same under all settings.
 fn text_literal(text: &str) -> String {
     format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''").replace('\0', "\\000"))
 }

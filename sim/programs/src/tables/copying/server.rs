@@ -18,7 +18,7 @@ use crate::tables::{
     stream::Failure,
 };
 
-/// Statements are sent, and an `INSERT` ends, once they have so many bytes. Servers limit the size of a query.
+/// Batches of statements, and long `INSERT`s, are split at this size. Servers limit the size of a query.
 const QUERY_BYTES: usize = 256 << 10;
 
 /// What differs between servers.
@@ -41,10 +41,10 @@ pub(super) trait Copying {
     /// Selects the name and the next number of each of these sequences.
     fn sequences_query(&self, sequences: &BTreeSet<&str>) -> String;
 
-    /// The statements that make all that the database has, in order.
+    /// The statements that create everything in the database, in order.
     fn definitions(&self, session: &mut Session<'_>) -> Result<Vec<String>, Failure>;
 
-    /// Runs these statements in a durable transaction, without triggers and foreign keys. Then it sets the sequences.
+    /// Runs these statements in a durable transaction, without triggers and foreign keys. Then sets the sequences.
     fn replace(&self, session: &mut Session<'_>, statements: &[String], next_ids: &NextIds) -> Result<(), Failure>;
 }
 
@@ -59,7 +59,7 @@ struct Shape {
     /// What follows `INTO`, and what follows `FROM`.
     into: String,
     from: String,
-    /// The name of the table of which it is a partition, if it is one.
+    /// The name of the table of which it is a partition. Empty if it is not a partition.
     root: String,
     fields: Vec<Field>,
 }
@@ -67,7 +67,7 @@ struct Shape {
 #[derive(Debug, PartialEq, Eq)]
 struct Field {
     name: String,
-    /// The sequence that issues its numbers, if one does.
+    /// The sequence that issues its numbers. Empty if there is none.
     sequence: String,
 }
 
@@ -131,7 +131,7 @@ impl Access {
         Ok(rows.iter().flat_map(texts::<1>).collect())
     }
 
-    /// Its databases with their tables, but for those that no login may use.
+    /// The server's databases with their tables, except those that no login may use.
     pub(crate) fn targets(&mut self, visit: &mut Visit<'_>) -> Result<Vec<Target>, Failure> {
         let (copying, mut targets) = (self.server.product.copying(), Vec::new());
         for name in self.database_names(visit)? {
@@ -143,7 +143,7 @@ impl Access {
         Ok(targets)
     }
 
-    /// Reads all tables of a database. It defines them, unless one database had them all when the test began.
+    /// Reads all tables of a database. Includes their definitions, unless one database had all of them when the test began.
     pub(crate) fn dump(
         &mut self,
         visit: &mut Visit<'_>,
@@ -165,7 +165,7 @@ impl Access {
         Ok(dump)
     }
 
-    /// Makes the database if it is missing.
+    /// Loads rows into a database, and creates the database if it is missing.
     pub(crate) fn load(&mut self, visit: &mut Visit<'_>, database: &str, source: &Source<'_>) -> Result<(), Failure> {
         let product = self.server.product;
         if !source.definitions(product.kind()).is_empty() && self.database_names(visit)?.iter().all(|it| it != database)
@@ -186,7 +186,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Runs a statement that the server may refuse.
+    /// Runs a statement, and ignores a refusal by the server.
     pub(super) fn attempt(&mut self, sql: &str) -> Result<(), Failure> {
         match self.execute(sql) {
             Ok(_) | Err(Failure::Refused(_)) => Ok(()),
@@ -222,16 +222,16 @@ fn dump(
     let tables: Vec<_> =
         catalogue.iter().filter(|(name, it)| it.root.is_empty() && !too_large.contains(name)).collect();
     let (mut selects, mut sequences) = (Vec::new(), BTreeSet::new());
-    for (place, (_, Shape { from, fields, .. })) in tables.iter().enumerate() {
+    for (index, (_, Shape { from, fields, .. })) in tables.iter().enumerate() {
         let list: Vec<String> = fields.iter().map(|field| copying.quoted(&field.name)).collect();
-        selects.push(format!("select {place}, {} from {from} limit {}", list.join(", "), ROWS_MAX + 1));
+        selects.push(format!("select {index}, {} from {from} limit {}", list.join(", "), ROWS_MAX + 1));
         sequences.extend(fields.iter().map(|field| field.sequence.as_str()).filter(|name| !name.is_empty()));
     }
     let mut rows = vec![Vec::new(); tables.len()];
     for query in joined(selects.into_iter(), ";") {
         for row in session.execute(&query)? {
-            let [place] = texts(&row);
-            let own = place.parse().ok().and_then(|place: usize| rows.get_mut(place)).ok_or_else(Failure::malformed)?;
+            let [index] = texts(&row);
+            let own = index.parse().ok().and_then(|index: usize| rows.get_mut(index)).ok_or_else(Failure::malformed)?;
             own.push(row[1..].iter().map(|bytes| bytes.as_deref().map_or(Value::Null, text_or_bytes)).collect());
         }
     }
@@ -250,7 +250,7 @@ fn load(product: Product, session: &mut Session<'_>, source: &Source<'_>) -> Res
     let (copying, definitions) = (product.copying(), source.definitions(product.kind()));
     let mut shapes = catalogue(copying, session)?;
     if !definitions.is_empty() && source.tables.iter().any(|table| !shapes.contains_key(&name_of(table))) {
-        // What exists already is refused.
+        // Statements for objects that already exist are refused, which is ignored.
         definitions.into_iter().try_for_each(|sql| session.attempt(sql))?;
         shapes = catalogue(copying, session)?;
     }
@@ -272,23 +272,23 @@ fn load(product: Product, session: &mut Session<'_>, source: &Source<'_>) -> Res
 }
 
 fn inserts_of(copying: &dyn Copying, shape: &Shape, table: &TableRows) -> Vec<String> {
-    let is_writable = |place: &usize| shape.fields.iter().any(|field| field.name == table.columns[*place]);
-    let places: Vec<usize> = (0..table.columns.len()).filter(is_writable).collect();
-    let names: Vec<String> = places.iter().map(|place| copying.quoted(&table.columns[*place])).collect();
+    let is_writable = |index: &usize| shape.fields.iter().any(|field| field.name == table.columns[*index]);
+    let indices: Vec<usize> = (0..table.columns.len()).filter(is_writable).collect();
+    let names: Vec<String> = indices.iter().map(|index| copying.quoted(&table.columns[*index])).collect();
     let head = format!("insert into {} ({}) {}", shape.into, names.join(", "), copying.values_clause());
     let tuple = |row: &Vec<Value>| {
-        let literals: Vec<String> = places.iter().map(|place| copying.literal(&Cell::of(row.get(*place)))).collect();
+        let literals: Vec<String> = indices.iter().map(|index| copying.literal(&Cell::of(row.get(*index)))).collect();
         format!("({})", literals.join(", "))
     };
     joined(table.rows.iter().map(tuple), ",").into_iter().map(|tuples| format!("{head} {tuples}")).collect()
 }
 
-/// Joins texts to pieces of about [`QUERY_BYTES`].
-fn joined(texts: impl Iterator<Item = String>, between: &str) -> Vec<String> {
+/// Joins texts into pieces of about [`QUERY_BYTES`].
+fn joined(texts: impl Iterator<Item = String>, separator: &str) -> Vec<String> {
     let mut pieces: Vec<String> = Vec::new();
     for text in texts {
         match pieces.last_mut() {
-            Some(last) if last.len() + text.len() <= QUERY_BYTES => last.extend([between, &text]),
+            Some(last) if last.len() + text.len() <= QUERY_BYTES => last.extend([separator, &text]),
             _ => pieces.push(text),
         }
     }

@@ -1,5 +1,5 @@
-//! Loads a file of SQLite. This runs as a process of the service's host, so the service's open connections, their locks and
-//! caches, and the simulated disk all see an ordinary writer.
+//! Loads rows into an SQLite file. This runs as a process of the service's host, so the service's open connections, their
+//! locks and caches, and the simulated disk all see an ordinary writer.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -8,12 +8,12 @@ use rusqlite::{Connection, Params, config::DbConfig, params_from_iter, types::Va
 
 use super::{Cell, SQLITE, Source, quoted};
 
-/// A check may call a function that only the application has.
+/// `CHECK` constraints are ignored, because one may call a function that only the application has.
 const BEGIN: &str = "
     pragma busy_timeout = 5000; pragma foreign_keys = off; pragma ignore_check_constraints = on; pragma synchronous = extra;
     begin immediate";
 
-/// A virtual table has its rows in others.
+/// Virtual tables are left out, because they keep their rows in other tables.
 const TABLES: &str = "select name from sqlite_schema where type = 'table' and rootpage > 0";
 
 pub(crate) fn load(path: &Path, source: &Source<'_>) -> Result<(), String> {
@@ -27,7 +27,7 @@ fn replace(path: &Path, source: &Source<'_>) -> rusqlite::Result<()> {
     let mut present = names(&database, TABLES, [])?;
     if source.tables.iter().any(|table| !present.contains(&table.table)) {
         for statement in source.definitions(SQLITE) {
-            // What exists already is refused.
+            // Statements for objects that already exist fail, which is ignored.
             let _ = database.execute_batch(statement);
         }
         present = names(&database, TABLES, [])?;
@@ -50,19 +50,19 @@ fn replace(path: &Path, source: &Source<'_>) -> rusqlite::Result<()> {
 
 fn fill(database: &Connection, table: &TableRows) -> rusqlite::Result<()> {
     let name = quoted(&table.table);
-    // Without a condition, even an empty table is written.
+    // Without a condition, SQLite would write to the file even for an empty table.
     database.execute(&format!("delete from {name} where 1"), [])?;
     if table.rows.is_empty() {
         return Ok(());
     }
     let writable = names(database, "select name from pragma_table_xinfo(?) where not hidden", [&table.table])?;
-    let is_writable = |place: &usize| writable.contains(&table.columns[*place]) || table.columns[*place] == "rowid";
-    let places: Vec<usize> = (0..table.columns.len()).filter(is_writable).collect();
-    let columns: Vec<String> = places.iter().map(|place| quoted(&table.columns[*place])).collect();
-    let marks = vec!["?"; places.len()].join(", ");
+    let is_writable = |index: &usize| writable.contains(&table.columns[*index]) || table.columns[*index] == "rowid";
+    let indices: Vec<usize> = (0..table.columns.len()).filter(is_writable).collect();
+    let columns: Vec<String> = indices.iter().map(|index| quoted(&table.columns[*index])).collect();
+    let marks = vec!["?"; indices.len()].join(", ");
     let mut insert = database.prepare(&format!("insert into {name} ({}) values ({marks})", columns.join(", ")))?;
     for row in &table.rows {
-        insert.execute(params_from_iter(places.iter().map(|place| value(Cell::of(row.get(*place))))))?;
+        insert.execute(params_from_iter(indices.iter().map(|index| value(Cell::of(row.get(*index))))))?;
     }
     Ok(())
 }

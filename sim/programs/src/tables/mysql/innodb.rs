@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, fs::File, os::unix::fs::FileExt as _, path::Pat
 
 use crate::tables::{big_endian, server::Extent};
 
-/// The default. Files with other pages, or with compressed or encrypted ones, are not understood.
+/// The default page size. Files with another size, or with compressed or encrypted pages, are not supported.
 const PAGE_BYTES: usize = 16_384;
 
 /// Offsets in a page.
 const PREVIOUS_AT: usize = 8;
 const NEXT_AT: usize = 12;
-const LAST_CHANGE_AT: usize = 16;
+const LSN_AT: usize = 16;
 const TYPE_AT: usize = 24;
 const LEVEL_AT: usize = 64;
 const INDEX_AT: usize = 66;
@@ -32,14 +32,14 @@ pub(super) struct Key {
     pub(super) is_signed: bool,
 }
 
-/// The rows that a changed leaf holds or has held. Returns nothing if the files do not tell.
+/// Selects the rows that a changed leaf holds or has held. Returns `None` if the files cannot show that.
 pub(super) fn changes([original, current]: [&Path; 2], key: Option<&Key>) -> Option<Extent> {
     let files = [Tablespace(File::open(original).ok()?), Tablespace(File::open(current).ok()?)];
     // A table that was rebuilt has another index.
     let index = files[0].primary_index().filter(|index| files[1].primary_index() == Some(*index))?;
     let mut ranges = BTreeSet::new();
     for number in 0..files[1].0.metadata().ok()?.len() as usize / PAGE_BYTES {
-        if files[0].last_change(number) == files[1].last_change(number) {
+        if files[0].lsn(number) == files[1].lsn(number) {
             continue;
         }
         for file in &files {
@@ -66,20 +66,20 @@ impl Tablespace {
         self.0.read_exact_at(&mut page, (number * PAGE_BYTES) as u64).ok().map(|()| page)
     }
 
-    fn last_change(&self, number: usize) -> Option<[u8; 8]> {
+    fn lsn(&self, number: usize) -> Option<[u8; 8]> {
         let mut position = [0; 8];
-        self.0.read_exact_at(&mut position, (number * PAGE_BYTES + LAST_CHANGE_AT) as u64).ok().map(|()| position)
+        self.0.read_exact_at(&mut position, (number * PAGE_BYTES + LSN_AT) as u64).ok().map(|()| position)
     }
 
     fn primary_index(&self) -> Option<usize> {
         let number = if big_endian::<2>(&self.page(3)?, TYPE_AT)? == DEFINITIONS { 4 } else { 3 };
         let root = self.page(number)?;
-        // MariaDB clears the word when it adds a column.
+        // MariaDB clears the word "infimum" when it adds a column.
         let is_plain = [b"infimum\0", &[0; 8]].iter().any(|word| root[INFIMUM_AT..].starts_with(*word));
         big_endian::<8>(&root, INDEX_AT).filter(|_| is_plain && big_endian::<4>(&root, 4) == Some(number))
     }
 
-    /// The keys from a leaf up to the next. That covers leaves between them that were freed, and so never written.
+    /// A condition for the keys from a leaf up to the next. It covers leaves between them that were freed, and so never written.
     fn range(&self, leaf: &[u8], key: &Key) -> Option<String> {
         let from = match big_endian::<4>(leaf, PREVIOUS_AT)? {
             NO_PAGE => "true".to_owned(),

@@ -18,7 +18,7 @@ use crate::script::Column;
 
 const SYSTEM_DATABASES: [&str; 3] = ["mysql", "performance_schema", "sys"];
 
-/// A table whose file has another name is read whole.
+/// The last column guesses the table's file name. A table whose file has another name is read whole.
 const TABLES: &str = "
     set session lock_wait_timeout = 1, sql_mode = '', sql_select_limit = 18446744073709551615;
     set session transaction isolation level repeatable read;
@@ -52,7 +52,7 @@ impl Dialect for MySql {
         for name in files.names(folder) {
             let own = folder.join(&name);
             if !SYSTEM_DATABASES.contains(&name.as_str()) && files.names(&own).iter().any(is_table) {
-                // In the name of a file, `@` begins the code of another letter.
+                // In a file name, `@` begins the code of a special character.
                 databases.push((own, Some(name.replace("@002d", "-")).filter(|name| !name.contains('@'))));
             }
         }
@@ -63,7 +63,7 @@ impl Dialect for MySql {
         let mut parts = folder.split('@');
         let mut pattern = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            // A code has four hexadecimal digits, or two other signs.
+            // A code has four hexadecimal digits, or two other characters.
             let is_hex = part.get(..4).is_some_and(|code| u16::from_str_radix(code, 16).is_ok());
             pattern.extend(["[^a-zA-Z0-9_]", part.get(if is_hex { 4 } else { 2 }..).unwrap_or_default()]);
         }
@@ -124,7 +124,7 @@ pub(super) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// Reads a row of [`COLUMNS`], with all of [`REFERENCES`].
+/// Builds an attribute from a row of [`COLUMNS`] and all rows of [`REFERENCES`].
 fn attribute(row: &Row, references: &[[String; 4]]) -> Attribute {
     let [relation, name, type_name, key, extra, default, is_nullable] = texts(row);
     let reference = references.iter().find(|it| it[0] == relation && it[1] == name);

@@ -6,7 +6,7 @@ use ring::digest::{Algorithm, SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256, digest};
 pub(super) const NATIVE: &str = "mysql_native_password";
 pub(super) const CACHING_SHA2: &str = "caching_sha2_password";
 
-/// Returns nothing for a plugin that is unknown.
+/// The response to the server's challenge. `None` for an unknown plugin.
 pub(super) fn scrambled(plugin: &str, password: &str, nonce: &[u8]) -> Option<Vec<u8>> {
     let algorithm = match plugin {
         NATIVE | CACHING_SHA2 if password.is_empty() => return Some(Vec::new()),
@@ -20,7 +20,7 @@ pub(super) fn scrambled(plugin: &str, password: &str, nonce: &[u8]) -> Option<Ve
     Some(xor(&once, &hash(algorithm, &salted)))
 }
 
-/// The password for a server that has not cached it yet: under its public key, with the padding OAEP of RFC 8017.
+/// Encrypts the password for a server that has not cached it yet, with its public key and OAEP padding (RFC 8017).
 pub(super) fn encrypted(password: &str, nonce: &[u8], pem: &str) -> Option<Vec<u8>> {
     const SEED: [u8; 20] = [1; 20];
     let [modulus, exponent] = public_key(pem)?;
@@ -28,12 +28,12 @@ pub(super) fn encrypted(password: &str, nonce: &[u8], pem: &str) -> Option<Vec<u
     let message = xor(format!("{password}\0").as_bytes(), nonce);
     let padding = vec![0; length.checked_sub(message.len() + 2 * SEED.len() + 2)?];
     let block = masked(&[hash(&SHA1, &[]), padding, vec![1], message].concat(), &SEED);
-    let mut cipher = power(&[masked(&SEED, &block), block].concat(), &exponent, &modulus);
+    let mut cipher = mod_pow(&[masked(&SEED, &block), block].concat(), &exponent, &modulus);
     Some(cipher.split_off(cipher.len() - length))
 }
 
-/// A power under a modulus, all big-endian. `ring` offers no encryption with RSA, and this is all that it takes.
-fn power(base: &[u8], exponent: &[u8], modulus: &[u8]) -> Vec<u8> {
+/// Modular exponentiation, all big-endian. `ring` offers no RSA encryption, and this is all that it takes.
+fn mod_pow(base: &[u8], exponent: &[u8], modulus: &[u8]) -> Vec<u8> {
     let width = (modulus.len() + 1).next_multiple_of(8);
     let limbs = |bytes: &[u8]| -> Vec<u64> {
         let padded = [&vec![0; width - bytes.len()], bytes].concat();
@@ -41,15 +41,15 @@ fn power(base: &[u8], exponent: &[u8], modulus: &[u8]) -> Vec<u8> {
     };
     let (modulus, mut result) = (limbs(modulus), vec![1]);
     for is_set in bits(exponent) {
-        result = product(&limbs(&result), &result, &modulus);
+        result = mod_mul(&limbs(&result), &result, &modulus);
         if is_set {
-            result = product(&limbs(&result), base, &modulus);
+            result = mod_mul(&limbs(&result), base, &modulus);
         }
     }
     result
 }
 
-fn product(one: &[u64], other: &[u8], modulus: &[u64]) -> Vec<u8> {
+fn mod_mul(one: &[u64], other: &[u8], modulus: &[u64]) -> Vec<u8> {
     let mut sum = vec![0; modulus.len()];
     for is_set in bits(other) {
         combine(&mut sum, 2, one, is_set.into());
@@ -69,7 +69,7 @@ fn combine(sum: &mut [u64], factor: i128, other: &[u64], times: i128) {
     }
 }
 
-/// From the highest that is set.
+/// The bits of a number, from the highest that is set.
 fn bits(number: &[u8]) -> impl Iterator<Item = bool> {
     (0..8 * number.len()).map(|nth| number[nth / 8] << (nth % 8) >= 0x80).skip_while(|is_set| !is_set)
 }
@@ -83,7 +83,7 @@ fn public_key(pem: &str) -> Option<[Vec<u8>; 2]> {
     Some([element(&mut key)?, element(&mut key)?].map(<[u8]>::to_vec))
 }
 
-/// Takes an element of DER, and returns its content.
+/// Consumes a DER element, and returns its content.
 fn element<'a>(der: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = match usize::from(der.split_off(..2)?[1]) {
         short @ ..0x80 => short,
@@ -121,6 +121,6 @@ mod tests {
     #[test]
     fn powers_obey_fermats_little_theorem() {
         let (prime, base) = (i128::MAX.to_be_bytes(), b"any large number");
-        assert_eq!(power(base, &prime, &prime), [&[0; 8][..], base].concat());
+        assert_eq!(mod_pow(base, &prime, &prime), [&[0; 8][..], base].concat());
     }
 }

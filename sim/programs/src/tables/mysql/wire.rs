@@ -1,4 +1,4 @@
-//! A client of `MySQL` and MariaDB for queries in text.
+//! A minimal client of `MySQL` and MariaDB, for the text protocol.
 
 use super::passwords::{self, CACHING_SHA2, NATIVE};
 use crate::tables::{
@@ -14,7 +14,7 @@ const CONNECT_WITH_DB: u8 = 8;
 const UTF8MB4: u8 = 45;
 const NONCE_BYTES: usize = 20;
 
-/// A packet of this length goes on in the next.
+/// A packet of this length is continued in the next one.
 const PACKET_BYTES_MAX: usize = 0xff_ffff;
 
 const COM_QUIT: u8 = 1;
@@ -45,7 +45,7 @@ pub(crate) fn user_of(bytes: &[u8]) -> Option<String> {
 pub(crate) fn database_of(bytes: &[u8]) -> Option<String> {
     if let Some(user) = user_of(bytes) {
         let mut rest = bytes.get(36 + user.len() + 1..).filter(|_| bytes[4] & CONNECT_WITH_DB != 0)?;
-        let proof_bytes = number(&mut rest)?;
+        let proof_bytes = take_integer(&mut rest)?;
         return rest.get(proof_bytes..).map(c_string);
     }
     match bytes.get(3..).filter(|_| little_endian::<3>(bytes, 0) == bytes.len().checked_sub(4))? {
@@ -68,7 +68,7 @@ pub(super) fn log_in(stream: &mut Stream<'_>, login: &Login, database: &str) -> 
     let tail = format!("{database}\0{plugin}\0");
     send(stream, 1, &[&head, user.as_bytes(), &[0, proof.len() as u8], &proof, tail.as_bytes()].concat())?;
     loop {
-        let (number, packet) = receive(stream)?;
+        let (sequence, packet) = receive(stream)?;
         let response = match &packet[..] {
             [OK, ..] => return Ok(()),
             [END, rest @ ..] => {
@@ -83,7 +83,7 @@ pub(super) fn log_in(stream: &mut Stream<'_>, login: &Login, database: &str) -> 
             }
             _ => return Err(Failure::malformed()),
         };
-        send(stream, number.wrapping_add(1), &response)?;
+        send(stream, sequence.wrapping_add(1), &response)?;
     }
 }
 
@@ -105,7 +105,7 @@ pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Fail
             while !is_end(&receive(stream)?.1) {}
             packet = receive(stream)?.1;
             while !is_end(&packet) {
-                rows.push(row(&packet).ok_or_else(Failure::malformed)?);
+                rows.push(parse_row(&packet).ok_or_else(Failure::malformed)?);
                 packet = receive(stream)?.1;
             }
         }
@@ -122,23 +122,23 @@ fn challenge(greeting: &[u8]) -> Option<(&'static str, Vec<u8>)> {
     Some((if c_string(after_version.get(44..)?) == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE }, nonce))
 }
 
-fn send(stream: &mut Stream<'_>, number: u8, payload: &[u8]) -> Result<(), Failure> {
-    stream.send(&[&payload.len().to_le_bytes()[..3], &[number], payload])
+fn send(stream: &mut Stream<'_>, sequence: u8, payload: &[u8]) -> Result<(), Failure> {
+    stream.send(&[&payload.len().to_le_bytes()[..3], &[sequence], payload])
 }
 
-/// The number and the payload of a packet that is no error.
+/// The sequence number and the payload of the next packet. An error packet becomes `Failure::Refused`.
 fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
-    let (mut payload, mut number, mut length) = (Vec::new(), 0, PACKET_BYTES_MAX);
+    let (mut payload, mut sequence, mut length) = (Vec::new(), 0, PACKET_BYTES_MAX);
     while length == PACKET_BYTES_MAX {
         let head = stream.take(4)?;
-        (number, length) = (head[3], little_endian::<3>(head, 0).unwrap_or_default());
+        (sequence, length) = (head[3], little_endian::<3>(head, 0).unwrap_or_default());
         payload.extend_from_slice(stream.take(length)?);
     }
     match &payload[..] {
         [ERROR, _, _, b'#', _, _, _, _, _, text @ ..] | [ERROR, _, _, text @ ..] => {
             Err(Failure::Refused(c_string(text)))
         }
-        _ => Ok((number, payload)),
+        _ => Ok((sequence, payload)),
     }
 }
 
@@ -146,13 +146,13 @@ fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
 fn status(packet: &[u8]) -> Option<usize> {
     let Some(mut rest) = packet.strip_prefix(&[OK]) else { return little_endian::<2>(packet, 3) };
     // The count of changed rows and the last id come first.
-    number(&mut rest)?;
-    number(&mut rest)?;
+    take_integer(&mut rest)?;
+    take_integer(&mut rest)?;
     little_endian::<2>(rest, 0)
 }
 
-/// Takes a number whose first byte tells its length.
-fn number(bytes: &mut &[u8]) -> Option<usize> {
+/// Consumes a length-encoded integer.
+fn take_integer(bytes: &mut &[u8]) -> Option<usize> {
     match *bytes.split_off_first()? {
         NULL => Some(0),
         0xfc => little_endian::<2>(bytes.split_off(..2)?, 0),
@@ -162,10 +162,10 @@ fn number(bytes: &mut &[u8]) -> Option<usize> {
     }
 }
 
-fn row(mut packet: &[u8]) -> Option<Row> {
+fn parse_row(mut packet: &[u8]) -> Option<Row> {
     let mut row = Row::new();
     while let Some(&first) = packet.first() {
-        let length = number(&mut packet)?;
+        let length = take_integer(&mut packet)?;
         let value = packet.split_off(..length)?;
         row.push((first != NULL).then(|| value.to_vec()));
     }

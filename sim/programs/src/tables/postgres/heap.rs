@@ -1,4 +1,4 @@
-//! The pages of a table's file, as <https://www.postgresql.org/docs/current/storage-page-layout.html> describes them.
+//! Reads the pages of a table's file. See <https://www.postgresql.org/docs/current/storage-page-layout.html>.
 
 use std::{collections::BTreeMap, fs::File, os::unix::fs::FileExt as _, path::Path};
 
@@ -8,19 +8,19 @@ const PAGE_BYTES: usize = 8_192;
 const HEADER_BYTES: usize = 24;
 const TUPLES_IN_PAGE_MAX: usize = 291;
 
-/// A table goes on in another file from this size on.
+/// At this size, a table continues in another file.
 const SEGMENT_BYTES: u64 = 1 << 30;
 
 /// A table with more changed pages is read whole.
 const CHANGED_PAGES_MAX: usize = 1_000;
 
-/// The rows on pages where one was inserted, updated or deleted. Returns nothing if the files do not tell.
+/// Selects the rows on pages where a row was inserted, updated or deleted. Returns `None` if the files cannot show that.
 pub(super) fn changes([original, current]: [&Path; 2]) -> Option<Extent> {
     let files = [File::open(original).ok()?, File::open(current).ok()?];
     let bytes = files[0].metadata().ok()?.len().max(files[1].metadata().ok()?.len());
     let mut changed = Vec::new();
     for (number, at) in (0..bytes).step_by(PAGE_BYTES).enumerate() {
-        // A header has the position in the log of the page's last change.
+        // A header contains the LSN of the page's last change.
         if read::<HEADER_BYTES>(&files[0], at) != read(&files[1], at)
             && writers(&read(&files[0], at))? != writers(&read(&files[1], at))?
         {
@@ -39,7 +39,7 @@ pub(super) fn changes([original, current]: [&Path; 2]) -> Option<Extent> {
     )))
 }
 
-/// The names in the file of a catalogue whose rows begin with an oid and a name.
+/// The names by OID in the file of a catalogue whose rows begin with an OID and a name.
 pub(super) fn names(file: &[u8]) -> BTreeMap<usize, String> {
     let named = |tuple: &[u8]| {
         let is_deleted = little_endian::<4>(tuple, 4)? != 0;
@@ -49,14 +49,14 @@ pub(super) fn names(file: &[u8]) -> BTreeMap<usize, String> {
     file.as_chunks().0.iter().filter_map(tuples).flatten().filter_map(named).collect()
 }
 
-/// Beyond its end a file has zeros, as a page has that was never used.
+/// Reads `N` bytes. Beyond the end of the file they are zeros, like a page that was never used.
 fn read<const N: usize>(file: &File, at: u64) -> [u8; N] {
     let mut bytes = [0; N];
     let _ = file.read_exact_at(&mut bytes, at);
     bytes
 }
 
-/// The transactions that have inserted and deleted each tuple. Readers change other bytes of a page.
+/// The `xmin` and `xmax` of each tuple. Only these are compared, because readers also change other bytes of a page.
 fn writers(page: &[u8; PAGE_BYTES]) -> Option<Vec<usize>> {
     tuples(page)?.into_iter().map(|tuple| little_endian::<8>(tuple, 0)).collect()
 }

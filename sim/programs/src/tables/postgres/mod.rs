@@ -18,9 +18,9 @@ use super::{
 };
 use crate::script::Column;
 
-/// From here on, `initdb` and `postgres --single` number their objects and files.
+/// The first OID of the objects and files that `initdb` and `postgres --single` create.
 const FIRST_SETUP_OID: usize = 12_000;
-/// From here on, a server does.
+/// The first OID of those that a running server creates.
 const FIRST_USER_OID: usize = 16_384;
 const SUPERUSER_OID: usize = 10;
 
@@ -129,7 +129,7 @@ fn names_in(files: &dyn Files, catalogue: &Path) -> BTreeMap<usize, String> {
     heap::names(&files.current(catalogue).and_then(|real| fs::read(real).ok()).unwrap_or_default())
 }
 
-/// Reads a row of [`COLUMNS`], with all of [`KEYS`].
+/// Builds an attribute from a row of [`COLUMNS`] and all rows of [`KEYS`].
 fn attribute(row: &Row, keys: &[[String; 4]]) -> Attribute {
     let [relation, number, name, identity, default, output] = texts(row);
     let (mut is_key, mut target) = (false, None);

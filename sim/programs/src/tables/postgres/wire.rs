@@ -1,4 +1,4 @@
-//! A client of PostgreSQL for simple queries. Those of other crates draw a random nonce, with which no run would repeat.
+//! A PostgreSQL client for simple queries. Those of other crates draw a random nonce, so runs would not repeat.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use md5::{Digest as _, Md5};
@@ -14,7 +14,7 @@ use crate::tables::{
 
 const VERSION: [u8; 4] = [0, 3, 0, 0];
 
-/// These come before the settings of the server, the database and the user.
+/// These take precedence over the settings of the server, the database and the user.
 const OPTIONS: &str = "-c search_path=pg_catalog -c lock_timeout=1s -c statement_timeout=0 -c row_security=off -c jit=off \
                        -c enable_seqscan=off -c max_parallel_workers_per_gather=0 -c bytea_output=hex -c datestyle=ISO";
 
@@ -28,7 +28,7 @@ pub(super) fn log_in(stream: &mut Stream<'_>, login: &Login, database: &str) -> 
         let (tag, body) = receive(stream)?;
         let response = match (tag, big_endian::<4>(&body, 0)) {
             (b'Z', _) => return Ok(()),
-            (b'E', _) => return Err(failure(&body)),
+            (b'E', _) => return Err(parse_error(&body)),
             (b'R', Some(3)) => format!("{password}\0").into_bytes(),
             (b'R', Some(5)) => {
                 let stored = hex(&Md5::digest(format!("{password}{user}")));
@@ -53,8 +53,8 @@ pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Fail
     let (mut rows, mut error) = (Vec::new(), None);
     loop {
         match receive(stream)? {
-            (b'D', body) => rows.push(row(&body).ok_or_else(Failure::malformed)?),
-            (b'E', body) => error = Some(failure(&body)),
+            (b'D', body) => rows.push(parse_row(&body).ok_or_else(Failure::malformed)?),
+            (b'E', body) => error = Some(parse_error(&body)),
             (b'Z', _) => return error.map_or(Ok(rows), Err),
             _ => {}
         }
@@ -71,7 +71,7 @@ fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
     Ok((tag, stream.take(length.ok_or_else(Failure::malformed)?)?.to_vec()))
 }
 
-fn row(body: &[u8]) -> Option<Row> {
+fn parse_row(body: &[u8]) -> Option<Row> {
     let (mut rest, mut row) = (body.get(2..)?, Row::new());
     while let Some(length) = rest.split_off(..4) {
         row.push(match big_endian::<4>(length, 0)? {
@@ -82,12 +82,12 @@ fn row(body: &[u8]) -> Option<Row> {
     Some(row)
 }
 
-fn failure(body: &[u8]) -> Failure {
+fn parse_error(body: &[u8]) -> Failure {
     let text = String::from_utf8_lossy(body);
     let field = |tag: char| text.split('\0').find_map(|field| field.strip_prefix(tag)).unwrap_or_default();
     let message = field('M').to_owned();
     match field('C') {
-        // It shuts down, starts or recovers.
+        // The server is shutting down, starting or recovering.
         "57P01" | "57P02" | "57P03" => Failure::Unavailable(message),
         _ => Failure::Refused(message),
     }

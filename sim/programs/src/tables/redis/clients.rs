@@ -1,4 +1,4 @@
-//! Follows the connections of programs to Redis. A server is known by the protocol of its clients, whatever its name and port.
+//! Parses the commands that programs send to Redis. A server is recognised by its clients' protocol, not its name or port.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use super::{
 };
 use crate::observe::{Packet, keys};
 
-/// These add to a sequence, or keep it short, and do not reply with its items.
+/// These commands append to a sequence or trim it, and do not reply with its items.
 const APPENDING: [&str; 8] = ["LPUSH", "RPUSH", "ZADD", "XADD", "LTRIM", "XTRIM", "EXPIRE", "PEXPIRE"];
 
 /// Parts of the names of the commands with which a worker can take items, or look for those that are due.
 const TAKING: [&str; 7] = ["POP", "LMOVE", "XREAD", "CLAIM", "ZRANGEBYSCORE", "EVAL", "FCALL"];
 
-/// The open connections. One of another protocol has no client.
+/// The open connections. `None` marks one that uses another protocol.
 #[derive(Debug, Default)]
 pub(crate) struct Clients(BTreeMap<u64, Option<Client>>);
 
@@ -32,7 +32,7 @@ pub(crate) struct Command {
     pub(crate) usage: Usage,
     pub(crate) may_write: bool,
     /// It may use keys that it does not name, as a search or a script does.
-    pub(crate) reaches_further: bool,
+    pub(crate) uses_unnamed_keys: bool,
 }
 
 /// What a command does if its key is a list, a sorted set or a stream.
@@ -45,7 +45,7 @@ pub(crate) enum Usage {
 
 impl Clients {
     /// Returns the commands that a packet completes.
-    pub(crate) fn take(&mut self, packet: &Packet) -> Vec<Command> {
+    pub(crate) fn feed(&mut self, packet: &Packet) -> Vec<Command> {
         let mut commands = Vec::new();
         if packet.way == 1 {
             return commands;
@@ -57,15 +57,15 @@ impl Clients {
         let connection = self.0.entry(packet.connection).or_insert_with(|| Some(Client::default()));
         let Some(client) = connection else { return commands };
         client.unread.extend(&packet.bytes);
-        let mut taken = 0;
+        let mut consumed = 0;
         loop {
-            match Frame::of(&client.unread[taken..]) {
+            match Frame::of(&client.unread[consumed..]) {
                 Frame::Whole(words, length) => {
-                    taken += length;
+                    consumed += length;
                     commands.extend(client.command(&words));
                 }
                 Frame::Partial => {
-                    client.unread.drain(..taken);
+                    client.unread.drain(..consumed);
                     return commands;
                 }
                 Frame::Foreign => {
@@ -86,7 +86,7 @@ impl Client {
         if verb == "SELECT" {
             self.database = words.get(1)?.parse().ok()?;
         }
-        let keys::Reach { names, may_write, is_complete } = keys::reach(&words)?;
+        let keys::KeyUse { names, may_write, is_complete } = keys::key_use(&words)?;
         let looks_for_due = verb == "ZRANGE" && words.iter().any(|word| word.eq_ignore_ascii_case("BYSCORE"));
         let usage = if APPENDING.contains(&verb) {
             Usage::Append
@@ -96,7 +96,7 @@ impl Client {
             Usage::Other
         };
         let names = names.iter().map(|name| name.chars().map(|it| it as u8).collect()).collect();
-        Some(Command { database: self.database, names, usage, may_write, reaches_further: !is_complete })
+        Some(Command { database: self.database, names, usage, may_write, uses_unnamed_keys: !is_complete })
     }
 }
 

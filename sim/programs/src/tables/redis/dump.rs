@@ -1,7 +1,7 @@
 //! Finds the keys of a server that have changed. A suite leaves thousands behind, and there are two dumps for each request.
 //!
-//! * Only the keys are read that are new, or that a command has named. After a script, all are read.
-//! * A command may still be under way at a dump, so it counts for the next one too.
+//! * Only keys that are new, or that a command has named, are read. After a script, all are read.
+//! * A command may still be in flight at a dump, so it counts for the next dump too.
 //! * A large database is not listed, and a long sequence is not read again while it only grows.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +12,10 @@ use crate::tables::{
     stream::Failure,
 };
 
-/// A queue without a worker grows with each request, and each version of it would be kept.
+/// Appends to a larger sequence are ignored: a queue without a worker keeps growing, and each version would be stored.
 const GROWING_BYTES_MAX: usize = 64 << 10;
 
-/// Two readings of one time of expiry differ by less.
+/// Two readings of the same expiry time differ by less than this.
 const EXPIRY_ERROR_US: u64 = 100_000;
 
 /// What a server had at its last dump, and what its clients have used since the dump before that.
@@ -29,19 +29,19 @@ pub(crate) struct Mirror {
 #[derive(Debug, Default)]
 struct UsedKeys {
     keys: BTreeSet<Key>,
-    /// Those in which any key may have changed.
+    /// The databases in which any key may have changed.
     databases: BTreeSet<u32>,
 }
 
 impl Mirror {
-    pub(crate) fn take(&mut self, command: &Command) {
+    pub(crate) fn observe(&mut self, command: &Command) {
         for key in command.keys() {
             let is_long = self.known.get(&key).is_some_and(|it| it.is_sequence() && it.bytes() > GROWING_BYTES_MAX);
             if !(is_long && command.usage == Usage::Append) {
                 self.used.keys.insert(key);
             }
         }
-        if command.may_write && command.reaches_further {
+        if command.may_write && command.uses_unnamed_keys {
             self.used.databases.insert(command.database);
         }
     }
@@ -80,14 +80,14 @@ impl Mirror {
 
 /// The content of each of these keys of the selected database.
 fn read(session: &mut Session<'_>, keys: &BTreeSet<Key>, now_us: u64) -> Result<Vec<Option<Content>>, Failure> {
-    let questions: Vec<_> = keys.iter().map(|key| encoded(&[b"TYPE", &key.name])).collect();
-    let kinds = session.ask_all(&questions)?;
-    let mut questions = Vec::new();
+    let commands: Vec<_> = keys.iter().map(|key| encoded(&[b"TYPE", &key.name])).collect();
+    let kinds = session.pipeline(&commands)?;
+    let mut commands = Vec::new();
     for (key, kind) in keys.iter().zip(&kinds) {
         let verb = if kind.text() == "string" { "GET" } else { "DUMP" };
-        questions.extend([encoded(&[b"PTTL", &key.name]), encoded(&[verb.as_bytes(), &key.name])]);
+        commands.extend([encoded(&[b"PTTL", &key.name]), encoded(&[verb.as_bytes(), &key.name])]);
     }
-    let (replies, mut contents) = (session.ask_all(&questions)?, Vec::new());
+    let (replies, mut contents) = (session.pipeline(&commands)?, Vec::new());
     for ([ttl_ms, value], kind) in replies.as_chunks().0.iter().zip(&kinds) {
         // It is negative if the key does not expire.
         let expires_us = ttl_ms.text().parse::<u64>().ok().map(|ms| ms.saturating_mul(1_000).saturating_add(now_us));

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `keys` | a key with its type, value and time to live; without a type it is deleted. Each is a table, so fixtures share it |
 //! | `copies` | the other numbers that get the keys, since the service may use any of them |
-//! | `spared` | the keys of the services. If it is there, all others are deleted that have appeared since the first fixture |
+//! | `spared` | the services' own keys. With this table, all other keys that are newer than the first fixture are deleted |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +65,7 @@ impl Address {
 }
 
 impl KeyFixture {
-    /// Returns nothing if the tables are damaged.
+    /// Returns `None` if the tables are damaged.
     pub(crate) fn of(source: &Source<'_>) -> Option<Self> {
         let (port, database) = source.name.name.split_once('/')?;
         let server = Address { host: source.name.service.clone(), port: port.parse().ok()? };
@@ -88,12 +88,12 @@ impl KeyFixture {
     }
 }
 
-/// Whether a table of a fixture leaves the keys in place that earlier scenes have made.
+/// Whether a table of a fixture leaves the keys in place that earlier test cases have created.
 pub(crate) fn allows_borrowing(table: &TableRows) -> bool {
     table.kind != REDIS || table.table != SPARED
 }
 
-/// Gives a server these databases.
+/// Loads these databases into a server.
 pub(crate) fn load(session: &mut Session<'_>, fixtures: &[&KeyFixture], own: &mut OwnKeys) -> Result<(), Failure> {
     let present = all_keys(session)?;
     let mut commands: BTreeMap<u32, Vec<Vec<u8>>> = BTreeMap::new();
@@ -114,7 +114,7 @@ pub(crate) fn load(session: &mut Session<'_>, fixtures: &[&KeyFixture], own: &mu
             Err(Failure::Refused(_)) if fixtures.iter().all(|it| it.database != database) => continue,
             other => other?,
         }
-        session.ask_all(&commands)?;
+        session.pipeline(&commands)?;
     }
     Ok(())
 }
@@ -128,7 +128,7 @@ fn all_keys(session: &mut Session<'_>) -> Result<BTreeSet<Key>, Failure> {
     Ok(keys)
 }
 
-/// The command that makes a row of `keys` true.
+/// The command that applies a row of `keys`.
 fn command_of(row: &[Value]) -> Option<Vec<u8>> {
     let [name, kind, value, ttl_ms] = row else { return None };
     let (name, ttl) = (bytes_of(name)?, ttl_ms.as_u64().unwrap_or(0).to_string());

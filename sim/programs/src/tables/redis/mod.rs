@@ -50,11 +50,11 @@ pub(crate) struct Content {
     pub(crate) kind: String,
     /// Its bytes, as a value of a fixture.
     pub(crate) value: Value,
-    /// In the time of the run.
+    /// On the run's clock.
     pub(crate) expires_us: Option<u64>,
 }
 
-/// The keys that differ from the last dump of their server. One without content is gone.
+/// The keys that differ from the last dump of their server. A key without content has been deleted.
 pub(crate) type Changes = Vec<(Key, Option<Content>)>;
 
 impl Content {
@@ -63,7 +63,7 @@ impl Content {
         matches!(self.kind.as_str(), "list" | "zset" | "stream")
     }
 
-    /// What its value takes in a plan.
+    /// The size of its value in a plan.
     pub(crate) fn bytes(&self) -> usize {
         self.value.as_str().or_else(|| self.value["hex"].as_str()).map_or(0, str::len)
     }

@@ -1,4 +1,4 @@
-//! What needs no server. `trials::learn::scenes::loading_tests` has a real one.
+//! What needs no server. `trials::learn::test_cases::loading_tests` has a real one.
 
 use super::{wire::encoded, *};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 fn commands_of(bytes: &[u8], piece_bytes: usize) -> Vec<Command> {
     let mut clients = Clients::default();
     let packet = |piece: &[u8]| Packet { connection: 1, hosts: [0, 1], ports: [1, 2], way: 0, bytes: piece.to_vec() };
-    bytes.chunks(piece_bytes).flat_map(|piece| clients.take(&packet(piece))).collect()
+    bytes.chunks(piece_bytes).flat_map(|piece| clients.feed(&packet(piece))).collect()
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Frames of RESP 2, and a session with a server. Unlike the reader of traffic, this keeps all bytes of a value.
+//! Parses RESP 2 frames, and runs a session with a Redis server. Unlike the traffic parser, this keeps all bytes of a value.
 
 use std::{collections::BTreeMap, net::Ipv4Addr};
 
@@ -26,7 +26,7 @@ pub(crate) struct Session<'a>(Stream<'a>);
 /// The strings and numbers of a reply. Nil has none.
 pub(super) struct Reply(pub(super) Vec<Vec<u8>>);
 
-/// How some bytes of a client begin.
+/// What the start of a client's bytes contains.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Frame {
     /// A command, and how many bytes it takes.
@@ -36,7 +36,7 @@ pub(super) enum Frame {
 }
 
 impl Logins {
-    /// `settings` has the server's arguments, variables and files of configuration.
+    /// `settings` holds the server's arguments, variables and configuration files.
     pub(crate) fn of(accounts: &Accounts, settings: &str) -> Self {
         let mut pairs = Vec::new();
         for line in settings.lines().filter(|line| !line.trim_start().starts_with('#')) {
@@ -80,24 +80,24 @@ impl<'a> Session<'a> {
         Err(Failure::Refused(why.to_owned()))
     }
 
-    /// How many keys each database has that is not empty.
+    /// The number of keys in each database that is not empty.
     pub(super) fn sizes(&mut self) -> Result<BTreeMap<u32, usize>, Failure> {
         let size = |line: &str| {
             let (database, counts) = line.strip_prefix("db")?.split_once(":keys=")?;
             Some((database.parse().ok()?, counts.split(',').next()?.parse().ok()?))
         };
-        Ok(self.ask(&[b"INFO", b"keyspace"])?.text().lines().filter_map(size).collect())
+        Ok(self.request(&[b"INFO", b"keyspace"])?.text().lines().filter_map(size).collect())
     }
 
     pub(super) fn select(&mut self, database: u32) -> Result<(), Failure> {
-        self.ask(&[b"SELECT", database.to_string().as_bytes()]).map(drop)
+        self.request(&[b"SELECT", database.to_string().as_bytes()]).map(drop)
     }
 
     /// The names of all keys of the selected database.
     pub(super) fn names(&mut self) -> Result<Vec<Vec<u8>>, Failure> {
         let (mut names, mut cursor) = (Vec::new(), b"0".to_vec());
         loop {
-            let mut reply = self.ask(&[b"SCAN", &cursor, b"COUNT", b"10000"])?.0.into_iter();
+            let mut reply = self.request(&[b"SCAN", &cursor, b"COUNT", b"10000"])?.0.into_iter();
             cursor = reply.next().ok_or_else(Failure::malformed)?;
             names.extend(reply);
             if cursor == b"0" {
@@ -106,13 +106,13 @@ impl<'a> Session<'a> {
         }
     }
 
-    pub(super) fn ask(&mut self, command: &[&[u8]]) -> Result<Reply, Failure> {
+    pub(super) fn request(&mut self, command: &[&[u8]]) -> Result<Reply, Failure> {
         self.0.send(&[&encoded(command)])?;
         self.reply()
     }
 
     /// Sends [encoded] commands in one round trip. The session stays usable if one is refused.
-    pub(super) fn ask_all(&mut self, commands: &[Vec<u8>]) -> Result<Vec<Reply>, Failure> {
+    pub(super) fn pipeline(&mut self, commands: &[Vec<u8>]) -> Result<Vec<Reply>, Failure> {
         self.0.send(&[&commands.concat()])?;
         let (mut replies, mut refusal) = (Vec::new(), None);
         for _ in commands {
@@ -128,7 +128,7 @@ impl<'a> Session<'a> {
         if !login.is_empty() {
             let mut command: Vec<&[u8]> = vec![b"AUTH"];
             command.extend(login.iter().map(String::as_bytes));
-            self.ask(&command)?;
+            self.request(&command)?;
         }
         self.sizes().map(drop)
     }
@@ -209,7 +209,7 @@ fn number(digits: &[u8]) -> Option<usize> {
     Some(str::from_utf8(digits).ok()?.parse::<u32>().ok()? as usize)
 }
 
-/// The error of an unknown command goes on with its arguments, which may be secrets.
+/// Converts an error reply. Cuts off the arguments that the error for an unknown command quotes, since they may be secrets.
 fn failure(error: &str) -> Failure {
     let why = error.split(", with args").next().unwrap_or_default().to_owned();
     if why.starts_with("LOADING") { Failure::Unavailable(why) } else { Failure::Refused(why) }

@@ -1,4 +1,4 @@
-//! All rows of a file of SQLite, exactly as they are stored, for a fixture.
+//! Dumps all rows of an SQLite file, exactly as they are stored, for a fixture.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -16,7 +16,7 @@ use crate::tables::{
     copying::{DatabaseDump, TableName, bytes_value},
 };
 
-/// The tables of a database; none if it is damaged.
+/// The tables of a database. Empty if the file is damaged.
 pub(crate) fn table_names(files: &dyn Files, path: &Path) -> BTreeSet<TableName> {
     let objects = open(files, path).map(|(_, objects)| objects).unwrap_or_default();
     objects.into_iter().filter(Object::has_rows).map(|table| (String::new(), table.name)).collect()
@@ -60,7 +60,7 @@ fn open(files: &dyn Files, path: &Path) -> Option<(Database, Vec<Object>)> {
 }
 
 impl Definition {
-    /// Whether its rows have a rowid that is no column. Applications and indexes of texts may still use that.
+    /// Whether its rows have a rowid that is not a column. Applications and full-text indexes may still use it.
     fn hides_rowid(&self) -> bool {
         self.has_rowid
             && self.rowid_column.is_none()
@@ -71,9 +71,9 @@ impl Definition {
 impl Database {
     fn stored_row(&self, record: &Record, definition: &Definition) -> Vec<Value> {
         let mut row = definition.defaults.clone();
-        for (place, (value, field)) in row.iter_mut().zip(fields(&record.bytes)).enumerate() {
+        for (index, (value, field)) in row.iter_mut().zip(fields(&record.bytes)).enumerate() {
             *value = match field {
-                Field::Null if definition.rowid_column == Some(place) => record.rowid.into(),
+                Field::Null if definition.rowid_column == Some(index) => record.rowid.into(),
                 Field::Null => Value::Null,
                 Field::Integer(number) => number.into(),
                 // JSON has no infinity.

@@ -1,4 +1,4 @@
-//! The rows in which a file of SQLite differs from its original. Only pages that differ are decoded, and no lock is taken.
+//! Finds the rows in which an SQLite file differs from its original. Only pages that differ are decoded, and no lock is taken.
 
 mod dump;
 #[cfg(test)]
@@ -55,13 +55,13 @@ struct Comparison {
 
 struct Database {
     snapshot: Snapshot,
-    /// By their names in small letters.
+    /// By their names in lower case.
     tables: BTreeMap<String, Tree>,
 }
 
 struct Tree {
     sql: String,
-    /// The root is the first.
+    /// The pages of its B-tree, the root first.
     pages: Vec<u32>,
 }
 
@@ -89,7 +89,7 @@ impl Comparison {
         }
         let last = if new_pages.is_empty() { &self.old } else { &self.new };
         let present = last.definition(name).ok_or("its CREATE TABLE is not understood")?;
-        // Records stay as they are when a column is added or renamed. Other changes write all of them anew.
+        // Records stay as they are when a column is added or renamed. Other schema changes rewrite all of them.
         let is_rebuilt =
             |it: &Definition| old_pages.first() != new_pages.first() || it.columns.len() > present.columns.len();
         let earlier = self.old.definition(name).filter(is_rebuilt);
@@ -139,7 +139,7 @@ impl Database {
         Some(database)
     }
 
-    /// All that a statement has made, in that order.
+    /// All objects in the schema, in the order of their creation.
     fn objects(&self) -> Option<Vec<Object>> {
         if self.snapshot.page_count == 0 { Some(Vec::new()) } else { self.snapshot.catalogue().into_iter().collect() }
     }
@@ -148,7 +148,7 @@ impl Database {
         self.tables.get(table).map_or(&[], |tree| &tree.pages)
     }
 
-    /// Each reference names its column here.
+    /// The definition of a table, with the target column of each foreign key resolved to its declared name.
     fn definition(&self, table: &str) -> Option<Definition> {
         let declared = |table: &str| Definition::of(&self.tables.get(table)?.sql);
         let mut definition = declared(table)?;
@@ -182,9 +182,9 @@ impl Database {
 
     fn row(&self, record: &Record, definition: &Definition) -> Vec<Value> {
         let mut row = definition.defaults.clone();
-        for (place, (value, field)) in row.iter_mut().zip(fields(&record.bytes)).enumerate() {
+        for (index, (value, field)) in row.iter_mut().zip(fields(&record.bytes)).enumerate() {
             *value = match field {
-                Field::Null if definition.rowid_column == Some(place) => record.rowid.into(),
+                Field::Null if definition.rowid_column == Some(index) => record.rowid.into(),
                 Field::Null => Value::Null,
                 Field::Integer(number) => number.into(),
                 Field::Real(number) => values::float(number),
@@ -195,7 +195,7 @@ impl Database {
         row
     }
 
-    /// The pages with a row that goes on in a changed page. An update that keeps the length of a row may write nothing else.
+    /// The pages with a row that overflows into a changed page. An update that keeps a row's length may write nothing else.
     fn owners_of_overflow(&self, changed: &BTreeSet<u32>) -> Option<Vec<u32>> {
         // An overflow page begins with the number of the next, whose first byte is 0.
         let may_be_overflow = |number: &u32| self.snapshot.page(*number).is_some_and(|page| page[0] == 0);

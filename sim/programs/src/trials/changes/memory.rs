@@ -1,7 +1,7 @@
 //! What a campaign remembers of each route for the next one.
 //!
-//! A route keeps its degree of change until all its trials have passed in one campaign. A finding therefore stays in front, even where
-//! saved bugs are not kept. Only the newest changes go before it.
+//! A route keeps its degree of change until all its trials have passed in one campaign. So a route with a finding stays in
+//! front, even where saved bugs are not kept. Only the newest changes go before it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::trials::learn::listed;
 
 const VERSION: u32 = 1;
 
-/// So many routes are kept that today's test does not send. Another test of the project may.
+/// At most this many routes are kept that the current test does not use. Another test of the project may use them.
 const ABSENT_MAX: usize = 2_000;
 
 /// How much reason there is to try a route first. The greatest goes first.
@@ -34,7 +34,7 @@ enum State {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Route {
     state: State,
-    /// Those of the campaign that has completed it.
+    /// The kinds of faults of the campaign that has completed it.
     faults: Vec<String>,
     #[serde(flatten)]
     signature: Signature,
@@ -50,7 +50,7 @@ pub(in crate::trials) struct Memory {
 }
 
 impl Memory {
-    /// None if it is damaged, or of another version.
+    /// Returns `None` if the file is damaged, or of another version.
     pub(in crate::trials) fn read(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok().filter(|memory: &Self| memory.version == VERSION)
     }
@@ -66,8 +66,8 @@ impl Memory {
         for (name, signature) in today {
             let (state, faults) = match (changes.get(&name), absent.remove(&name)) {
                 (Some(change), _) => (*change, faults.to_vec()),
-                (None, Some(then)) if then.state >= State::StillChanged => (State::StillChanged, faults.to_vec()),
-                (None, Some(then)) if then.is_complete_with(faults) => (State::Complete, then.faults),
+                (None, Some(old)) if old.state >= State::StillChanged => (State::StillChanged, faults.to_vec()),
+                (None, Some(old)) if old.is_complete_with(faults) => (State::Complete, old.faults),
                 (None, _) => (State::Unfinished, faults.to_vec()),
             };
             routes.insert(name, Route { state, faults, signature });
@@ -82,7 +82,7 @@ impl Memory {
     /// The routes that are not complete, by their degree of change, the highest first.
     pub(in crate::trials) fn groups(&self) -> Vec<BTreeSet<&str>> {
         let groups =
-            [State::Changed, State::Affected, State::StillChanged, State::Unfinished].map(|it| self.that_are(it));
+            [State::Changed, State::Affected, State::StillChanged, State::Unfinished].map(|it| self.routes_in(it));
         groups.into_iter().filter(|routes| !routes.is_empty()).collect()
     }
 
@@ -95,7 +95,7 @@ impl Memory {
             (State::StillChanged, "changed earlier, and not all trials have passed since"),
             (State::Unfinished, "some of their trials have yet to run or to pass"),
         ] {
-            let routes: BTreeSet<String> = self.that_are(state).intersection(shown).map(ToString::to_string).collect();
+            let routes: BTreeSet<String> = self.routes_in(state).intersection(shown).map(ToString::to_string).collect();
             if !routes.is_empty() && (state != State::Unfinished || routes.len() < shown.len()) {
                 lines.push((if lines.is_empty() { "first" } else { "then" }, format!("{}: {why}", listed(routes))));
             }
@@ -118,29 +118,29 @@ impl Memory {
         serde_json::to_string_pretty(&file).expect("it is plain data") + "\n"
     }
 
-    fn that_are(&self, state: State) -> BTreeSet<&str> {
+    fn routes_in(&self, state: State) -> BTreeSet<&str> {
         self.routes.iter().filter(|(_, route)| route.state == state).map(|(name, _)| name.as_str()).collect()
     }
 
-    /// The routes that differ today. A hint that points at every route tells nothing, and files count only if nothing else differs.
+    /// The routes that differ now. A hint that points at every route is ignored, and files count only if nothing else differs.
     fn changes(&self, today: &BTreeMap<String, Signature>) -> BTreeMap<String, State> {
         let (mut changes, mut by_named, mut by_files) = (BTreeMap::new(), Vec::new(), Vec::new());
         let common = common_functions(today);
         for (name, now) in today {
-            let Some(Route { signature: then, .. }) = self.routes.get(name) else {
+            let Some(Route { signature: old, .. }) = self.routes.get(name) else {
                 changes.insert(name.clone(), State::Changed);
                 continue;
             };
-            let functions = now.functions.keys().chain(then.functions.keys());
+            let functions = now.functions.keys().chain(old.functions.keys());
             let edited: BTreeSet<&String> =
-                functions.filter(|it| now.functions.get(*it) != then.functions.get(*it)).collect();
-            if now.statements != then.statements || !edited.is_subset(&common) {
+                functions.filter(|it| now.functions.get(*it) != old.functions.get(*it)).collect();
+            if now.statements != old.statements || !edited.is_subset(&common) {
                 changes.insert(name.clone(), State::Changed);
             } else if !edited.is_empty() {
                 changes.insert(name.clone(), State::Affected);
             }
-            by_named.extend((now.named != then.named).then_some(name));
-            by_files.extend((now.files != then.files).then_some(name));
+            by_named.extend((now.named != old.named).then_some(name));
+            by_files.extend((now.files != old.files).then_some(name));
         }
         let hinted = if changes.is_empty() && by_named.is_empty() { by_files } else { by_named };
         if hinted.len() < today.len() {
@@ -158,7 +158,7 @@ impl Route {
     }
 }
 
-/// The functions that most routes run, such as middleware. One handler often serves two routes.
+/// The functions that most routes run, such as middleware. Two routes are not enough, since one handler often serves two.
 fn common_functions(routes: &BTreeMap<String, Signature>) -> BTreeSet<&String> {
     let mut users = BTreeMap::<&String, usize>::new();
     for function in routes.values().flat_map(|signature| signature.functions.keys()) {

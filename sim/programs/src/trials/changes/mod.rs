@@ -1,4 +1,4 @@
-//! Which routes have changed since the last campaign. That decides the order of trials, and never which trials there are.
+//! Finds the routes that have changed since the last campaign. That decides the order of trials, never which trials exist.
 //!
 //! Each route has a [`Signature`] of four parts, the surest first:
 //!
@@ -34,8 +34,8 @@ use crate::{
     system::HostSpec,
 };
 
-/// For so many steps, names are followed to their definitions.
-const STEPS_MAX: usize = 3;
+/// Names are followed to their definitions to this depth.
+const DEPTH_MAX: usize = 3;
 
 /// Digests of what a route does and runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ pub(super) fn signatures(model: &TestModel, hosts: &[HostSpec], project: &Path) 
         let step = model.step(id);
         let observed = routes.entry(&step.route).or_default();
         observed.statements.insert(statements(step, &model.housekeeping));
-        observed.written_tables.extend(step.footprint.writes().into_iter().filter_map(table));
+        observed.written_tables.extend(step.access_set.writes().into_iter().filter_map(table));
         for seen in model.frames.iter().filter(|seen| seen.request.1 == id) {
             let Some(host) = hosts.iter().find(|host| host.service == seen.service) else { continue };
             let frames: Vec<_> = seen.frames.iter().map(Into::into).collect();
@@ -101,7 +101,7 @@ fn with_sources(
 
 struct File<'a> {
     path: &'a str,
-    /// Those of its path and its text.
+    /// The words in its path and its text.
     words: BTreeSet<&'a str>,
     digest: u32,
 }
@@ -128,7 +128,7 @@ impl RouteEvidence<'_> {
             by_name.entry(format!("{path}:{name}")).or_default().insert(*digest);
         }
         for Block { path, text, .. } in blocks.iter().filter(|_| self.functions.is_empty()) {
-            // A quoted path is no name to keep, since its query may have a secret.
+            // The first line is hashed, not kept as a name, since the query of a quoted path may contain a secret.
             by_name
                 .entry(format!("{path}:{:08x}", digest(&text.lines().next())))
                 .or_default()
@@ -146,14 +146,14 @@ impl RouteEvidence<'_> {
     }
 }
 
-/// The texts of the definitions that these blocks lead to. A dispatcher names all handlers, so those are not followed.
+/// The texts of the definitions that these blocks refer to. Handlers are not followed, since a dispatcher names them all.
 fn named_by<'a>(
     mut blocks: Vec<Block<'a>>,
     outline: &Outline<'a>,
     handlers: &BTreeSet<Block<'a>>,
 ) -> BTreeSet<&'a str> {
     let mut texts = BTreeSet::new();
-    for _ in 0..STEPS_MAX {
+    for _ in 0..DEPTH_MAX {
         let named = blocks.iter().flat_map(|block| outline.named_in(block));
         blocks = named.filter(|block| !handlers.contains(block) && texts.insert(block.text)).collect();
     }
@@ -164,7 +164,7 @@ fn named_by<'a>(
 /// of keys and files, and the order of background work.
 fn statements(step: &Step, housekeeping: &BTreeSet<Resource>) -> u32 {
     let (mut own, mut late) = (Vec::new(), BTreeSet::new());
-    for access in &step.footprint.accesses {
+    for access in &step.access_set.accesses {
         let resources = || access.reads.iter().chain(&access.writes);
         if access.kind == AccessKind::Control || resources().any(|used| housekeeping.contains(used)) {
             continue;

@@ -4,19 +4,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The words after which the name of a definition follows.
+/// The keywords that are followed by the name of a definition.
 const DEFINING: [&str; 8] = ["class", "def", "enum", "fn", "fun", "func", "function", "struct"];
 
-/// The words after which a definition's name follows only outside of any block.
+/// The keywords that are followed by the name of a definition only at the top level.
 const DECLARING: [&str; 5] = ["const", "let", "static", "type", "var"];
 
-/// What looks like the head of a method, and is none.
+/// Keywords of statements that look like the head of a method.
 const CONTROLLING: [&str; 7] = ["catch", "for", "if", "match", "return", "switch", "while"];
 
-/// A name with more definitions, such as `new`, leads nowhere.
+/// A name with more definitions than this, such as `new`, is not followed.
 const DEFINITIONS_MAX: usize = 3;
 
-/// Longer lines are generated.
+/// Longer lines are taken for generated code, and skipped.
 const LINE_BYTES_MAX: usize = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,26 +87,26 @@ pub(super) fn last_fixed_segment(route: &str) -> Option<&str> {
     segments(route).into_iter().flatten().next_back()
 }
 
-/// The segments of the path in a text. A parameter is none.
+/// The segments of the path in a text. A parameter is `None`.
 fn segments(text: &str) -> Vec<Option<&str>> {
     let path = text.split([' ', '?']).find(|word| word.contains('/')).unwrap_or_default();
     let is_fixed = |segment: &&str| !segment.contains(['{', ':', '<', '*', '[', '(']);
     path.split('/').filter(|segment| !segment.is_empty()).map(|segment| Some(segment).filter(is_fixed)).collect()
 }
 
-/// The block that begins with the first line. A decorator goes on with what it decorates, and a lone path with the next argument.
+/// The block that begins with the first line. A decorator includes what it decorates, and a lone path the next argument.
 fn first_block(text: &str) -> &str {
-    let (depth, mut end, mut goes_on) = (indentation(text), 0, true);
+    let (depth, mut end, mut takes_next) = (indentation(text), 0, true);
     for line in text.split_inclusive('\n') {
         let code = line.trim();
         if !code.is_empty() && indentation(line) <= depth {
             let continues = code.starts_with([')', ']', '}', '{']) || code == "where";
-            if indentation(line) < depth || !(goes_on || continues) {
+            if indentation(line) < depth || !(takes_next || continues) {
                 break;
             }
             if !continues {
                 let is_lone_path = end == 0 && code.starts_with(['"', '\'']) && !code.contains(' ');
-                goes_on = code.starts_with('@') || code.starts_with("#[") || is_lone_path;
+                takes_next = code.starts_with('@') || code.starts_with("#[") || is_lone_path;
             }
         }
         end += line.len();

@@ -1,4 +1,4 @@
-//! Tells the [claims](super::claims) what the choice of trials has decided so far. That takes no run.
+//! Builds the [claims](super::claims): for each request and rival, which trials try it, or why none does. That needs no run.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use dacapo_harness::{
 
 use super::{
     Rivalry, Suite,
-    claims::{Claimant, Rival},
+    claims::{ClaimsBuilder, Rival},
     lock,
     order::{Draft, Drafts, Form},
     tracks::{Backlog, Batch, Entry},
@@ -18,11 +18,11 @@ use super::{
 impl Suite {
     /// Each request and rival of the test, with the trials that try it.
     pub fn claims(&self) -> Claims {
-        let mut claimant = Claimant::new(&self.analyser.model, &self.sent);
+        let mut claimant = ClaimsBuilder::new(&self.analyser.model, &self.sent);
         for (ids, reason) in &self.pairs.unchosen {
             claimant.add_rival(Rival::Pair(*ids), reason.clone());
         }
-        // Only tested routes have turns, in which their pairs get another reason.
+        // A default reason. Only tested routes have tracks, in which their pairs get another reason.
         let without_turn = Reason::new(Weight::Harmless, "the request that would be paused is untested");
         for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
             claimant.add_rival(Rival::Pair(ids), without_turn.clone());
@@ -73,21 +73,21 @@ impl Suite {
         all.into_iter().collect()
     }
 
-    /// Why a circumstance or a refusal does not make its route a tested one: the route is untested otherwise, or all changes are.
+    /// Why a route stays untested despite a circumstance or refusal trial: its other trials are untested, or all changes are.
     pub(super) fn why_untested(&self, route: &str) -> Option<String> {
         let trials = || self.analyses.iter().filter_map(|analysis| Some(&analysis.get()?.as_ref().ok()?.trial));
         if let Some(why) = trials().filter(|trial| trial.route == route).map(|trial| &trial.untested).min() {
             return why.clone();
         }
-        let is_in_vain = !self.targets.is_empty() && trials().all(|trial| trial.untested.is_some());
-        let why = self.routes().get(route).copied().or(is_in_vain.then_some("no read shows the effect of any write"));
+        let all_untested = !self.targets.is_empty() && trials().all(|trial| trial.untested.is_some());
+        let why = self.routes().get(route).copied().or(all_untested.then_some("no read shows the effect of any write"));
         why.map(str::to_owned)
     }
 }
 
 impl Backlog {
-    /// Remembers why a rival has no trial, if its analysis gives it none.
-    pub(super) fn note_analysis(&mut self, rival: Option<Rival>, drafts: &Result<Drafts, String>) {
+    /// Records the reason to report for a rival if its analysis gives it no trial.
+    pub(super) fn record_analysis(&mut self, rival: Option<Rival>, drafts: &Result<Drafts, String>) {
         let Some(rival) = rival else { return };
         let reason = match drafts {
             Ok(Drafts { why_none: Some(reason), .. }) => reason.clone(),
@@ -97,7 +97,7 @@ impl Backlog {
         self.analysed.push((rival, reason));
     }
 
-    fn add_claims(&self, claimant: &mut Claimant<'_>) {
+    fn add_claims(&self, claimant: &mut ClaimsBuilder<'_>) {
         for batch in &self.batches {
             if let Batch::Reads(candidates) = batch {
                 claimant.add_rival(Rival::OtherRead(candidates[0].id), Reason::pending());
@@ -118,7 +118,7 @@ impl Backlog {
 }
 
 impl Rivalry {
-    /// None if only its analysis shows whether there is a rival. That one is known by its trials.
+    /// `None` if only the analysis shows whether there is a rival. Such a rival is known through its trials.
     pub(super) fn rival(&self) -> Option<Rival> {
         match self {
             Self::EarlierIsHeld(pair) | Self::LaterIsHeld(pair) => Some(Rival::Pair(pair.ids)),

@@ -1,4 +1,5 @@
-//! The baselines that show what one request does: which earlier requests it needs, its footprint, and whether its effect shows.
+//! Runs the baselines that show what one request does: which earlier requests it needs, its access set, and whether its effect
+//! is visible. A *slice* is a trial that has only some of the test's earlier requests.
 
 use std::sync::Arc;
 
@@ -9,7 +10,9 @@ use dacapo_harness::{
 
 use super::targets::Target;
 use crate::{
-    script::{Footprint, LONG_REST_US, Moment, Move, Part, REST_US, Script, ScriptRun, Stage, Way, baseline, wait_us},
+    script::{
+        AccessSet, LONG_REST_US, Moment, Move, Part, REST_US, Script, ScriptRun, SendMode, Stage, baseline, wait_us,
+    },
     trials::{
         compare::{Difference, Origin, Rules},
         learn::{TestModel, flows},
@@ -21,9 +24,9 @@ use crate::{
 const NO_EFFECT: &str = "no read shows its effect";
 
 /// The baseline in which the one tried request is carried out.
-const DONE: Way = Way::InTurn(&[0]);
+const DONE: SendMode = SendMode::InTurn(&[0]);
 
-/// Makes baselines of parts of a test.
+/// Runs baselines of parts of a test.
 pub(super) struct Analyser {
     pub(super) runs: Arc<Runs>,
     pub(super) blank: Plan,
@@ -32,100 +35,100 @@ pub(super) struct Analyser {
 
 /// What baselines show of one request.
 pub(in crate::trials) struct Analysis {
-    /// It tries that request alone.
+    /// The trial that tries only that request.
     pub(in crate::trials) trial: Trial,
-    pub(in crate::trials) footprint: Footprint,
+    pub(in crate::trials) access_set: AccessSet,
     pub(in crate::trials) moments: Vec<Moment>,
 }
 
 impl Analyser {
-    /// The analysis of the first request of a target whose effect shows, or else of its first.
-    pub(super) fn of_target(&self, target: &Target) -> Result<Analysis, String> {
-        let first = self.of_request(target.requests[0])?;
+    /// Analyses the first request of a target whose effect is visible, or else its first request.
+    pub(super) fn analyse_target(&self, target: &Target) -> Result<Analysis, String> {
+        let first = self.analyse_request(target.requests[0])?;
         if first.trial.untested.is_none() {
             return Ok(first);
         }
-        let mut others = target.candidates()[1..].iter().filter_map(|id| self.of_request(*id).ok());
+        let mut others = target.candidates()[1..].iter().filter_map(|id| self.analyse_request(*id).ok());
         Ok(others.find(|other| other.trial.untested.is_none()).unwrap_or(first))
     }
 
-    /// The shortest trial of a request in which all fares as in the whole test.
+    /// The shortest trial of a request in which every request gets a response like that in the whole test.
     pub(super) fn shortest_trial(&self, id: u32) -> Result<Trial, String> {
         let mut slices = self.model.slices(id);
         let longest = slices.pop().expect("one slice has all earlier requests");
-        slices.into_iter().find(|slice| self.is_as_usual(slice)).map_or(Ok(longest), |it| self.with_fallbacks(it))
+        slices.into_iter().find(|slice| self.responds_as_usual(slice)).map_or(Ok(longest), |it| self.with_fallbacks(it))
     }
 
     /// A traced run up to the end of the first tried request's work.
     pub(super) fn trace(&self, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
-        self.trace_for(trial, Way::AsTried, REST_US)
+        self.trace_for(trial, SendMode::AsTried, REST_US)
     }
 
-    fn of_request(&self, id: u32) -> Result<Analysis, String> {
+    fn analyse_request(&self, id: u32) -> Result<Analysis, String> {
         let mut slices = self.model.slices(id);
         let longest = slices.pop().expect("one slice has all earlier requests");
-        for slice in slices.into_iter().filter(|slice| self.is_as_usual(slice)) {
-            let first = *self.model.scene(id).start();
-            let has_whole_scene = (first..id).all(|earlier| slice.before.contains(&earlier));
-            let analysis = self.of_slice(slice)?;
+        for slice in slices.into_iter().filter(|slice| self.responds_as_usual(slice)) {
+            let first = *self.model.test_case(id).start();
+            let has_whole_test_case = (first..id).all(|earlier| slice.before.contains(&earlier));
+            let analysis = self.analyse_slice(slice)?;
             // A read may show nothing only because the slice lacks something.
-            if analysis.trial.untested.is_none() || has_whole_scene {
+            if analysis.trial.untested.is_none() || has_whole_test_case {
                 return Ok(analysis);
             }
         }
-        self.of_slice(longest)
+        self.analyse_slice(longest)
     }
 
-    pub(super) fn of_slice(&self, slice: Trial) -> Result<Analysis, String> {
+    pub(super) fn analyse_slice(&self, slice: Trial) -> Result<Analysis, String> {
         let mut trial = self.with_fallbacks(slice)?;
         let id = trial.tried[0];
         let mut run = self.long_trace(&trial)?;
         // In the whole test, later requests may have cut a job short.
-        if Footprint::of(&run, Part::Tried(0), id).work_us() > wait_us(tried(&mut trial)) {
+        if AccessSet::of(&run, Part::Tried(0), id).work_us() > wait_us(tried(&mut trial)) {
             match self.waiting_for_jobs(trial.clone())? {
                 Some(patient) => (run, trial) = (self.long_trace(&patient)?, patient),
                 None => run = self.trace(&trial)?,
             }
         }
         trial.untested = (!self.shows_effect(&trial)?).then(|| NO_EFFECT.to_owned());
-        Ok(Analysis { trial, footprint: Footprint::of(&run, Part::Tried(0), id), moments: run.moments.clone() })
+        Ok(Analysis { trial, access_set: AccessSet::of(&run, Part::Tried(0), id), moments: run.moments.clone() })
     }
 
-    /// The trial that waits for the jobs of earlier requests before its own request, and for that one's jobs after it. None if the
-    /// test cannot wait so long, as when the late work is the expiry of a reservation.
+    /// The trial that waits for the jobs of earlier requests before its own request, and for that request's jobs after it. `None`
+    /// if the test cannot wait that long, as when the late work is the expiry of a reservation.
     fn waiting_for_jobs(&self, mut trial: Trial) -> Result<Option<Trial>, String> {
         if self.model.step(trial.tried[0]).must_not_wait {
             return Ok(None);
         }
         if let Some(&last) = trial.before.last() {
-            let without = self.trace_for(&trial, Way::Omitted, LONG_REST_US)?;
-            let earlier_work_us = Footprint::of(&without, Part::Before, last).work_us();
+            let without = self.trace_for(&trial, SendMode::Omitted, LONG_REST_US)?;
+            let earlier_work_us = AccessSet::of(&without, Part::Before, last).work_us();
             wait_for(request_mut(&mut trial, last), earlier_work_us);
         }
-        let work_us = Footprint::of(&*self.long_trace(&trial)?, Part::Tried(0), trial.tried[0]).work_us();
+        let work_us = AccessSet::of(&*self.long_trace(&trial)?, Part::Tried(0), trial.tried[0]).work_us();
         wait_for(tried(&mut trial), work_us);
-        Ok((self.is_as_usual(&trial) && self.shows_effect(&trial)?).then_some(trial))
+        Ok((self.responds_as_usual(&trial) && self.shows_effect(&trial)?).then_some(trial))
     }
 
     fn long_trace(&self, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
         let mut trial = trial.clone();
         tried(&mut trial).work_us = 0;
-        self.trace_for(&trial, Way::AsTried, LONG_REST_US)
+        self.trace_for(&trial, SendMode::AsTried, LONG_REST_US)
     }
 
     fn shows_effect(&self, trial: &Trial) -> Result<bool, String> {
         Ok(self.effects(trial)?.is_none_or(|effects| !effects.is_empty()))
     }
 
-    /// How the state differs if the request is left out. None if the run fails then.
+    /// How the state differs if the request is left out. `None` if the run fails then.
     pub(super) fn effects(&self, trial: &Trial) -> Result<Option<Vec<Difference>>, String> {
         let done = self.play(trial, DONE)?;
-        let Ok(omitted) = self.play(&without_credentials(trial), Way::Omitted) else { return Ok(None) };
-        Ok(Some(self.of_state(trial, Rules::of(trial, &self.runs.test.ignored).between(&done, &omitted))))
+        let Ok(omitted) = self.play(&without_credentials(trial), SendMode::Omitted) else { return Ok(None) };
+        Ok(Some(self.state_differences(trial, Rules::of(trial, &self.runs.test.ignored).between(&done, &omitted))))
     }
 
     /// Keeps the differences in reads, rows, events and calls. Bookkeeping does not count, since it only warns.
-    pub(super) fn of_state(&self, trial: &Trial, mut differences: Vec<Difference>) -> Vec<Difference> {
+    pub(super) fn state_differences(&self, trial: &Trial, mut differences: Vec<Difference>) -> Vec<Difference> {
         let state_tables = self.model.state_tables(trial);
         differences.retain(|difference| match &difference.origin {
             Origin::Response { is_read, .. } => *is_read,
@@ -135,7 +138,7 @@ impl Analyser {
         differences
     }
 
-    fn is_as_usual(&self, trial: &Trial) -> bool {
+    fn responds_as_usual(&self, trial: &Trial) -> bool {
         let Ok(run) = self.play(trial, DONE) else { return false };
         let mut ids = trial.before.iter().chain(&trial.tried).chain(&trial.after);
         ids.all(|id| run.answer_to(*id).is_some_and(|answer| self.model.step(*id).is_like(answer)))
@@ -147,24 +150,24 @@ impl Analyser {
         Ok(trial)
     }
 
-    /// The verdicts of crashes use the same runs.
-    pub(super) fn play(&self, trial: &Trial, way: Way) -> Result<Arc<ScriptRun>, String> {
-        self.runs.play_once(&baseline(&self.blank, trial), Script::of(trial, way, REST_US))
+    /// Plays a baseline. The verdicts of crashes use the same cached runs.
+    pub(super) fn play(&self, trial: &Trial, mode: SendMode) -> Result<Arc<ScriptRun>, String> {
+        self.runs.play_once(&baseline(&self.blank, trial), Script::of(trial, mode, REST_US))
     }
 
-    /// All trials with the same beginning share this run.
-    fn trace_for(&self, trial: &Trial, way: Way, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
+    /// A traced run of the trial's beginning. All trials with the same beginning share this run.
+    fn trace_for(&self, trial: &Trial, mode: SendMode, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
         let mut beginning = without_rival(trial);
         beginning.look.clear();
         beginning.after.clear();
         beginning.tidy();
-        let moves = Script::of(&beginning, way, rest_us).traced().0.into_iter();
+        let moves = Script::of(&beginning, mode, rest_us).traced().0.into_iter();
         let script = Script(moves.take_while(|it| !matches!(it, Move::Reach(Stage::Idle))).collect());
         self.runs.play_once(&baseline(&self.blank, &beginning), script)
     }
 }
 
-/// The trial with only its first racer. If the other carries the rows of the case, the next request loads them in its place.
+/// The trial with only its first racer. If the other racer carries the fixture, the next request loads it instead.
 pub(super) fn without_rival(trial: &Trial) -> Trial {
     let mut single = trial.clone();
     single.tried.truncate(1);
@@ -177,7 +180,7 @@ pub(super) fn without_rival(trial: &Trial) -> Trial {
     single
 }
 
-/// Work that the usual pause covers changes nothing, so that no baseline is made again.
+/// Makes a request wait for its work. Work that the usual pause covers changes nothing, so that cached baselines stay valid.
 fn wait_for(request: &mut TrialRequest, work_us: u64) {
     if work_us > wait_us(request) {
         request.work_us = work_us.min(LONG_REST_US);
@@ -192,7 +195,7 @@ fn request_mut(trial: &mut Trial, id: u32) -> &mut TrialRequest {
     trial.requests.iter_mut().find(|request| request.id == id).expect("a trial has the requests that it sends")
 }
 
-/// The trial without stand-ins for what its request hands out for headers. Without its log-in, nobody would have those.
+/// The trial without fallback values for headers that come from its request. Without that log-in, nobody would have them.
 fn without_credentials(trial: &Trial) -> Trial {
     let mut bare = trial.clone();
     for piece in bare.requests.iter_mut().flat_map(|it| &mut it.headers).flat_map(|(_, value)| value) {

@@ -1,19 +1,19 @@
-//! What a request uses, in a form that holds in every run, and whether two requests conflict.
+//! Describes what a request uses, in a form that holds in every run, and decides whether two requests conflict.
 //!
 //! Two requests conflict if one writes a table, key or file that the other uses. Rows are not told apart, since that would miss
-//! inserts. A provider is no shared state: two requests do not conflict because both send a mail.
-//! What a request may use unseen counts as used.
+//! inserts. A provider is not shared state: two requests do not conflict because both send a mail.
+//! What a request may use without that being visible counts as used.
 
 use std::collections::BTreeSet;
 
 use dacapo_harness::plan::Trial;
 
 use crate::{
-    script::{Access, AccessKind, Footprint, Resource, without_ids},
+    script::{Access, AccessKind, AccessSet, Resource, without_ids},
     trials::learn::TestModel,
 };
 
-/// The resources of a footprint, without the ids in their names.
+/// The resources of an access set, without the ids in their names.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Usage {
     pub(crate) reads: BTreeSet<Resource>,
@@ -21,39 +21,39 @@ pub(crate) struct Usage {
 }
 
 impl TestModel {
-    /// That of a request in the replay of the whole test.
+    /// The usage of a request in the replay of the whole test.
     pub(super) fn usage(&self, id: u32) -> Usage {
-        self.usage_in(&self.step(id).footprint)
+        self.usage_in(&self.step(id).access_set)
     }
 
-    /// In a suite with fixtures, bookkeeping is left out too, since a race there only warns. If the request writes nothing else,
-    /// its last write counts: a rate limiter comes before the work, and the note that a mail was sent comes after it.
-    pub(super) fn usage_of_state(&self, trial: &Trial, footprint: &Footprint) -> Usage {
-        let all = self.usage_in(footprint);
+    /// Like `usage_in`, but a suite with fixtures also leaves out bookkeeping tables, where a race only warns. If the request writes
+    /// nothing else, its last write counts: a rate limiter comes before the work, and the note that a mail was sent comes after it.
+    pub(super) fn usage_of_state(&self, trial: &Trial, access_set: &AccessSet) -> Usage {
+        let all = self.usage_in(access_set);
         if self.whole.tables.is_empty() {
             return all;
         }
         let mut tables: BTreeSet<Resource> = self.state_tables(trial).into_iter().map(Resource::Table).collect();
         if !all.with_tables(&tables).is_precise() {
-            let last_write = footprint.accesses.iter().rfind(|access| !access.writes.is_disjoint(&all.writes));
+            let last_write = access_set.accesses.iter().rfind(|access| !access.writes.is_disjoint(&all.writes));
             tables.extend(last_write.into_iter().flat_map(|access| access.writes.iter().cloned()));
         }
         let usage = all.with_tables(&tables);
         if usage.is_precise() { usage } else { all }
     }
 
-    /// What all requests write on the side, such as a log, is left out.
-    pub(super) fn usage_in(&self, footprint: &Footprint) -> Usage {
+    /// The usage of an access set, without what all requests write on the side, such as a log.
+    pub(super) fn usage_in(&self, access_set: &AccessSet) -> Usage {
         let (Usage { reads, writes }, housekeeping) =
-            (Usage::of(footprint), shared_state(&self.housekeeping_in(footprint)));
+            (Usage::of(access_set), shared_state(&self.housekeeping_in(access_set)));
         Usage { reads: &reads - &housekeeping, writes: &writes - &housekeeping }
     }
 }
 
 impl Usage {
-    pub(crate) fn of(footprint: &Footprint) -> Self {
-        let (mut reads, mut writes) = (footprint.reads(), footprint.writes());
-        for access in &footprint.accesses {
+    pub(crate) fn of(access_set: &AccessSet) -> Self {
+        let (mut reads, mut writes) = (access_set.reads(), access_set.writes());
+        for access in &access_set.accesses {
             reads.extend(access.unseen.reads.iter());
             writes.extend(access.unseen.writes.iter());
         }
@@ -99,7 +99,7 @@ impl Usage {
             && self.writes.iter().all(|resource| matches!(resource, Resource::File(_)))
     }
 
-    /// Whether it tells what the request does. It does not for state in memory, in plain files, or behind an unknown protocol.
+    /// Whether this shows what the request does. It does not for state in memory, in plain files, or behind an unknown protocol.
     pub(super) fn is_precise(&self) -> bool {
         self.writes.iter().any(|resource| matches!(resource, Resource::Table(_) | Resource::Key(_)))
             && !self.writes.iter().any(|resource| matches!(resource, Resource::Opaque(_)))

@@ -1,8 +1,8 @@
-//! The crashes of a request, the likeliest first.
+//! Lists the crash faults to try for a request, the likeliest to find a bug first.
 //!
-//! A host is killed at each moment that leaves a state of its own, and the one that received the request also right after the
-//! response. Each message of the other hosts is lost in a reset. Hosts that wrote lose their power. A provider is never taken down,
-//! and of its messages only replies are lost: a real one would neither forget a call nor give up a webhook.
+//! A host is killed at each moment that leaves a distinct state, and the *front* host, which received the request, also right after
+//! the response. Each message of the other hosts is lost in a reset. Hosts that wrote lose their power. A provider is never taken
+//! down, and of its messages only replies are lost: a real one would neither forget a call nor give up a webhook.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use dacapo_harness::{Family, Fault, Harm, Trigger};
 use super::equivalence::Timeline;
 use crate::{
     left_out,
-    script::{ANSWER, Footprint, IDLE, MESSAGE, Moment},
+    script::{ANSWER, AccessSet, IDLE, MESSAGE, Moment},
     system::HostSpec,
 };
 
@@ -21,7 +21,7 @@ pub(crate) const KINDS: [Family; 3] = [Family::CrashInstance, Family::Reset, Fam
 
 const DOWN_US: u64 = 200_000;
 
-/// After the response and the last access, most moments are those of timers. So many of each host get a crash.
+/// After the response and the last access, most moments come from timers. This many of them get a crash on each host.
 const LATE_MOMENTS_MAX: usize = 6;
 
 /// Which faults a campaign has, and for which hosts.
@@ -65,15 +65,15 @@ impl AllowedFaults {
 }
 
 impl Moment {
-    /// The host that gets it, if it is a message.
+    /// The host that receives the message, if this moment is a message.
     pub(in crate::trials) fn receiver(&self) -> Option<NodeName> {
         self.point.strip_prefix(MESSAGE).map(NodeName::of)
     }
 }
 
 /// The crashes of a request that is sent to `front`.
-pub(crate) fn of(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &AllowedFaults) -> Crashes {
-    let mut ranked = ranked(front, moments, footprint, allowed);
+pub(crate) fn of(front: &NodeName, moments: &[Moment], access_set: &AccessSet, allowed: &AllowedFaults) -> Crashes {
+    let mut ranked = ranked(front, moments, access_set, allowed);
     ranked.sort_by_key(|(rank, _)| *rank);
     let mut crashes = Crashes::default();
     for (rank, mut crash) in ranked {
@@ -84,18 +84,18 @@ pub(crate) fn of(front: &NodeName, moments: &[Moment], footprint: &Footprint, al
     crashes
 }
 
-fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &AllowedFaults) -> Vec<(Rank, Fault)> {
+fn ranked(front: &NodeName, moments: &[Moment], access_set: &AccessSet, allowed: &AllowedFaults) -> Vec<(Rank, Fault)> {
     let can_reset = |moment: &Moment| moment.receiver().is_some_and(|peer| allowed.can_reset(&moment.host, &peer));
-    let kills = Timeline::of(moments, footprint).kills(&can_reset);
+    let kills = Timeline::of(moments, access_set).kills(&can_reset);
     let effects =
-        footprint.accesses.iter().filter(|access| access.has_lasting_effect() || access.is_call_to_provider());
+        access_set.accesses.iter().filter(|access| access.has_lasting_effect() || access.is_call_to_provider());
     let effects: BTreeSet<usize> = effects.map(|access| access.moment).collect();
-    let has_saved = footprint.accesses.iter().any(|access| access.late_us.is_none() && access.has_lasting_effect());
+    let has_saved = access_set.accesses.iter().any(|access| access.late_us.is_none() && access.has_lasting_effect());
     let after_response = if has_saved { Rank::KillAfterResponse } else { Rank::KillAfterPromise };
     let mut ranked = vec![(after_response, crash(front, at(front, ANSWER, 1)))];
     // The senders and receivers of effects that still await their replies.
     let mut unconfirmed = BTreeSet::new();
-    for (position, moment) in of_work(moments, footprint) {
+    for (position, moment) in work_moments(moments, access_set) {
         let Moment { host, point, nth, .. } = moment;
         let (trigger, is_provider) = (at(host, point, *nth), allowed.providers.contains(host));
         if kills.contains(&position) && !is_provider {
@@ -119,8 +119,8 @@ fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: 
 }
 
 /// The moments up to the end of the request's work, with their positions.
-fn of_work<'a>(moments: &'a [Moment], footprint: &Footprint) -> Vec<(usize, &'a Moment)> {
-    let last_access = footprint.accesses.iter().map(|access| access.moment).max();
+fn work_moments<'a>(moments: &'a [Moment], access_set: &AccessSet) -> Vec<(usize, &'a Moment)> {
+    let last_access = access_set.accesses.iter().map(|access| access.moment).max();
     let (mut beyond, mut kept) = (BTreeMap::<&NodeName, usize>::new(), Vec::new());
     for (position, moment) in moments.iter().enumerate() {
         let beyond = beyond.entry(&moment.host).or_default();
@@ -132,7 +132,7 @@ fn of_work<'a>(moments: &'a [Moment], footprint: &Footprint) -> Vec<(usize, &'a 
     kept
 }
 
-/// A kill of the host that a crash takes down, but when it has nothing to do.
+/// A kill of the same host that `crash` takes down, but at a time when the host is idle.
 pub(crate) fn idle_restart(crash: &Fault) -> Option<Fault> {
     let (Harm::Crash { host, .. } | Harm::PowerCut { host, .. }) = &crash.what else { return None };
     Some(when_idle(host))
@@ -142,7 +142,7 @@ pub(crate) fn when_idle(host: &NodeName) -> Fault {
     crash(host, at(host, IDLE, 1))
 }
 
-/// `app was killed after its second message to db`
+/// Describes a crash, such as `app was killed after its second message to db`.
 pub(crate) fn describe(crash: &Fault) -> String {
     let name = |host: &str| host.strip_suffix("-0").unwrap_or(host).to_owned();
     let Trigger::On { host, point, nth, .. } = &crash.trigger else { return crash.describe() };

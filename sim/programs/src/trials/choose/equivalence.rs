@@ -1,10 +1,10 @@
-//! Which kills leave the same state behind as others, and are dropped.
+//! Finds the kills that leave the same state as others, so that they can be dropped.
 //!
 //! * A program is killed once before its first lasting effect, and after each: a commit, a write outside a transaction, a call on
 //!   a file, a call to a provider, a response. A kill after any other statement equals the one before. Background work begins anew.
 //! * A database is killed once before each commit reaches it. A store of keys may forget, so it is also killed after each write.
 //! * A kill after a sync equals that after the write before it. SQLite is killed once among the pages of a commit, and after it.
-//! * Whatever the footprint does not explain keeps every kill, as with an unknown protocol.
+//! * Whatever the access set does not explain keeps every kill, as with an unknown protocol.
 //!
 //! No reset is dropped: an error that the application swallows shows at one statement only.
 
@@ -14,10 +14,10 @@ use dacapo_core::NodeName;
 
 use crate::{
     observe::Point,
-    script::{Access, Footprint, Moment, Resource},
+    script::{Access, AccessSet, Moment, Resource},
 };
 
-/// The moments of a request, with what its footprint says of them.
+/// The moments of a request, with what its access set says about them.
 pub(super) struct Timeline<'a> {
     moments: &'a [Moment],
     /// By the positions of their moments.
@@ -27,9 +27,9 @@ pub(super) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    pub(super) fn of(moments: &'a [Moment], footprint: &'a Footprint) -> Self {
+    pub(super) fn of(moments: &'a [Moment], access_set: &'a AccessSet) -> Self {
         let mut timeline = Self { moments, accesses: BTreeMap::new(), stores: BTreeSet::new() };
-        for access in &footprint.accesses {
+        for access in &access_set.accesses {
             timeline.accesses.entry(access.moment).or_default().push(access);
             if is_understood(access) && !is_call_on_file(access) {
                 timeline.stores.extend(moments.get(access.moment).and_then(Moment::receiver));
@@ -47,20 +47,20 @@ impl<'a> Timeline<'a> {
             }
             let is_first = begun.insert((&moment.host, moment.is_late));
             match moment.receiver() {
-                Some(store) if self.stores.contains(&store) && self.lasts(position, &store) => {
+                Some(store) if self.stores.contains(&store) && self.is_lasting(position, &store) => {
                     kills.insert(position);
                     kills.extend(self.kills_of_store(position, &store, can_reset));
                 }
                 Some(store) if self.stores.contains(&store) => kills.extend(is_first.then_some(position)),
-                None if !is_first && self.is_repetition(position) => {}
+                None if !is_first && self.is_redundant(position) => {}
                 _ => _ = kills.insert(position),
             }
         }
         kills
     }
 
-    /// Whether this message changes its store for good. A function may do so unseen, but then the store syncs before it replies.
-    fn lasts(&self, message: usize, store: &NodeName) -> bool {
+    /// Whether this message changes its store permanently. An SQL function may do so unseen, but then the store syncs first.
+    fn is_lasting(&self, message: usize, store: &NodeName) -> bool {
         let reply = self.reply(message, store).unwrap_or(message);
         self.accesses_at(message).any(Access::has_lasting_effect)
             || self.moments[message..reply].iter().any(|moment| moment.host == *store && moment.point == "sync")
@@ -82,8 +82,8 @@ impl<'a> Timeline<'a> {
         self.moments[message..].iter().position(is_reply).map(|distance| message + distance)
     }
 
-    /// Whether a kill after this call on a file leaves what another leaves.
-    fn is_repetition(&self, call: usize) -> bool {
+    /// Whether a kill after this file call leaves the same state as another kill.
+    fn is_redundant(&self, call: usize) -> bool {
         let Moment { host, point, .. } = &self.moments[call];
         if self.accesses_at(call).any(|access| !access.writes.is_empty()) {
             return false;

@@ -1,19 +1,19 @@
-//! How long a campaign will take, before most of its trials are known.
+//! Estimates how long a campaign will take, before most of its trials are known.
 //!
-//! The target in the middle of the test stands for all. Of its baselines, the slowest has started the programs, unless an earlier
-//! snapshot has. The last ones have used a snapshot if that is possible. What findings add is not foreseen.
+//! The target in the middle of the test is the sample for all. Its slowest baseline has started the programs, unless an earlier
+//! snapshot has. Its last baselines have used a snapshot if possible. The time that findings add is not included.
 
 use std::{collections::VecDeque, time::Duration};
 
 use dacapo_harness::Family;
 
 use super::order::{Drafts, Form};
-use crate::script::Way;
+use crate::script::SendMode;
 
-/// The baselines that stand for trials. Crashes need them anyway. The faster counts, since one may include a cold start.
-pub(super) const TIMED_WAYS: [Way; 2] = [Way::Lost, Way::Unanswered];
+/// The baselines whose time stands for that of a trial. Crashes need them anyway. The faster counts, as one may start cold.
+pub(super) const TIMED_MODES: [SendMode; 2] = [SendMode::Lost, SendMode::Unanswered];
 
-/// What was counted in whole campaigns: the trials of a pair, and the baselines of a pair and of a target.
+/// Counts that were observed in whole campaigns: the trials of a pair, and the baselines of a pair and of a target.
 const TRIALS_OF_PAIR: usize = 3;
 const BASELINES_OF_PAIR: usize = 3;
 const BASELINES_OF_TARGET: usize = 8;
@@ -22,7 +22,7 @@ const BASELINES_OF_TARGET: usize = 8;
 pub(super) struct Size {
     pub(super) trials: usize,
     baseline_runs: usize,
-    /// Each trial that takes a host down has one, and so has each target's snapshot.
+    /// Program starts: one for each trial that takes a host down, and one for each target's snapshot.
     starts: usize,
 }
 
@@ -40,7 +40,7 @@ impl Size {
 
     /// `times` are those of the sample's baselines, the latest first, and then that of a start.
     pub(super) fn time(&self, times: &VecDeque<Duration>) -> Option<Duration> {
-        let (run, slowest) = (*times.iter().take(TIMED_WAYS.len()).min()?, times.iter().max()?);
+        let (run, slowest) = (*times.iter().take(TIMED_MODES.len()).min()?, times.iter().max()?);
         Some(run * (self.trials + self.baseline_runs) as u32 + slowest.saturating_sub(run) * self.starts as u32)
     }
 }

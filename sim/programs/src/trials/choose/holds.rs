@@ -1,4 +1,4 @@
-//! The steps at which a request is held.
+//! Chooses the *places* at which a request is held (paused) while its rival runs. A place is the index of an access.
 //!
 //! A hold matters only between two accesses that conflict with the rival; elsewhere it equals a baseline order. Two reads in a row
 //! need no hold between them, unless the second may take a lock that comes too late for the first.
@@ -10,12 +10,12 @@ use dacapo_core::NodeName;
 use dacapo_harness::plan::Hold;
 
 use super::{conflicts::Usage, races::LATER_HOLDS_MAX};
-use crate::script::{Access, AccessKind, Footprint, Resource, databases::Clarity};
+use crate::script::{Access, AccessKind, AccessSet, Resource, databases::Clarity};
 
-/// In a long request, the first writes of so many things that it has read are likely places.
+/// In a long request, the first writes to this many things that it has read are likely places.
 const LIKELY_CHECKS_MAX: usize = 3;
 
-/// From when on a rival can be served.
+/// The earliest point of the held request at which a rival can be served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Earliest {
     Start,
@@ -38,10 +38,10 @@ pub(super) struct Phase {
     is_background: bool,
 }
 
-/// Where a request with this footprint is held for a rival with this usage.
-pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) -> Holds {
+/// Where a request with this access set is held for a rival with this usage.
+pub(super) fn against(access_set: &AccessSet, rival: &Usage, earliest: Earliest) -> Holds {
     let mut holds = Holds::default();
-    for phase in Phase::both(footprint) {
+    for phase in Phase::both(access_set) {
         let mut places = phase.places(rival);
         let first_effect = phase.accesses.iter().position(Access::has_lasting_effect);
         match earliest {
@@ -69,18 +69,18 @@ pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) 
 }
 
 /// Whether one statement may read and then write what the rival writes, as a procedure does. No hold can come in between.
-pub(super) fn has_inner_race(footprint: &Footprint, rival: &Usage) -> bool {
-    let mut statements = footprint.accesses.iter().filter(|access| access.unseen.is_sql && !is_guessed_write(access));
+pub(super) fn has_inner_race(access_set: &AccessSet, rival: &Usage) -> bool {
+    let mut statements = access_set.accesses.iter().filter(|access| access.unseen.is_sql && !is_guessed_write(access));
     statements.any(|access| {
         let Usage { reads, writes } = Usage::of_access(access);
         reads.intersection(&writes).any(|table| rival.writes.contains(table))
     })
 }
 
-/// The holds without a rival. After a request has told a queue or a provider, its job or webhook may overtake its next write.
+/// The holds without a rival. Once a request has called a queue or a provider, its job or webhook may overtake its next write.
 /// That is unlikely to matter for a job that uses nothing of the rest of the request, such as one that only sends a mail.
-pub(super) fn alone(footprint: &Footprint) -> Holds {
-    let [foreground, background] = Phase::both(footprint);
+pub(super) fn alone(access_set: &AccessSet) -> Holds {
+    let [foreground, background] = Phase::both(access_set);
     let has_job = !background.accesses.is_empty();
     let job = usage_of(&background.accesses);
     let mut holds = Holds::default();
@@ -106,10 +106,10 @@ impl Holds {
 }
 
 impl Phase {
-    /// Accesses with one step become one, since no hold can come between them.
-    pub(super) fn both(footprint: &Footprint) -> [Self; 2] {
+    /// The foreground and the background phase. Accesses of the same step are merged, since no hold can come between them.
+    pub(super) fn both(access_set: &AccessSet) -> [Self; 2] {
         let mut merged: Vec<Access> = Vec::new();
-        for access in footprint.accesses.iter().filter(|access| access.kind != AccessKind::Control) {
+        for access in access_set.accesses.iter().filter(|access| access.kind != AccessKind::Control) {
             let Some(last) = merged.last_mut().filter(|last| last.step == access.step) else {
                 merged.push(access.clone());
                 continue;
@@ -184,7 +184,7 @@ impl Phase {
             places.iter().copied().filter(|place| !self.accesses[*place].writes.is_empty()).collect();
         // Of encrypted messages, only the commit is certain to follow the reads.
         writing.sort_by_key(|place| is_guessed_write(&self.accesses[*place]));
-        writing.sort_by_key(|place| writes_aside(&self.accesses[*place], rival));
+        writing.sort_by_key(|place| writes_elsewhere(&self.accesses[*place], rival));
         let writes = || writing.iter().copied();
         let mut likeliest: Vec<usize> =
             [writes().find(|place| self.writes_what_was_read(*place)), writes().next()].into_iter().flatten().collect();
@@ -211,7 +211,7 @@ fn usage_of(accesses: &[Access]) -> Usage {
 }
 
 /// Whether it writes only state that the rival does not use.
-fn writes_aside(access: &Access, rival: &Usage) -> bool {
+fn writes_elsewhere(access: &Access, rival: &Usage) -> bool {
     let written = Usage::of_access(access).writes;
     !written.is_empty() && written.is_disjoint(&rival.reads) && written.is_disjoint(&rival.writes)
 }

@@ -1,4 +1,4 @@
-//! When one changing request stands for another.
+//! Decides when two changing requests are alike, so that one can be tried in place of both.
 //!
 //! A route is only a name, which is guessed from the spelling of paths. So requests of one route are told apart by what they do:
 //!
@@ -9,7 +9,7 @@
 //! | any other statement or transaction, or a word of the path; names of fields, where no statement is seen | a race with its copy, and rivals |
 //! | the names of fields; or values, where no statement is seen | the same, up to a limit |
 //!
-//! Whatever stands for it here, a request with other fields also races as a [sibling](super::siblings).
+//! Even if another request stands for it here, a request with other fields also races as a [sibling](super::siblings).
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use dacapo_harness::plan::TrialRequest;
 use super::targets::message;
 use crate::{
     observe::protocols::secrets::is_secret,
-    script::{Access, AccessKind, Footprint, Resource, places::is_token, request},
+    script::{Access, AccessKind, AccessSet, Resource, places::is_token, request},
     trials::{
         learn::{TestModel, routes},
         record::Resizes,
@@ -32,7 +32,7 @@ pub(super) struct Likeness<'a> {
     status: u16,
     accesses: BTreeSet<(&'a str, Resource)>,
     statements: BTreeSet<u64>,
-    /// The accesses to SQLite all have one verb.
+    /// Tells SQLite writes apart, whose accesses all have the same verb.
     resized: &'a Resizes,
     fields: BTreeSet<String>,
 }
@@ -42,9 +42,9 @@ pub(super) struct Likeness<'a> {
 pub(super) struct Handler {
     words: Vec<String>,
     statements: BTreeSet<u64>,
-    /// It reads in a transaction of its own before it first writes, as far as no statement is seen.
+    /// It reads in a separate transaction before its first write. Only set where no statement is seen.
     reads_apart: bool,
-    /// The names of its fields, as far as no statement is seen.
+    /// The names of its fields. Only set where no statement is seen.
     fields: BTreeSet<String>,
 }
 
@@ -55,7 +55,7 @@ impl TestModel {
         Likeness {
             route: &step.route,
             status: step.status,
-            accesses: outline(&step.footprint, &self.housekeeping),
+            accesses: outline(&step.access_set, &self.housekeeping),
             statements: on_written.filter_map(|access| access.statement).collect(),
             resized: &step.resized,
             fields: if usage.is_precise() { BTreeSet::new() } else { field_names(self.request(id)) },
@@ -63,7 +63,7 @@ impl TestModel {
     }
 
     pub(super) fn handler(&self, id: u32) -> Handler {
-        let before_write = self.step(id).footprint.accesses.iter().take_while(|access| access.writes.is_empty());
+        let before_write = self.step(id).access_set.accesses.iter().take_while(|access| access.writes.is_empty());
         // The transaction of SQLite that writes begins with a read too.
         let reads = before_write.filter(|it| it.kind == AccessKind::Read && it.resources().any(is_table));
         Handler {
@@ -74,7 +74,7 @@ impl TestModel {
         }
     }
 
-    /// What a request sends that may choose its code unseen.
+    /// The parts of a request that may select other code without that being visible in its accesses.
     pub(super) fn content(&self, id: u32) -> BTreeSet<String> {
         let (request, is_precise) = (self.request(id), self.usage(id).is_precise());
         let mut content = field_names(request);
@@ -104,9 +104,9 @@ impl TestModel {
         self.statements(id).any(|access| !access.writes.is_empty())
     }
 
-    /// Those before its response. What comes later may be the work of another request.
+    /// The statements of a request before its response. What comes later may be the work of another request.
     fn statements(&self, id: u32) -> impl Iterator<Item = &Access> {
-        let own = self.step(id).footprint.accesses.iter().filter(|it| it.statement.is_some() && it.late_us.is_none());
+        let own = self.step(id).access_set.accesses.iter().filter(|it| it.statement.is_some() && it.late_us.is_none());
         own.filter(|it| it.kind != AccessKind::Control && !it.resources().any(|used| self.housekeeping.contains(used)))
     }
 }
@@ -115,7 +115,7 @@ const fn is_table(resource: &Resource) -> bool {
     matches!(resource, Resource::Table(_))
 }
 
-/// A field that chooses the handler counts with its value.
+/// The names of a request's fields. A field that selects the handler is included with its value.
 pub(super) fn field_names(request: &TrialRequest) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for (name, value) in request::fields_with_uploads(&message(request)) {
@@ -126,9 +126,9 @@ pub(super) fn field_names(request: &TrialRequest) -> BTreeSet<String> {
 }
 
 /// Each verb with what it writes. Reads vary with caches, and the names of keys and files with the object.
-fn outline<'a>(footprint: &'a Footprint, housekeeping: &BTreeSet<Resource>) -> BTreeSet<(&'a str, Resource)> {
+fn outline<'a>(access_set: &'a AccessSet, housekeeping: &BTreeSet<Resource>) -> BTreeSet<(&'a str, Resource)> {
     let mut outline = BTreeSet::new();
-    for access in &footprint.accesses {
+    for access in &access_set.accesses {
         let verb = access.verb.as_str();
         for resource in access.writes.difference(housekeeping) {
             outline.insert(match resource {

@@ -1,11 +1,11 @@
-//! Which trials a test has, and their order.
+//! Chooses the trials of a test, and their order.
 //!
-//! A *footprint* is what a request and its background work read and write in a baseline. Of the changing requests with one route
-//! and footprint, one is the *target* (`targets`). Each target gets these trials:
+//! An *access set* is what a request and its background work read and write in a baseline. The changing requests with the same
+//! route and access set form a *target* (`targets`), of which one request is tried. Each target gets these trials:
 //!
 //! | trial | what is done | module |
 //! |---|---|---|
-//! | hold | one step waits while a rival is served; first the first write and the commit, and in background work alike | `holds` |
+//! | hold | one step waits while a rival is served; the first write and the commit come first, also in background work | `holds` |
 //! | | the rival is its copy | `races` |
 //! | | or a change, a refused request or a writing read that conflicts with it; each is held for the other | `pairs` |
 //! | | or a different request of its route, from any case, on the same object | `siblings` |
@@ -14,9 +14,9 @@
 //! | | or the same request as another user | `users` |
 //! | | or nobody, so that its own job or webhook overtakes it | `holds` |
 //! | | on a connection that the rival shares, an earlier reply waits instead | `replies` |
-//! | timing | it starts together with its copy or the next change; in few ways if the footprint is precise | `races` |
+//! | timing | it starts together with its copy or the next change; in few ways if the access set is precise | `races` |
 //! | provider | each call gets a 503, silence, and a slow reply with the copy meanwhile | `providers` |
-//! | crash | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `crashes`, `equivalence` |
+//! | crash | a kill, reset or power cut, until its jobs end; of kills that leave the same state, only one | `crashes`, `equivalence` |
 //! | job | a scheduled job for which it leaves work is held for its peer or a request, and killed | `scheduled` |
 //! | webhook | it comes twice, and swapped with the next | `webhooks` |
 //!
@@ -28,8 +28,8 @@
 //!
 //! `tracks` gives the trials their seeds, and `priority` orders the seeds so that changed routes come first.
 //!
-//! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] tells
-//! which trials lay beyond, and [`Suite::claims`] what has become of each request and rival.
+//! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] lists
+//! the trials beyond those limits, and [`Suite::claims`] says what has become of each request and rival.
 
 mod accounting;
 pub(super) mod analysis;
@@ -76,7 +76,7 @@ use self::{
     analysis::{Analyser, Analysis},
     claims::SentRequests,
     crashes::AllowedFaults,
-    estimate::{Size, TIMED_WAYS},
+    estimate::{Size, TIMED_MODES},
     order::{Draft, Drafts, Form, Tier},
     pairs::{DISTANCE_MAX, Pair, Pairs},
     races::TIMINGS_OF_THREADS,
@@ -101,13 +101,13 @@ use crate::{
     script::{Answer, blank, races_two_reads, request},
 };
 
-/// The most crashes of one request. Those that are left out are the least likely.
+/// The maximum number of crashes of one request. Those that are left out are the least likely.
 const CRASHES_MAX: usize = 200;
 
-/// So many calls of one request to providers fail.
+/// At most this many calls of one request to providers are made to fail.
 const CALLS_MAX: usize = 20;
 
-/// The most holds of one request without a rival.
+/// The maximum number of holds of one request without a rival.
 const LONE_HOLDS_MAX: usize = 8;
 
 /// A test that was recorded and replayed.
@@ -121,16 +121,16 @@ pub struct Suite {
     sent: SentRequests,
     /// The routes of a test client that the service does not repeat, each with the reason.
     lost_routes: BTreeMap<String, String>,
-    /// By the positions of the targets.
+    /// One for each target, by its index. Each is computed on first use.
     analyses: Vec<OnceLock<Result<Analysis, String>>>,
     pairs: Pairs,
     webhooks: Webhooks,
     tracks: Tracks,
-    /// How its routes have changed since the last campaign, if that was recalled.
+    /// How its routes have changed since the last campaign, if that information was loaded.
     memory: OnceLock<Memory>,
 }
 
-/// Trials that are known only after further baselines. Numbers are ids of requests.
+/// A group of races with a rival, whose trials are known only after further baselines. Numbers are ids of requests.
 enum Rivalry {
     EarlierIsHeld(Pair),
     LaterIsHeld(Pair),
@@ -187,8 +187,8 @@ impl Suite {
         }
         let checker = Checker { runs: &runs, blank: &blank, print };
         let mut sent = SentRequests::of(&mut exchanges, omitted);
-        let KeptRequests { exchanges, lost_routes, read_elsewhere, unkept } = checker.keep(exchanges)?;
-        sent.unkept = unkept;
+        let KeptRequests { exchanges, lost_routes, read_elsewhere, dropped } = checker.keep(exchanges)?;
+        sent.dropped = dropped;
         runs.progress.set_stage("replaying the test");
         let mut model = TestModel::of(exchanges, read_elsewhere, &runs, &mut blank)?;
         model.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
@@ -235,8 +235,8 @@ impl Suite {
         progress.set_stage("estimating the time");
         progress.take_times();
         let analysis = self.analysis(middle).ok()?;
-        for way in TIMED_WAYS {
-            self.analyser.play(&analysis.trial, way).ok()?;
+        for mode in TIMED_MODES {
+            self.analyser.play(&analysis.trial, mode).ok()?;
         }
         let mut sample = self.drafts_without_rival(analysis);
         sample.lists.extend(self.races_with_copy(analysis).lists);
@@ -272,7 +272,7 @@ impl Suite {
         lines
     }
 
-    /// Each route that is no read, with why it would have had no trial.
+    /// Each route that is not a read, with the reason to report if it has had no trial.
     pub fn routes(&self) -> BTreeMap<&str, &str> {
         let model = &self.analyser.model;
         let steps = model.own_requests().filter(|id| !model.request(*id).is_read).map(|id| model.step(id));
@@ -306,7 +306,7 @@ impl Suite {
                     // Without any delay the two stay in step, and so meet wherever they wait.
                     linux.file_call_us = 0;
                 }
-                // Replicas share a database, and the threads of one share their memory too.
+                // Threads of one instance also share memory, and replicas only a database. So some timings use a single instance.
                 let service = &trial.request(trial.tried[0]).expect("a trial has the requests that it sends").service;
                 let instances = runs.hosts.iter().filter(|host| host.service == *service).count();
                 trial.asks_one_instance |= instances > 1 && TIMINGS_OF_THREADS.contains(&nth);
@@ -338,7 +338,7 @@ impl Suite {
         Ok(plan)
     }
 
-    /// The pairs that race in the turns of a route. A read or a refused request is held in the turn of its rival.
+    /// The races that belong to a route's track. One that holds a read or a refused request belongs to the route of its rival.
     fn rivalries_of(&self, route: &str) -> Vec<Rivalry> {
         let mut rivalries = Vec::new();
         for &pair in &self.pairs.chosen {
@@ -355,26 +355,26 @@ impl Suite {
         rivalries
     }
 
-    fn races_with_copy(&self, Analysis { trial, footprint, .. }: &Analysis) -> Drafts {
-        races::with_copy(trial, footprint, &self.analyser.model.usage_of_state(trial, footprint))
+    fn races_with_copy(&self, Analysis { trial, access_set, .. }: &Analysis) -> Drafts {
+        races::with_copy(trial, access_set, &self.analyser.model.usage_of_state(trial, access_set))
     }
 
-    /// Crashes, failures of providers, and holds for which nobody is sent.
-    fn drafts_without_rival(&self, Analysis { trial, footprint, moments }: &Analysis) -> Drafts {
+    /// Crashes, failures of providers, and holds during which no rival is sent.
+    fn drafts_without_rival(&self, Analysis { trial, access_set, moments }: &Analysis) -> Drafts {
         let (single, mut drafts) = (Arc::new(trial.clone()), Drafts::default());
         let front = cast::instance(&self.analyser.model.request(trial.tried[0]).service, 0);
-        let crashes = crashes::of(&front, moments, footprint, &self.allowed);
+        let crashes = crashes::of(&front, moments, access_set, &self.allowed);
         let likely = drafts.at_most(CRASHES_MAX, crashes.likely);
         let later = drafts.at_most(CRASHES_MAX - likely.len(), crashes.later);
         drafts.add(Tier::Likely, &single, likely.into_iter().map(Form::Crash));
         drafts.add(Tier::Later, &single, later.into_iter().map(Form::Crash));
 
-        let failures = providers::failures(footprint, &self.allowed);
+        let failures = providers::failures(access_set, &self.allowed);
         let (alone, slow) = (drafts.at_most(2 * CALLS_MAX, failures.alone), drafts.at_most(CALLS_MAX, failures.slow));
         drafts.add(Tier::Likely, &single, alone.into_iter().map(Form::Aim));
         drafts.add(Tier::Likely, &races::twice(trial), slow);
 
-        let holds = holds::alone(footprint);
+        let holds = holds::alone(access_set);
         let likely = drafts.at_most(LONE_HOLDS_MAX, holds.likely);
         let later = drafts.at_most(LONE_HOLDS_MAX - likely.len(), holds.later);
         drafts.add(Tier::Likely, &single, likely);
@@ -408,7 +408,7 @@ impl Suite {
         }
     }
 
-    /// The trial of any request alone.
+    /// The trial that tries only the request `id`, which need not belong to a target.
     fn single(&self, id: u32) -> Result<Trial, String> {
         match self.analysis_of(id) {
             Some(analysis) => Ok(analysis.trial.clone()),
@@ -416,7 +416,7 @@ impl Suite {
         }
     }
 
-    /// None unless this request is the tried one of a target.
+    /// `None` unless this request is the tried one of a target.
     fn analysis_of(&self, id: u32) -> Option<&Analysis> {
         let position = self.targets.iter().position(|target| target.candidates().contains(&id))?;
         self.analysis(position).ok().filter(|analysis| analysis.trial.tried == [id])
@@ -430,7 +430,7 @@ impl Suite {
 
     fn analysis(&self, position: usize) -> Result<&Analysis, String> {
         let target = &self.targets[position];
-        let analysis = self.analyses[position].get_or_init(|| self.analyser.of_target(target));
+        let analysis = self.analyses[position].get_or_init(|| self.analyser.analyse_target(target));
         let route = &self.analyser.model.step(target.requests[0]).route;
         analysis.as_ref().map_err(|why| format!("a baseline run of {route} has failed: {why}"))
     }
@@ -442,7 +442,7 @@ impl fmt::Debug for Suite {
     }
 }
 
-/// What may be a mistake in how a test is named.
+/// A note about a possible mistake in the test's command: that it contains a secret.
 fn note_on(test: &Test) -> Option<String> {
     const SECRET: &str =
         "reports show the test's command, and it seems to contain a secret; pass that as a variable of your shell";

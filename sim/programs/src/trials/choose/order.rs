@@ -1,7 +1,7 @@
 //! The order of the trials of one route.
 //!
-//! Trials come in lists, such as the holds for one rival, each with its likeliest first. The lists take turns. All lists of
-//! one [`Tier`] end before those of the next begin.
+//! Trials come in lists, such as all holds for one rival. Each list begins with the trial likeliest to find a bug. The lists
+//! take turns (round robin). All lists of one [`Tier`] end before those of the next begin.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,17 +13,17 @@ use dacapo_harness::{
 
 use crate::trials::circumstances::Proposal;
 
-/// A trial without its number. Many share their requests, and so their baselines.
+/// A trial that has no seed yet. Many drafts share their requests, and so their baselines.
 #[derive(Debug, Clone)]
 pub(super) struct Draft {
     pub(super) trial: Arc<Trial>,
     pub(super) form: Form,
 }
 
-/// What is done to the tried requests.
+/// What a trial does to the requests under test.
 #[derive(Debug, Clone)]
 pub(super) enum Form {
-    /// By the number of its schedule.
+    /// A race by timing alone. Holds the number of its schedule.
     Timing(usize),
     Aim(Aim),
     Crash(Fault),
@@ -34,6 +34,7 @@ pub(super) enum Form {
     },
 }
 
+/// The priority of a list of trials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tier {
     Likely,
@@ -46,18 +47,18 @@ pub(super) enum Tier {
 pub(super) struct Drafts {
     pub(super) lists: Vec<(Tier, Vec<Draft>)>,
     /// How many trials were beyond the limit of their list.
-    pub(super) left_out: usize,
-    /// Why a rival has no trial, unless it is for lack of a step to hold.
+    pub(super) omitted_count: usize,
+    /// Why a rival has no trial. `None` also if the only reason is that there is no step to hold.
     pub(super) why_none: Option<Reason>,
 }
 
-/// Items of lists that take turns.
+/// A queue that interleaves the items of several lists, round robin within each tier.
 #[derive(Debug)]
 pub(super) struct Queue<T> {
-    /// By tier, turn, and the number of the list.
+    /// The key is the tier, the turn, and the number of the list.
     items: BTreeMap<(Tier, usize, usize), T>,
-    lists: usize,
-    /// That of the last item that was taken. A list that is added joins in this turn.
+    list_count: usize,
+    /// The turn of the last item that was taken. A list that is added joins in this turn.
     turn: usize,
 }
 
@@ -79,14 +80,14 @@ impl Drafts {
         self.lists.push((tier, forms.into_iter().map(Into::into).map(draft).collect()));
     }
 
-    /// The first so many items. The others count as left out.
-    pub(super) fn at_most<T>(&mut self, most: usize, mut items: Vec<T>) -> Vec<T> {
-        self.left_out += items.len().saturating_sub(most);
-        items.truncate(most);
+    /// Returns the first `limit` items, and counts the others as omitted.
+    pub(super) fn at_most<T>(&mut self, limit: usize, mut items: Vec<T>) -> Vec<T> {
+        self.omitted_count += items.len().saturating_sub(limit);
+        items.truncate(limit);
         items
     }
 
-    /// Its trials, list after list.
+    /// Returns all trials, list after list.
     pub(super) fn into_all(self) -> impl Iterator<Item = Draft> {
         self.lists.into_iter().flat_map(|(_, list)| list)
     }
@@ -99,15 +100,15 @@ impl Drafts {
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        Self { items: BTreeMap::new(), lists: 0, turn: 0 }
+        Self { items: BTreeMap::new(), list_count: 0, turn: 0 }
     }
 }
 
 impl<T> Queue<T> {
     pub(super) fn add(&mut self, tier: Tier, list: impl IntoIterator<Item = T>) {
-        self.lists += 1;
+        self.list_count += 1;
         for (turn, item) in (self.turn..).zip(list) {
-            self.items.insert((tier, turn, self.lists), item);
+            self.items.insert((tier, turn, self.list_count), item);
         }
     }
 

@@ -1,12 +1,12 @@
 //! The order in which a campaign runs its seeds, if it knows the [changes](crate::trials::changes) since the last one.
 //!
-//! 1. For each degree of change, the highest first: all trials of those routes in turn, and then their pairs in other tracks.
+//! 1. For each degree of change, the highest first: all trials of those routes, round robin, then their pairs in other tracks.
 //! 2. The first race of every other route, then its first crash, then its first pair.
 //! 3. The rest, in ascending order.
 //!
-//! Each seed comes exactly once. If all routes are new, the order is the ascending one.
+//! Each seed comes exactly once. If all routes are new, the order is ascending. A *track* is the list of trials of one route.
 //!
-//! A campaign that has tested nothing is inconclusive. So if the first trial can show nothing, one that can goes before it.
+//! A campaign that has tested nothing is inconclusive. So if no read can show the first trial's effect, another goes first.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -32,7 +32,7 @@ enum TrialFilter<'a> {
 }
 
 impl Suite {
-    /// Compares the routes with what an earlier campaign has [remembered](Self::remember). Returns labels and lines for people.
+    /// Compares the routes with what an earlier campaign has [remembered](Self::remember). Returns labelled lines to print.
     pub fn recall(&self, remembered: Option<&[u8]>) -> Vec<(&'static str, String)> {
         self.recall_in(Path::new("."), remembered)
     }
@@ -54,7 +54,7 @@ impl Suite {
         }
     }
 
-    /// The text for the next campaign to recall, after one in which these seeds have passed and failed. None if nothing was recalled.
+    /// Returns the text for the next campaign to recall, given the seeds that passed and failed. `None` if nothing was recalled.
     pub fn remember(&self, passed: &BTreeSet<u64>, failed: &BTreeSet<u64>) -> Option<String> {
         let memory = self.memory.get()?;
         let mut complete = self.seeds_of(memory.routes());
@@ -63,7 +63,7 @@ impl Suite {
         Some(memory.to_json(&complete.into_keys().collect(), &failed))
     }
 
-    /// All seeds, those of changed routes first. To know the next one may take runs.
+    /// All seeds, those of changed routes first. Computing the next seed may require simulated runs.
     pub fn ordered_seeds(&self) -> impl Iterator<Item = u64> {
         let groups = self.memory.get().map(Memory::groups).unwrap_or_default();
         let changed = groups.into_iter().flat_map(|routes| self.all_seeds_of(routes));
@@ -73,20 +73,20 @@ impl Suite {
         let pairs = tracks.filter_map(|track| self.search(track, TrialFilter::Pair).next());
         let mut all = changed.chain(races).chain(crashes).chain(pairs).chain(self.seeds_from(1)).peekable();
         let opening = match all.peek() {
-            Some(first) if self.shows_nothing(*first) => {
-                (1..=self.targets.len() as u64).find(|seed| !self.shows_nothing(*seed))
+            Some(first) if self.is_untested(*first) => {
+                (1..=self.targets.len() as u64).find(|seed| !self.is_untested(*seed))
             }
             _ => None,
         };
-        let mut given = BTreeSet::new();
-        opening.into_iter().chain(all).filter(move |seed| given.insert(*seed))
+        let mut yielded = BTreeSet::new();
+        opening.into_iter().chain(all).filter(move |seed| yielded.insert(*seed))
     }
 
-    fn shows_nothing(&self, seed: u64) -> bool {
+    fn is_untested(&self, seed: u64) -> bool {
         self.draft(seed).is_ok_and(|draft| draft.trial.untested.is_some())
     }
 
-    /// The routes whose trials are all known, each with its seeds and those of its pairs. That takes no run.
+    /// The routes whose trials are all known, each with its seeds and those of its pairs. This requires no run.
     pub fn seeds_by_route(&self) -> BTreeMap<String, BTreeSet<u64>> {
         let known = self.seeds_of(self.tracks.of_routes.iter().map(|track| track.route.as_str()));
         known
@@ -96,24 +96,24 @@ impl Suite {
             .collect()
     }
 
-    /// It leaves out a route that may have further trials, or has lost some to a failed baseline.
+    /// Returns the seeds of each of `routes`. Omits a route that may get further trials, or has lost some to a failed baseline.
     fn seeds_of<'a>(&self, routes: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, BTreeSet<u64>> {
-        let (mut seeds, mut open) = (BTreeMap::<&str, BTreeSet<u64>>::new(), BTreeSet::new());
+        let (mut seeds, mut incomplete) = (BTreeMap::<&str, BTreeSet<u64>>::new(), BTreeSet::new());
         let failed: Vec<usize> = self.failed_targets().map(|(position, _)| position).collect();
         for (position, track) in self.tracks.of_routes.iter().enumerate() {
-            let own = track.route.as_str();
-            seeds.entry(own).or_default().extend(track.targets.iter().map(|target| *target as u64 + 1));
+            let own_route = track.route.as_str();
+            seeds.entry(own_route).or_default().extend(track.targets.iter().map(|target| *target as u64 + 1));
             for (round, draft) in lock(&track.numbered).iter().enumerate() {
-                for route in self.pair_in(draft).into_iter().flatten().chain([own]) {
+                for route in self.pair_in(draft).into_iter().flatten().chain([own_route]) {
                     seeds.entry(route).or_default().insert(self.seed_in(position, round));
                 }
             }
-            open.extend(self.waiting_pairs(track).into_iter().flatten());
+            incomplete.extend(self.waiting_pairs(track).into_iter().flatten());
             if !lock(&track.backlog).is_empty() || track.targets.iter().any(|target| failed.contains(target)) {
-                open.insert(own);
+                incomplete.insert(own_route);
             }
         }
-        let known = routes.filter(|route| !open.contains(*route));
+        let known = routes.filter(|route| !incomplete.contains(*route));
         known.map(|route| (route, seeds.remove(route).unwrap_or_default())).collect()
     }
 
@@ -128,9 +128,9 @@ impl Suite {
             (0..tracks.len()).partition(|track| routes.contains(tracks[*track].route.as_str()));
         let targets = own.iter().flat_map(|track| &tracks[*track].targets);
         let first_races: BTreeSet<u64> = targets.map(|target| *target as u64 + 1).collect();
-        let whole_tracks = in_turn(own.into_iter().map(|track| self.seeds_in(track)).collect());
+        let whole_tracks = round_robin(own.into_iter().map(|track| self.seeds_in(track)).collect());
         let pairs = others.into_iter().map(move |track| self.search(track, TrialFilter::PairWith(routes.clone())));
-        first_races.into_iter().chain(whole_tracks).chain(in_turn(pairs.collect()))
+        first_races.into_iter().chain(whole_tracks).chain(round_robin(pairs.collect()))
     }
 
     fn seeds_in(&self, track: usize) -> impl Iterator<Item = u64> {
@@ -144,7 +144,7 @@ impl Suite {
         }
     }
 
-    /// The seeds of such trials in a track. It makes no baseline once none of them can follow.
+    /// Yields the seeds of a track's trials that match `filter`. Runs no further baseline once no such trial can follow.
     fn search<'a>(&'a self, position: usize, filter: TrialFilter<'a>) -> impl Iterator<Item = u64> {
         let track = &self.tracks.of_routes[position];
         let candidates = (0..).map_while(move |round| {
@@ -152,13 +152,13 @@ impl Suite {
             if !is_numbered && !self.may_follow(track, &filter) {
                 return None;
             }
-            let is_sought = self.is_sought(&self.draft_in(position, round)?, &filter);
-            Some(is_sought.then(|| self.seed_in(position, round)))
+            let is_match = self.is_match(&self.draft_in(position, round)?, &filter);
+            Some(is_match.then(|| self.seed_in(position, round)))
         });
         candidates.flatten()
     }
 
-    fn is_sought(&self, draft: &Draft, filter: &TrialFilter<'_>) -> bool {
+    fn is_match(&self, draft: &Draft, filter: &TrialFilter<'_>) -> bool {
         match filter {
             TrialFilter::Crash => matches!(draft.form, Form::Crash(_)),
             TrialFilter::Pair | TrialFilter::PairWith(_) => {
@@ -167,29 +167,31 @@ impl Suite {
         }
     }
 
+    /// Whether a trial that matches `filter` may still be among those of `track` that have no seed yet.
     fn may_follow(&self, track: &Track, filter: &TrialFilter<'_>) -> bool {
         if !matches!(filter, TrialFilter::Crash) {
             return self.waiting_pairs(track).into_iter().any(|pair| filter.has_pair(pair));
         }
         let backlog = lock(&track.backlog);
         (backlog.awaits_targets() && !self.allowed.kinds.is_empty())
-            || backlog.queue.items().any(|entry| matches!(entry, Entry::Ready(draft) if self.is_sought(draft, filter)))
+            || backlog.queue.items().any(|entry| matches!(entry, Entry::Ready(draft) if self.is_match(draft, filter)))
     }
 
     /// The routes of the pairs in a track that have no seeds yet.
     fn waiting_pairs(&self, track: &Track) -> Vec<[&str; 2]> {
-        let of_rivalry = |rivalry: &Rivalry| self.routes_in(rivalry.rival()?);
+        let rivalry_routes = |rivalry: &Rivalry| self.routes_in(rivalry.rival()?);
         let backlog = lock(&track.backlog);
         if backlog.awaits_targets() {
-            return self.rivalries_of(&track.route).iter().filter_map(of_rivalry).collect();
+            return self.rivalries_of(&track.route).iter().filter_map(rivalry_routes).collect();
         }
-        let of_entry = |entry: &Entry| match entry {
+        let entry_routes = |entry: &Entry| match entry {
             Entry::Ready(draft) => self.pair_in(draft),
-            Entry::Unanalysed(rivalry) => of_rivalry(rivalry),
+            Entry::Unanalysed(rivalry) => rivalry_routes(rivalry),
         };
-        backlog.queue.items().filter_map(of_entry).collect()
+        backlog.queue.items().filter_map(entry_routes).collect()
     }
 
+    /// The two routes that race in `draft`, if it is the trial of a pair.
     fn pair_in(&self, draft: &Draft) -> Option<[&str; 2]> {
         self.routes_in(self.analyser.model.rival_in(&draft.trial)?)
     }
@@ -210,8 +212,8 @@ impl TrialFilter<'_> {
     }
 }
 
-/// Takes one seed of each list, and then begins anew.
-fn in_turn(mut lists: VecDeque<impl Iterator<Item = u64>>) -> impl Iterator<Item = u64> {
+/// Yields one seed of each list in turn, until all lists are exhausted.
+fn round_robin(mut lists: VecDeque<impl Iterator<Item = u64>>) -> impl Iterator<Item = u64> {
     iter::from_fn(move || {
         loop {
             let mut list = lists.pop_front()?;

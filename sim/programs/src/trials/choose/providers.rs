@@ -1,6 +1,7 @@
-//! How providers fail: each call gets a 503, silence, and a slow reply with a copy of the request meanwhile.
+//! Trials in which a provider (a mock of an external service) fails. Each call to it gets a 503, no response, and a slow
+//! response during which a copy of the request is sent.
 //!
-//! These count as failures of the connection. A campaign has them where it may reset that.
+//! These count as connection failures, so a campaign has them only where it may reset that connection.
 
 use dacapo_harness::{
     cast,
@@ -8,7 +9,7 @@ use dacapo_harness::{
 };
 
 use super::{crashes::AllowedFaults, holds::Phase};
-use crate::script::{Access, Footprint, Resource};
+use crate::script::{Access, AccessSet, Resource};
 
 /// How long a slow call has taken when the copy is sent. Short locks have expired by then, and a timeout of 30 s has not.
 const SLOW_US: u64 = 20_000_000;
@@ -16,16 +17,16 @@ const SLOW_US: u64 = 20_000_000;
 /// The failures of the calls of one request.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
-    /// The request is sent once.
+    /// The failures for which the request is sent only once.
     pub(super) alone: Vec<Aim>,
-    /// Its copy is the rival.
+    /// The slow responses, for which a copy of the request is the rival.
     pub(super) slow: Vec<Hold>,
 }
 
-/// The failures of the calls in a footprint.
-pub(super) fn failures(footprint: &Footprint, allowed: &AllowedFaults) -> Failures {
+/// Returns the failures to inject into the calls of an access set.
+pub(super) fn failures(access_set: &AccessSet, allowed: &AllowedFaults) -> Failures {
     let mut failures = Failures::default();
-    for phase in Phase::both(footprint) {
+    for phase in Phase::both(access_set) {
         for call in phase.accesses.iter().filter(|access| may_fail(access, allowed)) {
             let Some(mut hold) = phase.hold(call) else { continue };
             failures.alone.extend([Aim::Unavailable(hold.step.clone()), Aim::Silence(hold.step.clone())]);

@@ -1,4 +1,4 @@
-//! The races of a request with each of its rivals: which requests come before them, and which holds and timings they get.
+//! Builds the races of a request with each rival: which requests come before them, and which holds and timings they get.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::{
     pairs::Pair,
 };
 use crate::{
-    script::{Answer, Footprint, Part, ScriptRun, request::plain},
+    script::{AccessSet, Answer, Part, ScriptRun, request::plain},
     trials::learn::flows,
 };
 
@@ -28,18 +28,18 @@ pub(super) const TIMINGS_OF_THREADS: [usize; 2] = [1, 4];
 /// The timings in which the second request arrives while the database writes the first one's commit.
 const TIMINGS_OF_COMMITS: [usize; 2] = [0, 3];
 
-/// Two different requests, and what is sent before them.
-struct Meeting {
-    /// It tries them in the order of the test.
+/// The setup of a race between two different requests.
+struct Pairing {
+    /// The trial, which sends the two in the order of the test.
     trial: Trial,
-    /// That of the later request if it comes first; none if it cannot succeed then.
-    footprint_ahead: Option<Footprint>,
+    /// The access set of the later request when it is sent first. `None` if it cannot succeed then.
+    access_set_ahead: Option<AccessSet>,
 }
 
 /// The races of a request with its copy. The first is the likeliest.
-pub(super) fn with_copy(single: &Trial, footprint: &Footprint, usage: &Usage) -> Drafts {
+pub(super) fn with_copy(single: &Trial, access_set: &AccessSet, usage: &Usage) -> Drafts {
     let (trial, mut drafts) = (twice(single), Drafts::default());
-    let Holds { likely, later } = holds::against(footprint, usage, Earliest::Start);
+    let Holds { likely, later } = holds::against(access_set, usage, Earliest::Start);
     if usage.is_precise() {
         // A single statement can still race within its database.
         let is_held = likely.iter().any(|hold| !hold.is_in_background);
@@ -55,7 +55,7 @@ pub(super) fn with_copy(single: &Trial, footprint: &Footprint, usage: &Usage) ->
     drafts
 }
 
-/// The trial in which the request meets its copy.
+/// Returns the trial in which the request races with its copy.
 pub(super) fn twice(single: &Trial) -> Arc<Trial> {
     let mut trial = single.clone();
     trial.tried.push(single.tried[0]);
@@ -65,7 +65,7 @@ pub(super) fn twice(single: &Trial) -> Arc<Trial> {
 impl Analyser {
     /// The likeliest race of a request with its copy.
     pub(super) fn race_of_variant(&self, single: &Trial) -> Result<Drafts, String> {
-        let first = with_copy(single, &self.footprint(single)?, &self.model.usage(single.tried[0])).take_first();
+        let first = with_copy(single, &self.access_set(single)?, &self.model.usage(single.tried[0])).take_first();
         Ok(Drafts { lists: vec![(Tier::Likely, Vec::from_iter(first))], ..Drafts::default() })
     }
 
@@ -74,25 +74,27 @@ impl Analyser {
         let (model, mut drafts) = (&self.model, Drafts::default());
         let [own, mut rival] = pair.ids.map(|id| model.usage(id));
         let is_refused = model.step(pair.ids[1]).is_refused;
-        let Meeting { trial, footprint_ahead } = if pair.conflicts || is_refused {
-            self.meeting(single, pair.ids)?
+        let Pairing { trial, access_set_ahead } = if pair.conflicts || is_refused {
+            self.set_up_pair(single, pair.ids)?
         } else {
-            Meeting { trial: model.with_rival(single, pair.ids[1]), footprint_ahead: None }
+            Pairing { trial: model.with_rival(single, pair.ids[1]), access_set_ahead: None }
         };
-        let earliest = match footprint_ahead {
-            Some(footprint) => {
-                rival.add(self.model.usage_in(&footprint));
+        let earliest = match access_set_ahead {
+            Some(access_set) => {
+                rival.add(self.model.usage_in(&access_set));
                 Earliest::Start
             }
             None if model.uses_response(pair.ids) => Earliest::Response,
-            None if is_refused => return Ok(none("the second is refused in either order, as with a wrong password")),
+            None if is_refused => {
+                return Ok(no_race("the second is refused in either order, as with a wrong password"));
+            }
             None => Earliest::FirstEffect,
         };
         let trial = Arc::new(trial);
         if pair.conflicts {
-            let footprint = self.footprint(&trial)?;
-            drafts = held(&trial, holds::against(&footprint, &rival, earliest));
-            if earliest == Earliest::Start && holds::has_inner_race(&footprint, &rival) {
+            let access_set = self.access_set(&trial)?;
+            drafts = held(&trial, holds::against(&access_set, &rival, earliest));
+            if earliest == Earliest::Start && holds::has_inner_race(&access_set, &rival) {
                 drafts.add(Tier::Later, &Arc::new(Self::reversed(&trial)), TIMINGS_OF_COMMITS.map(Form::Timing));
             }
         }
@@ -107,15 +109,15 @@ impl Analyser {
 
     /// The races in which the later request of a pair comes first, and is held. `single` tries the earlier one alone.
     pub(super) fn races_of_later(&self, single: &Trial, pair: Pair) -> Result<Drafts, String> {
-        let Meeting { trial, footprint_ahead: Some(footprint) } = self.meeting(single, pair.ids)? else {
-            return Ok(none("the second does not succeed before the first"));
+        let Pairing { trial, access_set_ahead: Some(access_set) } = self.set_up_pair(single, pair.ids)? else {
+            return Ok(no_race("the second does not succeed before the first"));
         };
-        if footprint.writes().is_empty() && self.model.usage(pair.ids[1]).may_pass_for_logging() {
-            return Ok(none("the second shows no write before the first"));
+        if access_set.writes().is_empty() && self.model.usage(pair.ids[1]).may_pass_for_logging() {
+            return Ok(no_race("the second shows no write before the first"));
         }
         let rival = self.model.usage(pair.ids[0]);
-        let mut drafts = held(&Arc::new(Self::reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start));
-        if holds::has_inner_race(&footprint, &rival) {
+        let mut drafts = held(&Arc::new(Self::reversed(&trial)), holds::against(&access_set, &rival, Earliest::Start));
+        if holds::has_inner_race(&access_set, &rival) {
             drafts.add(Tier::Later, &Arc::new(trial), TIMINGS_OF_COMMITS.map(Form::Timing));
         }
         Ok(drafts)
@@ -123,16 +125,16 @@ impl Analyser {
 
     /// The likeliest races of a request with itself on a second object.
     pub(super) fn races_on_second_object(&self, single: &Trial) -> Result<Drafts, String> {
-        let mut drafts = none("the test makes no such object");
+        let mut drafts = no_race("the test makes no such object");
         for mut trial in self.model.with_second_object(single) {
             let run = self.trace(&trial)?;
             flows::take_fallbacks(&mut trial.requests, &run);
             let is_made = trial.before.get(single.before.len()).is_none_or(|id| is_confirmed(&run, *id));
             let sent = |id| trial.request(id).map(|request| (plain(&request.path), plain(&request.body)));
             if is_made && is_confirmed(&run, trial.tried[0]) && sent(trial.tried[0]) != sent(trial.tried[1]) {
-                let footprint = Footprint::of(&run, Part::Tried(0), trial.tried[0]);
-                let (trial, usage) = (Arc::new(trial), self.model.usage_in(&footprint));
-                drafts.add(Tier::Likely, &trial, holds::against(&footprint, &usage, Earliest::Start).likely);
+                let access_set = AccessSet::of(&run, Part::Tried(0), trial.tried[0]);
+                let (trial, usage) = (Arc::new(trial), self.model.usage_in(&access_set));
+                drafts.add(Tier::Likely, &trial, holds::against(&access_set, &usage, Earliest::Start).likely);
                 drafts.add(Tier::Likely, &trial, (!usage.is_precise()).then_some(Form::Timing(0)));
                 drafts.why_none = None;
                 break;
@@ -141,44 +143,47 @@ impl Analyser {
         Ok(drafts)
     }
 
-    /// Sends as little before the two as lets each of them succeed when it comes first.
-    fn meeting(&self, single: &Trial, ids: [u32; 2]) -> Result<Meeting, String> {
+    /// Chooses the fewest earlier requests with which each of the two succeeds when it is sent first.
+    fn set_up_pair(&self, single: &Trial, ids: [u32; 2]) -> Result<Pairing, String> {
         let shortest = self.model.with_rival(single, ids[1]);
         if !self.model.uses_response(ids) {
             for trial in [shortest.clone(), self.model.with_prepared_rival(single, ids[1])] {
                 let ahead = self.trace(&Self::reversed(&trial))?;
                 if self.succeeds(&ahead, ids[1]) && self.succeeds(&*self.trace(&trial)?, ids[0]) {
-                    return Ok(Meeting { trial, footprint_ahead: Some(Footprint::of(&ahead, Part::Tried(0), ids[1])) });
+                    return Ok(Pairing {
+                        trial,
+                        access_set_ahead: Some(AccessSet::of(&ahead, Part::Tried(0), ids[1])),
+                    });
                 }
             }
             let ahead = self.trace(&Self::reversed(&shortest))?;
             if self.may_succeed(&ahead, ids[1]) && self.may_succeed(&*self.trace(&shortest)?, ids[0]) {
-                let footprint_ahead = Some(Footprint::of(&ahead, Part::Tried(0), ids[1]));
-                return Ok(Meeting { trial: shortest, footprint_ahead });
+                let access_set_ahead = Some(AccessSet::of(&ahead, Part::Tried(0), ids[1]));
+                return Ok(Pairing { trial: shortest, access_set_ahead });
             }
         }
-        Ok(Meeting { trial: shortest, footprint_ahead: None })
+        Ok(Pairing { trial: shortest, access_set_ahead: None })
     }
 
-    /// The status alone decides for a request whose write the run may not show.
+    /// Like `succeeds`, but the status alone decides for a request whose write may not be visible in the run.
     fn may_succeed(&self, run: &ScriptRun, id: u32) -> bool {
         self.succeeds(run, id) || is_confirmed(run, id) && self.model.usage(id).may_pass_for_logging()
     }
 
-    /// A refusal may have a good status. Then it does not write what the request otherwise writes.
+    /// Whether the request has a success status and, if it writes in the test, writes here too. A refusal may have a good status.
     fn succeeds(&self, run: &ScriptRun, id: u32) -> bool {
         let must_write = self.model.step(id).changes && !self.model.usage(id).writes.is_empty();
-        let usage = self.model.usage_in(&Footprint::of(run, Part::Tried(0), id));
+        let usage = self.model.usage_in(&AccessSet::of(run, Part::Tried(0), id));
         is_confirmed(run, id) && !(must_write && usage.writes.is_empty())
     }
 
-    /// That of the first tried request; empty if it is refused, and should not be.
-    pub(super) fn footprint(&self, trial: &Trial) -> Result<Footprint, String> {
+    /// Returns the access set of the first tried request. It is empty if that request is unexpectedly refused.
+    pub(super) fn access_set(&self, trial: &Trial) -> Result<AccessSet, String> {
         let (run, id) = (self.trace(trial)?, trial.tried[0]);
         Ok(if trial.tries_refusal || is_confirmed(&run, id) {
-            Footprint::of(&run, Part::Tried(0), id)
+            AccessSet::of(&run, Part::Tried(0), id)
         } else {
-            Footprint::default()
+            AccessSet::default()
         })
     }
 
@@ -191,9 +196,9 @@ impl Analyser {
     }
 }
 
-/// No trials, since the two cannot race.
-fn none(why: &str) -> Drafts {
-    Drafts { why_none: Some(Reason::new(Weight::Harmless, why)), ..Drafts::default() }
+/// Returns no trials, with the reason why the two requests cannot race.
+fn no_race(reason: &str) -> Drafts {
+    Drafts { why_none: Some(Reason::new(Weight::Harmless, reason)), ..Drafts::default() }
 }
 
 fn held(trial: &Arc<Trial>, holds: Holds) -> Drafts {

@@ -1,4 +1,4 @@
-//! Two reads of one route at the same time. They share the memory of a process, so one may get a part of the other's response.
+//! Races two reads of one route. They share the memory of a process, so one may get a part of the other's response.
 //!
 //! A route gets one pair that differs in the user, one that differs in path or body, and one that differs in other headers. A read
 //! that the test sends as only one user is also sent as another. Two paths that differ in one segment and run the same statements
@@ -19,17 +19,17 @@ use super::{
     users::Users,
 };
 use crate::{
-    script::{Footprint, Part, Way, request::plain},
+    script::{AccessSet, Part, SendMode, request::plain},
     trials::{
         compare::Rules,
         learn::{TestModel, flows, gist::Deviation},
     },
 };
 
-/// So many pairs of a route that differ in one way are sent in search of one with different responses.
+/// For each route and `Contrast`, at most this many pairs are sent to find one with different responses.
 const CANDIDATES_MAX: usize = 3;
 
-/// The rival of a read is sought among so many earlier reads of its route.
+/// The rival of a read is sought among this many earlier reads of its route.
 const NEIGHBOURS_MAX: usize = 20;
 
 /// A read of the test, and the read that races with it.
@@ -48,28 +48,28 @@ enum Contrast {
 }
 
 impl TestModel {
-    /// Lists of pairs. Of each list, the first pair with different responses is raced.
+    /// Returns lists of candidate pairs. From each list, the first pair with different responses is raced.
     pub(super) fn pairs_of_reads(&self) -> Vec<Vec<ReadPair>> {
         let (users, mut routes) = (Users::of(self), BTreeMap::<&str, Vec<u32>>::new());
         for id in self.own_requests().filter(|id| self.is_repeatable_read(*id)) {
             routes.entry(&self.step(id).route).or_default().push(id);
         }
-        let (mut all, mut lone) = (Vec::new(), Vec::<u32>::new());
+        let (mut all, mut unpaired) = (Vec::new(), Vec::<u32>::new());
         for reads in routes.values() {
             let Some(&last) = reads.iter().rfind(|id| self.step(**id).status < 400) else { continue };
-            let mut lists = self.contrasts(reads, &users);
+            let mut lists = self.pairs_by_contrast(reads, &users);
             if lists.is_empty() {
-                match lone.iter().position(|other| self.may_share_route([*other, last])) {
+                match unpaired.iter().position(|other| self.may_share_route([*other, last])) {
                     Some(position) => {
-                        let other = lone.remove(position);
-                        lists = self.contrasts(&[other.min(last), other.max(last)], &users);
+                        let other = unpaired.remove(position);
+                        lists = self.pairs_by_contrast(&[other.min(last), other.max(last)], &users);
                     }
-                    None => lone.push(last),
+                    None => unpaired.push(last),
                 }
             }
             lists.entry(Contrast::User).or_insert_with(|| {
                 let others = users.others(last).into_iter();
-                others.map(|user| ReadPair { id: last, rival: user.given_to(self.request(last)) }).collect()
+                others.map(|user| ReadPair { id: last, rival: user.apply_to(self.request(last)) }).collect()
             });
             all.extend(lists.into_values().filter(|list| !list.is_empty()));
         }
@@ -82,8 +82,8 @@ impl TestModel {
         self.request(id).is_read && (200..500).contains(&step.status) && !is_used_up
     }
 
-    /// The nearest pairs come first, and of those the latest, when there is most to show.
-    fn contrasts(&self, reads: &[u32], users: &Users<'_>) -> BTreeMap<Contrast, Vec<ReadPair>> {
+    /// Groups pairs of `reads` by how they differ. The nearest come first, and of those the latest, when there is most data.
+    fn pairs_by_contrast(&self, reads: &[u32], users: &Users<'_>) -> BTreeMap<Contrast, Vec<ReadPair>> {
         let mut pairs = Vec::new();
         for distance in 1..=NEIGHBOURS_MAX {
             pairs.extend(reads.windows(distance + 1).rev().map(|window| [window[0], window[distance]]));
@@ -91,12 +91,12 @@ impl TestModel {
         pairs.sort_by_key(|ids| ids.iter().filter(|id| self.step(**id).status >= 300).count());
         let mut lists: BTreeMap<Contrast, Vec<ReadPair>> = BTreeMap::new();
         for [earlier, later] in pairs {
-            // A trial is about a request that succeeds.
+            // The request under test must be one that succeeds.
             let [other, id] = if self.step(later).status < 400 { [earlier, later] } else { [later, earlier] };
             let Some(contrast) = self.contrast([other, id], users) else { continue };
             let rival = self.request(other);
             let is_full = lists.get(&contrast).is_some_and(|list| list.len() == CANDIDATES_MAX);
-            if !is_full && rival.pieces().filter_map(Piece::source).all(|source| self.scene(id).contains(&source)) {
+            if !is_full && rival.pieces().filter_map(Piece::source).all(|source| self.test_case(id).contains(&source)) {
                 let mut rival = rival.clone();
                 rival.is_as_other_user = contrast == Contrast::User;
                 lists.entry(contrast).or_default().push(ReadPair { id, rival });
@@ -120,7 +120,7 @@ impl TestModel {
     /// Whether the segment in which two routes differ may be a parameter, as in `/ann/notes` and `/bob/notes`.
     fn may_share_route(&self, ids: [u32; 2]) -> bool {
         let [one, other] = ids.map(|id| self.step(id).route.split('/').collect::<Vec<_>>());
-        let [own, others] = ids.map(|id| self.step(id).footprint.accesses.iter().map(|access| &access.name));
+        let [own, others] = ids.map(|id| self.step(id).access_set.accesses.iter().map(|access| &access.name));
         self.request(ids[0]).service == self.request(ids[1]).service
             && one.len() > 2
             && (one.len(), one[0]) == (other.len(), other[0])
@@ -133,7 +133,7 @@ impl TestModel {
         trial.asks_one_instance = true;
         // One other read opens the connections. The racers themselves then show whether a mix-up lasts.
         trial.look.retain(|read| {
-            let (request, has_store) = (self.request(*read), !self.step(*read).footprint.accesses.is_empty());
+            let (request, has_store) = (self.request(*read), !self.step(*read).access_set.accesses.is_empty());
             has_store && read < id && request.route != trial.route && request.route != rival.route
         });
         trial.look.truncate(1);
@@ -142,7 +142,7 @@ impl TestModel {
         if !rival.is_intrusive && !self.request(*id).is_intrusive {
             trial.look.extend([*id, rival_id]);
         }
-        // The rival would find its response in a cache.
+        // If the rival's request were also sent earlier, the rival would find its response in a cache.
         let is_source = trial.requests.iter().flat_map(TrialRequest::pieces).any(|it| it.source() == Some(rival.id));
         trial.before.retain(|earlier| *earlier != rival.id || is_source || rival.fixture.is_some());
         trial.tidy();
@@ -156,15 +156,15 @@ impl Analyser {
         let mut drafts = Drafts::default();
         for pair in candidates {
             let mut trial = self.model.with_other_read(self.shortest_trial(pair.id)?, pair);
-            let run = self.play(&trial, Way::InTurn(&[0, 1]))?;
+            let run = self.play(&trial, SendMode::InTurn(&[0, 1]))?;
             let Some((own, rival)) = run.of(Part::Tried(0)).zip(run.of(Part::Tried(1))).next() else { continue };
             let differences = Rules::of(&trial, &self.runs.test.ignored).between_responses([&run, &run], [own, rival]);
             if differences.is_empty() || !own.answer.is_good() {
                 continue;
             }
             flows::take_fallbacks(&mut trial.requests, &run);
-            let [phase, _] = Phase::both(&Footprint::of(&*self.trace(&trial)?, Part::Tried(0), pair.id));
-            // What a read has noted goes into its last statement, or into its response.
+            let [phase, _] = Phase::both(&AccessSet::of(&*self.trace(&trial)?, Part::Tried(0), pair.id));
+            // What a read keeps in memory goes into its last statement, or into its response.
             let holds = phase.accesses.iter().rev().filter_map(|access| phase.hold(access)).take(2);
             let trial = Arc::new(trial);
             drafts.add(Tier::Likely, &trial, [0].into_iter().chain(TIMINGS_OF_THREADS).map(Form::Timing));

@@ -15,7 +15,7 @@ use super::{
 use crate::{script::Resource, trials::learn::TestModel};
 
 impl TestModel {
-    /// The refused requests that may write, in groups of which the first stands for all.
+    /// Groups the refused requests that may write. The first of each group represents the others.
     pub(super) fn writing_refusals(&self) -> Vec<Vec<u32>> {
         let mut alike: BTreeMap<_, Vec<u32>> = BTreeMap::new();
         for id in self.own_requests() {
@@ -27,9 +27,9 @@ impl TestModel {
         alike.into_values().collect()
     }
 
-    /// A footprint does not tell the reads of the bus from its writes.
+    /// Whether the request uses the bus. An access set does not distinguish reads of the bus from writes.
     fn may_publish(&self, id: u32) -> bool {
-        self.bus.clone().is_some_and(|bus| self.step(id).footprint.writes().contains(&Resource::Opaque(bus)))
+        self.bus.clone().is_some_and(|bus| self.step(id).access_set.writes().contains(&Resource::Opaque(bus)))
     }
 }
 
@@ -39,9 +39,9 @@ impl Analyser {
         slice.tries_refusal = true;
         slice.after.clear();
         slice.tidy();
-        let Analysis { trial, footprint, .. } = self.of_slice(slice)?;
+        let Analysis { trial, access_set, .. } = self.analyse_slice(slice)?;
         if trial.untested.is_none() {
-            let drafts = races::with_copy(&trial, &footprint, &self.model.usage_of_state(&trial, &footprint));
+            let drafts = races::with_copy(&trial, &access_set, &self.model.usage_of_state(&trial, &access_set));
             return Ok(Drafts { why_none: Some(Reason::pending()), ..drafts });
         }
         let reason = if self.model.effects(id).is_empty() {

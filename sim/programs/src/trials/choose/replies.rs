@@ -1,13 +1,13 @@
 //! Moves a hold to an earlier reply, if the rival cannot get past the held message.
 //!
-//! That is so where requests share one connection to their store, or a pool of one. While a reply is held, the rival's first
-//! message lines up before the next of the held request. From then on the two take turns. So the reply is chosen by which the
-//! rival's write comes right after the read on which the step acts. If the rival has the longer way, it goes first and is held.
+//! That happens where requests share one connection to their store, or a pool of one. While a reply is held, the rival's first
+//! message queues before the held request's next one, and then the two alternate. The reply is chosen so that the rival's write
+//! comes right after the read on which the held step depends. If the rival needs more messages, it goes first and is held.
 //!
-//! A thread that opens SQLite anew for each statement may do so under a lock. It is then held at the end of the statement before.
+//! A thread that reopens SQLite for each statement may do so under a lock. It is then held at the end of the previous statement.
 //!
-//! Short runs show whether the rival is stuck. One with a copy stands for all holds of a request at a store, and only if that
-//! copy is stuck is each hold tried. No trial is added.
+//! Short runs show whether the rival is stuck. One run with a copy represents all holds of a request at a store. Only if that
+//! copy is stuck is each hold checked. This adds no trials.
 
 use dacapo_harness::plan::{Aim, Hold, Step, Trial};
 
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     observe::Point,
-    script::{Access, AccessKind, Move, REST_US, Script, Way, baseline},
+    script::{Access, AccessKind, Move, REST_US, Script, SendMode, baseline},
 };
 
 /// Whose reply is held.
@@ -29,19 +29,19 @@ enum Reply<'a> {
 }
 
 impl Analyser {
-    /// The trial with a hold that its rival can get past; none if it stays as it is. If one of the short runs fails, so does the
-    /// trial itself, which then says why. `analysis` is that of the held request, if that has one.
+    /// Returns the trial with a hold that its rival can get past, or `None` to leave it unchanged. If one of the short runs fails,
+    /// the trial itself fails too, and reports the reason. `analysis` is the held request's, if it has one.
     pub(super) fn with_passable_hold(&self, trial: &Trial, analysis: Option<&Analysis>) -> Option<Trial> {
         let (Some(Aim::Hold(hold)), [_, _]) = (&trial.aim, &trial.tried[..]) else { return None };
         if *hold != Hold::of(hold.step.clone()) {
             return None;
         }
-        if analysis.is_some_and(|it| self.lets_copy_pass(&it.trial, &it.footprint.accesses, &hold.step)) {
+        if analysis.is_some_and(|it| self.lets_copy_pass(&it.trial, &it.access_set.accesses, &hold.step)) {
             return None;
         }
         let mut unaimed = trial.clone();
         unaimed.aim = None;
-        let own = self.footprint(&unaimed).ok()?.accesses;
+        let own = self.access_set(&unaimed).ok()?.accesses;
         let held = own.iter().position(|access| access.step.as_ref() == Some(&hold.step))?;
         if own[held].link.is_none() {
             let earlier = end_of_last_connection(&own[..held], &hold.step)?;
@@ -52,7 +52,7 @@ impl Analyser {
             return None;
         }
         let reversed = Self::reversed(&unaimed);
-        let rival = self.footprint(&reversed).unwrap_or_default().accesses;
+        let rival = self.access_set(&reversed).unwrap_or_default().accesses;
         let (mut trial, step) = match reply_before(&own, held, &rival)? {
             Reply::OfFirst(step) => (unaimed, step),
             Reply::OfRival(step) => (reversed, step),
@@ -76,15 +76,15 @@ impl Analyser {
         let mut short = trial.clone();
         (short.aim, short.look, short.after) = (Some(Aim::Hold(Hold::of(step.clone()))), Vec::new(), Vec::new());
         short.tidy();
-        let mut script = Script::of(&short, Way::AsTried, REST_US);
+        let mut script = Script::of(&short, SendMode::AsTried, REST_US);
         while script.0.pop_if(|last| !matches!(last, Move::Meet(_))).is_some() {}
         let run = self.runs.play_once(&baseline(&self.blank, &short), script);
         run.is_ok_and(|run| run.encounter.is_some_and(|encounter| encounter.is_rival_stuck))
     }
 }
 
-/// The step at which the previous connection to SQLite has given back its lock, if this step follows the read of the schema with
-/// which a new one begins.
+/// Returns the step at which the previous SQLite connection released its lock, if `step` follows the schema read with which
+/// a new connection begins.
 fn end_of_last_connection(earlier: &[Access], step: &Step) -> Option<Step> {
     let call_of = |step: &Step| step.point.parse::<Point>().ok()?.file_call();
     let calls = [call_of(earlier.last()?.step.as_ref()?)?, call_of(step)?];
@@ -114,7 +114,7 @@ fn reply_before<'a>(own: &'a [Access], held: usize, rival: &'a [Access]) -> Opti
     }
 }
 
-/// The position of the message that first changes what was read, or of the one that begins its transaction. A pool lends its
+/// The position of the first message that changes what was read, or of the one that begins its transaction. A pool lends its
 /// connection for a whole transaction.
 fn start_of_write(accesses: &[Access], read: &Usage) -> Option<usize> {
     let mut start = accesses.iter().position(|access| !Usage::of_access(access).writes.is_disjoint(&read.reads))?;
@@ -126,8 +126,8 @@ fn start_of_write(accesses: &[Access], read: &Usage) -> Option<usize> {
 
 /// The steps that read or write over a link before the response.
 fn messages(accesses: &[Access], link: Option<[usize; 2]>) -> Vec<&Step> {
-    let counts = |it: &&Access| it.link == link && it.kind != AccessKind::Control && it.late_us.is_none();
-    let mut steps: Vec<&Step> = accesses.iter().filter(counts).filter_map(|access| access.step.as_ref()).collect();
+    let is_message = |it: &&Access| it.link == link && it.kind != AccessKind::Control && it.late_us.is_none();
+    let mut steps: Vec<&Step> = accesses.iter().filter(is_message).filter_map(|access| access.step.as_ref()).collect();
     steps.dedup();
     steps
 }

@@ -1,8 +1,8 @@
-//! The same request on a second object, such as the checkout of another basket with the same voucher.
+//! Races a request with the same request on a second object, such as the checkout of another basket with the same voucher.
 //!
-//! The object of a request is what an earlier change has made, and what its path or else its body names. A second one is made by
-//! sending that change again, with all that the test has done to the object since. The application may refuse that, as with a
-//! unique name. Then another object that the test has made by the same route serves, with the credentials of its maker.
+//! A request's *object* is what an earlier change created, and what its path, or else its body, names. A second object is created
+//! by sending that change again, with all that the test has done to the object since. The application may refuse that, as with a
+//! unique name. Then another object that the test created by the same route is used, with the credentials of its creator.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ const CLONES_MAX: usize = 10;
 /// Adds requests to a trial that are about the second object.
 struct Cloner {
     trial: Trial,
-    /// The request that takes the place of each original as a source of values.
+    /// Maps the id of an original to the request that replaces it as a source of values.
     replaced: BTreeMap<u32, u32>,
-    /// Headers that take the place of the originals' own.
+    /// Headers that replace those of the originals.
     credentials: Vec<(String, Vec<Piece>)>,
     last_id: u32,
 }
 
 impl TestModel {
-    /// Trials in which the tried request races with itself on a second object. The first that works is to be taken.
+    /// Candidate trials in which the tried request races with itself on a second object. The caller takes the first that works.
     pub(super) fn with_second_object(&self, single: &Trial) -> Vec<Trial> {
         let request = self.request(single.tried[0]);
         let is_maker = |id: &u32| self.step(*id).changes && single.before.contains(id);
@@ -37,9 +37,9 @@ impl TestModel {
             last_id: self.steps.len() as u32,
         };
 
-        let mut anew = cloner();
-        anew.send_before(maker);
-        let mut trials = vec![anew.finish(single)];
+        let mut fresh = cloner();
+        fresh.send_before(maker);
+        let mut trials = vec![fresh.finish(single)];
 
         let is_peer = |id: &&u32| **id != maker && is_maker(id) && self.step(**id).route == self.step(maker).route;
         if let Some(peer) = single.before.iter().rfind(is_peer) {

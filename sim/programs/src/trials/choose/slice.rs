@@ -1,4 +1,4 @@
-//! Which requests of a recording a trial sends. Of a long one, it sends those that the tried request needs, and the next few.
+//! Selects the requests of a recording that a trial sends: of a long one, only those that the tried request needs, and the next few.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,28 +10,28 @@ use crate::{
     trials::learn::{TestModel, routes::without_envelope},
 };
 
-/// Of a longer recording, so many follow the tried one.
+/// In a long recording, at most this many requests are sent after the tried one.
 pub(crate) const AFTER_MAX: usize = 10;
 
-/// The most reads of a look, and the most of one route.
+/// The most follow-up reads in a trial (its `look`), and the most of them for one route.
 const LOOK_MAX: usize = 40;
-const LOOK_OF_ROUTE_MAX: usize = 4;
+const LOOK_PER_ROUTE_MAX: usize = 4;
 
 impl TestModel {
-    /// Trials of a request with ever more requests before it. The last has them all.
+    /// Returns trials of a request with more and more requests before it. The last one has all earlier requests.
     pub(crate) fn slices(&self, id: u32) -> Vec<Trial> {
-        let (first, last) = self.scene(id).into_inner();
+        let (first, last) = self.test_case(id).into_inner();
         let count = (last + 1 - first) as usize;
         let after: Vec<u32> = (id + 1..=last).take(if count <= SHORT { count } else { AFTER_MAX }).collect();
         let needed = [&after[..], &[id]].concat();
         let changing = (first..id).filter(|id| self.step(*id).changes).chain(needed.clone()).collect();
-        let mut befores = if count <= SHORT { vec![] } else { vec![self.needs(needed, id), self.needs(changing, id)] };
+        let mut prefixes = if count <= SHORT { vec![] } else { vec![self.needs(needed, id), self.needs(changing, id)] };
         if first > 1 {
-            befores.push(self.needs((first..id).chain([id]).chain(after.clone()).collect(), id));
+            prefixes.push(self.needs((first..id).chain([id]).chain(after.clone()).collect(), id));
         }
-        befores.push((1..id).collect());
-        befores.dedup();
-        befores.into_iter().map(|before| self.trial(before.into_iter().collect(), vec![id], after.clone())).collect()
+        prefixes.push((1..id).collect());
+        prefixes.dedup();
+        prefixes.into_iter().map(|before| self.trial(before.into_iter().collect(), vec![id], after.clone())).collect()
     }
 
     /// The trial in which a later request is tried too. The sources of its values come before both.
@@ -40,7 +40,7 @@ impl TestModel {
         self.with_lifted(single, rival, sources)
     }
 
-    /// As [`Self::with_rival`], after all that may prepare the rival, such as the filling of its basket.
+    /// Like [`Self::with_rival`], but first sends all that may prepare the rival, such as the filling of its basket.
     pub(super) fn with_prepared_rival(&self, single: &Trial, rival: u32) -> Trial {
         let id = single.tried[0];
         let recent = (id + 1..rival).rev().filter(|other| self.step(*other).changes).take(AFTER_MAX);
@@ -51,15 +51,15 @@ impl TestModel {
 
     /// Whether the second request can be sent before the first.
     pub(super) fn are_independent(&self, ids: [u32; 2]) -> bool {
-        self.scene(ids[0]).contains(&ids[1]) && !self.uses_response(ids) && self.sources_between(ids).is_some()
+        self.test_case(ids[0]).contains(&ids[1]) && !self.uses_response(ids) && self.sources_between(ids).is_some()
     }
 
-    /// Whether the second request has a value of the first one's response.
+    /// Whether the second request contains a value from the first one's response.
     pub(super) fn uses_response(&self, [first, second]: [u32; 2]) -> bool {
         self.request(second).pieces().any(|piece| piece.source() == Some(first))
     }
 
-    /// The requests between two from which the second has values, directly or not. None if one of those needs the first.
+    /// The requests between the two from which the second takes values, directly or not. `None` if one of them needs the first.
     pub(super) fn sources_between(&self, [first, second]: [u32; 2]) -> Option<BTreeSet<u32>> {
         let (mut wanted, mut found) = (vec![second], BTreeSet::new());
         while let Some(id) = wanted.pop() {
@@ -69,6 +69,7 @@ impl TestModel {
         (!found.iter().any(|id| self.uses_response([first, *id]))).then_some(found)
     }
 
+    /// Adds `rival` as a tried request. The `lifted` requests, which the test sends later, are moved before the race.
     fn with_lifted(&self, single: &Trial, rival: u32, lifted: BTreeSet<u32>) -> Trial {
         let id = single.tried[0];
         let mut before = self.needs(lifted.iter().copied().chain([rival]).collect(), id);
@@ -83,36 +84,37 @@ impl TestModel {
         race
     }
 
-    /// The different reads of a request's scene whose paths can be formed once the requests in `done` are answered.
-    pub(crate) fn look(&self, id: u32, done: &dyn Fn(u32) -> bool, later: &[u32], most: usize) -> Vec<u32> {
+    /// Chooses distinct follow-up reads from the test case of `id`, whose paths can be formed once the `done` requests are answered.
+    pub(crate) fn follow_ups(&self, id: u32, done: &dyn Fn(u32) -> bool, later: &[u32], limit: usize) -> Vec<u32> {
         let can_be_formed = |read: &&TrialRequest| {
             read.path.iter().filter_map(Piece::source).all(done)
                 && read.pieces().filter_map(Piece::source).all(|source| done(source) || later.contains(&source))
         };
         let shows = |status| status < 500 && !Answer::is_detour(status);
-        let reads = self.scene(id).map(|id| self.request(id)).filter(|it| it.is_read && shows(self.step(it.id).status));
+        let reads =
+            self.test_case(id).map(|id| self.request(id)).filter(|it| it.is_read && shows(self.step(it.id).status));
         let mut reads: Vec<_> = reads.filter(|read| !self.is_for_provider(read.id)).filter(can_be_formed).collect();
         // What the test reads next is likeliest to show the effect.
         reads.sort_by_key(|read| if read.id > id { read.id - id } else { 3 * (id - read.id) });
-        let (mut seen, mut of_routes) = (BTreeSet::new(), BTreeMap::new());
+        let (mut seen, mut per_route) = (BTreeSet::new(), BTreeMap::new());
         reads.retain(|read| {
             let users = read.headers.iter().filter(|(name, _)| is_secret(name)).flat_map(|(_, value)| value);
             let user: Vec<_> = users.map(|piece| piece.source().ok_or(piece)).collect();
             seen.insert((&read.service, &read.method, plain(&read.path), without_envelope(plain(&read.body)), user))
                 && (self.steps.len() <= SHORT
-                    || *of_routes.entry(&self.step(read.id).route).and_modify(|n| *n += 1).or_insert(1)
-                        <= LOOK_OF_ROUTE_MAX)
+                    || *per_route.entry(&self.step(read.id).route).and_modify(|n| *n += 1).or_insert(1)
+                        <= LOOK_PER_ROUTE_MAX)
         });
-        reads.into_iter().take(most).map(|read| read.id).collect()
+        reads.into_iter().take(limit).map(|read| read.id).collect()
     }
 
     fn trial(&self, before: Vec<u32>, tried: Vec<u32>, mut after: Vec<u32>) -> Trial {
-        // The calls to a provider are compared, and not what the test reads there.
+        // A provider is judged by the calls that it gets, not by what the test reads from it.
         let used: BTreeSet<u32> =
             after.iter().flat_map(|id| self.request(*id).pieces()).filter_map(Piece::source).collect();
         after.retain(|id| !(self.is_for_provider(*id) && self.request(*id).is_read) || used.contains(id));
         let mut trial = self.whole.clone();
-        trial.look = self.look(tried[0], &|id| before.contains(&id) || tried.contains(&id), &after, LOOK_MAX);
+        trial.look = self.follow_ups(tried[0], &|id| before.contains(&id) || tried.contains(&id), &after, LOOK_MAX);
         trial.route.clone_from(&self.step(tried[0]).route);
         (trial.before, trial.tried, trial.after) = (before, tried, after);
         self.keep_true(&mut trial);
@@ -120,7 +122,7 @@ impl TestModel {
         trial
     }
 
-    /// The requests before `end` that these need, directly or not.
+    /// Returns the `wanted` requests and all that they need, directly or not, as far as their ids are below `end`.
     pub(super) fn needs(&self, mut wanted: Vec<u32>, end: u32) -> BTreeSet<u32> {
         let mut all = BTreeSet::new();
         while let Some(id) = wanted.pop() {
@@ -129,15 +131,15 @@ impl TestModel {
             }
             let request = self.request(id);
             for piece in request.pieces() {
-                // A cookie comes of its first page and of the log-in. Other answers only renew it.
+                // A cookie needs the first page that set it, and the login. Other responses only renew it.
                 if let Piece::Flow { from, .. } = piece {
                     wanted.extend(from.iter().rev().take(2));
                 }
             }
-            let first = *self.scene(id).start();
+            let first = *self.test_case(id).start();
             wanted.extend(self.request(first).fixture.is_some().then_some(first));
             let mut earlier = (first..id).filter(|other| self.step(*other).changes);
-            // What has changed the same object, and what has introduced a name that the test has chosen.
+            // Add the requests that changed the same object, and those that introduced a name which the test has chosen.
             let object = request.path.iter().rev().find_map(Piece::source);
             let is_of_object = |other: &u32| self.request(*other).path.iter().rev().find_map(Piece::source) == object;
             wanted.extend(earlier.clone().filter(|other| object.is_some() && is_of_object(other)));

@@ -1,7 +1,7 @@
-//! Which requests of a recording are tried.
+//! Chooses the *targets*: the requests of a recording that get trials.
 //!
-//! Changing requests that are [alike](super::likeness) run the same code, so one of them stands for all. Requests to a provider
-//! are not tried.
+//! Changing requests that are [alike](super::likeness) run the same code, so one of them represents all. Requests to a provider
+//! (a mock of an external service) are not tried.
 
 use std::{
     cmp::Reverse,
@@ -21,16 +21,16 @@ use crate::{
 /// The most targets of one route.
 pub(crate) const TARGETS_OF_ROUTE_MAX: usize = 12;
 
-/// So many requests of a target are analysed in search of one whose effect shows.
+/// At most this many requests of a target are analysed, to find one whose effect is visible.
 const CANDIDATES_MAX: usize = 3;
 
-/// So many requests of a target that send something else also race with their copies.
+/// At most this many requests of a target that send different content also race with their copies.
 pub(super) const VARIANTS_MAX: usize = 3;
 
-/// Up to so many words of paths make targets of their own. More are likely names of objects.
+/// Up to this many spellings of a route's path become separate targets. If there are more, they are probably names of objects.
 const SPELLINGS_MAX: usize = 4;
 
-/// The changing requests of one route and footprint.
+/// The changing requests that have one route and access set.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
     /// The best choice comes first.
@@ -38,7 +38,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Of these, the first whose effect shows is tried.
+    /// The first of these requests whose effect is visible is tried.
     pub(crate) fn candidates(&self) -> &[u32] {
         &self.requests[..self.requests.len().min(CANDIDATES_MAX)]
     }
@@ -51,7 +51,7 @@ impl TestModel {
         self.targets = self.all_targets().0.iter().map(|target| target.requests[0]).collect();
     }
 
-    /// The targets, and how many are beyond the limit. Each route comes once, with its likeliest, before any comes again.
+    /// Returns the targets, and how many exceed the limit. The best target of each route comes before any route's second.
     pub(crate) fn all_targets(&self) -> (Vec<Target>, usize) {
         let mut alike: BTreeMap<_, Vec<u32>> = BTreeMap::new();
         for id in self.own_requests().filter(|id| self.step(*id).changes) {
@@ -61,15 +61,15 @@ impl TestModel {
         // In a suite, the requests that write most tables are likeliest to leave something half done.
         let breadth = |requests: &[u32]| Reverse(self.step(requests[0]).written.len());
         groups.sort_by_key(|requests| (breadth(requests), requests[0]));
-        let (all, mut of_routes, mut targets) = (groups.len(), BTreeMap::new(), Vec::new());
+        let (group_count, mut per_route, mut targets) = (groups.len(), BTreeMap::new(), Vec::new());
         let mut spellings = BTreeSet::new();
         for mut requests in groups {
-            // One that a read follows is likeliest to show its effect. In a short test, each trial has all reads.
+            // A request that a read follows is likeliest to show its effect. In a short test, each trial has all reads anyway.
             let kept_in_place = usize::from(self.steps.len() <= SHORT);
             requests[kept_in_place..].sort_by_key(|id| {
                 !self.whole.request(id + 1).is_some_and(|next| next.is_read && next.fixture.is_none())
             });
-            let turn: &mut usize = of_routes.entry(&self.step(requests[0]).route).or_default();
+            let turn: &mut usize = per_route.entry(&self.step(requests[0]).route).or_default();
             *turn += 1;
             let is_new_spelling = spellings.insert((&self.step(requests[0]).route, self.words(requests[0])));
             if *turn <= TARGETS_OF_ROUTE_MAX || is_new_spelling {
@@ -77,35 +77,35 @@ impl TestModel {
             }
         }
         targets.sort_by_key(|(turn, target)| (*turn, breadth(&target.requests)));
-        let left_out = all - targets.len();
+        let left_out = group_count - targets.len();
         (targets.into_iter().map(|(_, target)| target).collect(), left_out)
     }
 
     /// The requests of a target that may compute something else than the tried one, and race with their copies too.
     pub(super) fn variants(&self, target: &Target, tried: u32) -> Vec<u32> {
-        let others = self.stand_ins(target, tried).into_iter().skip(1);
+        let others = self.representatives(target, tried).into_iter().skip(1);
         others.filter(|(id, stand_in)| *stand_in == Some(*id)).map(|(id, _)| id).collect()
     }
 
-    /// Each request of a target, the tried one first, with the one that stands for it. None does beyond the limit of variants,
-    /// unless both have run the same statements.
-    pub(super) fn stand_ins(&self, target: &Target, tried: u32) -> Vec<(u32, Option<u32>)> {
+    /// Pairs each request of a target, the tried one first, with the request that represents it. Beyond the limit of variants a
+    /// request has no representative, unless both have run the same statements.
+    pub(super) fn representatives(&self, target: &Target, tried: u32) -> Vec<(u32, Option<u32>)> {
         let (mut handlers, mut contents, mut all) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         for id in [tried].into_iter().chain(target.requests.iter().copied().filter(|id| *id != tried)) {
             let has_room = contents.len() - handlers.len() < VARIANTS_MAX;
             let first = *handlers.entry(self.handler(id)).or_insert(id);
             let content = (first, self.content(id));
-            let stand_in = if first == id || has_room || contents.contains_key(&content) {
+            let representative = if first == id || has_room || contents.contains_key(&content) {
                 Some(*contents.entry(content).or_insert(id))
             } else {
                 self.shows_statements(id).then_some(first)
             };
-            all.push((id, stand_in));
+            all.push((id, representative));
         }
         all
     }
 
-    /// Splits requests whose statements are not seen by the words of their paths.
+    /// Splits a group by the words in its requests' paths, if their statements are not visible.
     fn by_spelling(&self, alike: Vec<u32>) -> Vec<Vec<u32>> {
         let mut groups: BTreeMap<Vec<String>, Vec<u32>> = BTreeMap::new();
         for &id in &alike {
@@ -127,11 +127,11 @@ impl TestModel {
         self.providers.contains(&self.request(id).service)
     }
 
-    /// The services that stand in for others, or receive mail.
+    /// The services that mock external ones, or receive mail.
     fn providers_among(&self, hosts: &[HostSpec]) -> BTreeSet<ServiceName> {
-        let stand_ins = hosts.iter().filter(|host| !host.network.public_names.is_empty());
-        let mut providers: BTreeSet<ServiceName> = stand_ins.map(|host| host.service.clone()).collect();
-        for resource in self.steps.iter().flat_map(|step| step.footprint.writes()) {
+        let mocks = hosts.iter().filter(|host| !host.network.public_names.is_empty());
+        let mut providers: BTreeSet<ServiceName> = mocks.map(|host| host.service.clone()).collect();
+        for resource in self.steps.iter().flat_map(|step| step.access_set.writes()) {
             if let Resource::Provider(service) = resource {
                 providers.insert(service.clone());
             }
@@ -140,7 +140,7 @@ impl TestModel {
     }
 }
 
-/// A request with the values of the replay.
+/// Converts a request to an HTTP message, with the values that it had in the replay.
 pub(crate) fn message(request: &TrialRequest) -> Message {
     Message {
         method: request.method.clone(),

@@ -1,4 +1,4 @@
-//! Which trials follow from made-up footprints.
+//! Which trials follow from made-up access sets.
 
 use std::collections::BTreeSet;
 
@@ -15,13 +15,13 @@ use super::{
 use crate::{
     observe::protocols::http::Message,
     program::{Program, ProgramSpec},
-    script::{ANSWER, Access, AccessKind, Footprint, MESSAGE, Moment, Part, Resource},
+    script::{ANSWER, Access, AccessKind, AccessSet, MESSAGE, Moment, Part, Resource},
     system::CodeSpec,
     trials::record::{Context, Exchange},
 };
 
 /// Of words such as `read:seats`. Those after a `|` come after the response. Each access has a message and a reply.
-pub(super) fn footprint(words: &str) -> Footprint {
+pub(super) fn access_set(words: &str) -> AccessSet {
     let (mut accesses, mut late_us) = (Vec::new(), None);
     for word in words.split_whitespace() {
         let Some((verb, names)) = word.split_once(':') else {
@@ -58,12 +58,12 @@ pub(super) fn footprint(words: &str) -> Footprint {
             ..Access::default()
         });
     }
-    Footprint { accesses }
+    AccessSet { accesses }
 }
 
-/// Each line is `METHOD PATH BODY -> STATUS BODY -> FOOTPRINT`. Paths under `/bank` are those of a provider.
+/// Each line is `METHOD PATH BODY -> STATUS BODY -> ACCESS_SET`. Paths under `/bank` are those of a provider.
 pub(super) fn model(lines: &[impl AsRef<str>]) -> TestModel {
-    let (mut exchanges, mut footprints) = (Vec::new(), Vec::new());
+    let (mut exchanges, mut access_sets) = (Vec::new(), Vec::new());
     for line in lines {
         let parts: Vec<&str> = line.as_ref().split("->").map(str::trim).collect();
         let mut words = parts[0].splitn(3, ' ').map(str::to_owned);
@@ -81,11 +81,11 @@ pub(super) fn model(lines: &[impl AsRef<str>]) -> TestModel {
             answered_us: 0,
             context: Context::default(),
         });
-        footprints.push(footprint(parts[2]));
+        access_sets.push(access_set(parts[2]));
     }
     let mut model = TestModel::as_recorded(&exchanges, &[]).expect("no read is named");
-    for (step, footprint) in model.steps.iter_mut().zip(footprints) {
-        step.footprint = footprint;
+    for (step, access_set) in model.steps.iter_mut().zip(access_sets) {
+        step.access_set = access_set;
     }
     model.choose_targets(&[]);
     model
@@ -97,7 +97,7 @@ fn points(holds: &[Hold]) -> String {
 
 /// The likely holds, and the later ones.
 fn held(own: &str, rival: &str, earliest: Earliest) -> [String; 2] {
-    let holds = holds::against(&footprint(own), &Usage::of(&footprint(rival)), earliest);
+    let holds = holds::against(&access_set(own), &Usage::of(&access_set(rival)), earliest);
     [points(&holds.likely), points(&holds.later)]
 }
 
@@ -113,14 +113,14 @@ pub(super) fn allowed(kinds: &[Family]) -> AllowedFaults {
 
 /// The crashes of a request whose accesses all go to `peer`, by their kinds, such as `app2` for the second message of `app`.
 fn crashes_of(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
-    let (footprint, mut moments) = (footprint(words), Vec::new());
-    for (nth, access) in (1..).zip(&footprint.accesses) {
+    let (access_set, mut moments) = (access_set(words), Vec::new());
+    for (nth, access) in (1..).zip(&access_set.accesses) {
         for (from, to) in [("app", peer), (peer, "app")] {
             let (host, point) = (NodeName::of(format!("{from}-0")), format!("{MESSAGE}{to}-0"));
             moments.push(Moment { host, point, nth, is_late: access.late_us.is_some() });
         }
     }
-    let crashes = crashes::of(&NodeName::of("app-0"), &moments, &footprint, &allowed(kinds));
+    let crashes = crashes::of(&NodeName::of("app-0"), &moments, &access_set, &allowed(kinds));
     let name = |crash: &Fault| match &crash.trigger {
         dacapo_harness::Trigger::On { host, point, nth, .. } if point != ANSWER => {
             host.as_str().replace("-0", &nth.to_string())
@@ -134,7 +134,7 @@ fn crashes_of(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
 }
 
 #[test]
-fn one_request_of_each_route_and_footprint_is_tried_whatever_its_fields_are_called() {
+fn one_request_of_each_route_and_access_set_is_tried_whatever_its_fields_are_called() {
     let model = model(&[
         r#"POST /events {"what":"open"} -> 200 -> write:carts set:cart:ann"#,
         r#"POST /events {"what":"open","gift":"tea"} -> 200 -> write:carts set:cart:bob"#,
@@ -162,8 +162,8 @@ fn the_first_write_and_the_commit_are_held_first_however_many_reads_come_before(
 
 #[test]
 fn a_rival_that_uses_the_response_meets_only_background_work() {
-    let post = footprint("read:posts write:posts | read:jobs write:feeds");
-    let holds = holds::against(&post, &Usage::of(&footprint("write:posts,feeds")), Earliest::Response);
+    let post = access_set("read:posts write:posts | read:jobs write:feeds");
+    let holds = holds::against(&post, &Usage::of(&access_set("write:posts,feeds")), Earliest::Response);
     let [Hold { step, is_in_background: true, start_of_work: Some(start), .. }] = &holds.likely[..] else {
         panic!("{holds:?}")
     };
@@ -172,7 +172,7 @@ fn a_rival_that_uses_the_response_meets_only_background_work() {
 
 #[test]
 fn a_job_or_a_webhook_may_overtake_the_next_write() {
-    let alone = |words| points(&holds::alone(&footprint(words)).likely);
+    let alone = |words| points(&holds::alone(&access_set(words)).likely);
     assert_eq!(alone("call:bank read:users write:orders"), "write:orders");
     assert_eq!(alone("pending:orders set:queue commit:orders | read:orders"), "commit:orders");
     assert_eq!(alone("set:cache write:orders"), "");
@@ -180,15 +180,15 @@ fn a_job_or_a_webhook_may_overtake_the_next_write() {
 
 #[test]
 fn the_holds_for_a_job_that_only_sends_a_mail_come_late() {
-    let holds = holds::alone(&footprint("write:users write:teams | call:mail"));
+    let holds = holds::alone(&access_set("write:users write:teams | call:mail"));
     assert_eq!([points(&holds.likely), points(&holds.later)], ["", "write:teams"]);
 }
 
 #[test]
 fn bookkeeping_is_not_held_first_although_its_transaction_reads_all_tables() {
-    let mut own = footprint("read:buckets,users write:buckets write:users");
+    let mut own = access_set("read:buckets,users write:buckets write:users");
     own.accesses[1].reads = own.accesses[0].reads.clone();
-    let state = Usage::of(&footprint("read:users write:users"));
+    let state = Usage::of(&access_set("read:users write:users"));
     assert_eq!(points(&holds::against(&own, &state, Earliest::Start).likely), "write:users");
 }
 
@@ -199,7 +199,7 @@ fn a_request_that_writes_only_bookkeeping_is_held_at_its_last_write() {
         "POST /login -> 403 -> write:buckets,sessions",
     ]);
     model.whole.tables.insert(0, TableRows::default());
-    let own = &model.step(1).footprint;
+    let own = &model.step(1).access_set;
     let holds = holds::against(own, &model.usage_of_state(&model.whole, own), Earliest::Start);
     assert_eq!(points(&holds.likely), "write:sessions call:mail");
 }
@@ -245,16 +245,16 @@ fn a_rival_that_needs_a_third_request_during_the_hold_is_counted() {
 
 #[test]
 fn a_request_is_also_held_before_a_second_read_that_may_take_its_lock() {
-    let mut own = footprint("read:jars read:jars,users read:jars,lids write:jars");
+    let mut own = access_set("read:jars read:jars,users read:jars,lids write:jars");
     own.accesses.iter_mut().for_each(|access| access.statement = Some(1));
-    let holds = holds::against(&own, &Usage::of(&footprint("write:jars")), Earliest::Start);
+    let holds = holds::against(&own, &Usage::of(&access_set("write:jars")), Earliest::Start);
     let points: Vec<&str> = holds.likely.iter().chain(&holds.later).map(|hold| hold.step.point.as_str()).collect();
     assert_eq!(points, ["write:jars", "read:jars,lids"]);
 }
 
 #[test]
 fn a_request_that_only_appends_to_a_file_may_pass_for_logging() {
-    let may_pass = |words| Usage::of(&footprint(words)).may_pass_for_logging();
+    let may_pass = |words| Usage::of(&access_set(words)).may_pass_for_logging();
     assert!(may_pass("append:notes") && may_pass("read:users append:notes"));
     for words in ["open:notes", "open:notes append:notes", "append:notes write:users"] {
         assert!(!may_pass(words), "{words}");
@@ -283,7 +283,7 @@ fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
 }
 
 #[test]
-fn the_footprints_and_events_of_a_route_are_limited_and_the_rest_is_counted() {
+fn the_access_sets_and_events_of_a_route_are_limited_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..20).map(|n| format!("POST /hooks {n} -> 200 -> write:table{n}")).collect();
     let model = model(&lines);
     assert_eq!(model.all_targets().1, 20 - TARGETS_OF_ROUTE_MAX);
@@ -338,7 +338,7 @@ fn equivalent_kills_are_dropped_and_no_reset_is() {
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 #[test]
 fn a_transaction_of_sqlite_is_one_step_and_is_killed_before_in_and_after_its_commit() {
-    let (mut sale, host) = (footprint("read:seats write:seats"), NodeName::of("app-0"));
+    let (mut sale, host) = (access_set("read:seats write:seats"), NodeName::of("app-0"));
     for (access, moment) in sale.accesses.iter_mut().zip([0, 8]) {
         (access.step, access.moment) = (Some(Step::new(host.clone(), "lock .db".to_owned(), 1)), moment);
     }
@@ -358,7 +358,7 @@ fn a_job_gets_crashes_until_it_ends() {
 fn a_provider_is_never_killed_and_fails_only_where_connections_may() {
     assert_eq!(crashes_of("call:bank", "bank", &crashes::KINDS), ["app1 response", "bank1"]);
     let failures = |allowed: &AllowedFaults| {
-        let failures = providers::failures(&footprint("call:bank write:orders | call:bank"), allowed);
+        let failures = providers::failures(&access_set("call:bank write:orders | call:bank"), allowed);
         (failures.alone.len(), failures.slow.len())
     };
     let (mut spared, mut without) = (allowed(&crashes::KINDS), allowed(&crashes::KINDS));
@@ -418,5 +418,5 @@ fn routes_of_different_cases_are_no_rivals_for_their_sessions_alone() {
         "POST /rename -> 200 -> write:users",
     ]);
     model.whole.session_tables.insert("sessions".to_owned());
-    assert_eq!(model.strangers(&model.all_targets().0, std::iter::empty()), [[1, 3]]);
+    assert_eq!(model.remote_pairs(&model.all_targets().0, std::iter::empty()), [[1, 3]]);
 }

@@ -1,13 +1,13 @@
 //! Gives trials their seeds. A seed depends on nothing but the test, the programs and the faults.
 //!
-//! 1. The first seeds are the likeliest race of each target with its copy, which finds most. If a target's baseline fails, its
+//! 1. The first seeds are each target's likeliest race with its copy, which finds the most bugs. If a target's baseline fails, its
 //!    seed goes to one more timing of another target.
 //! 2. Then the routes take turns. Each has a *track*: its trials, the likeliest first (`order`), and then its circumstances.
-//!    A route whose track has ended leaves its turn empty, so some numbers are no seeds. In return, the seeds of one route are known
-//!    without the baselines of any other, and a campaign can begin with any route.
+//!    A route whose track has ended leaves its turn empty, so some numbers are not seeds. In return, the seeds of one route are
+//!    known without the baselines of any other, and a campaign can begin with any route.
 //! 3. The last track is that of the whole application: scheduled jobs, and the remaining circumstances.
 //!
-//! A baseline is made only when the next trial of a track needs it.
+//! A baseline is run only when the next trial of a track needs it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -44,7 +44,7 @@ pub(super) struct Tracks {
     /// In the order of their turns.
     pub(super) of_routes: Vec<Track>,
     of_application: Track,
-    /// The length of the longest track of a route, as far as it is numbered.
+    /// The most trials that have seeds so far in any route's track.
     rounds: AtomicUsize,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Track {
     /// The positions of the route's targets.
     pub(super) targets: Vec<usize>,
     pub(super) numbered: Mutex<Vec<Draft>>,
-    /// It stays locked during baselines, and `numbered` does not.
+    /// This mutex stays locked while baselines run, unlike that of `numbered` (the trials that have seeds).
     pub(super) backlog: Mutex<Backlog>,
 }
 
@@ -62,10 +62,10 @@ pub(super) struct Track {
 #[derive(Default)]
 pub(super) struct Backlog {
     pub(super) queue: Queue<Entry>,
-    /// Each fills the queue when that is empty.
+    /// The next batch is added to the queue whenever that is empty.
     pub(super) batches: VecDeque<Batch>,
     pub(super) beyond_limits: usize,
-    /// Why each rival that was analysed would have no trial.
+    /// For each analysed rival, the reason to report if it gets no trial.
     pub(super) analysed: Vec<(Rival, Reason)>,
     /// Why baselines with rivals have failed.
     pub(super) failures: Vec<String>,
@@ -80,7 +80,7 @@ pub(super) enum Entry {
 pub(super) enum Batch {
     Targets,
     Reads(Vec<ReadPair>),
-    /// By the id of the refused request.
+    /// Holds the id of the refused request.
     Refusal(u32),
     Jobs,
     Circumstances,
@@ -88,7 +88,7 @@ pub(super) enum Batch {
 
 /// What a number stands for.
 enum Slot {
-    /// By the position of its target.
+    /// Holds the position of the target.
     FirstRace(usize),
     Later(Box<Draft>),
     Empty,
@@ -134,14 +134,14 @@ impl Tracks {
 }
 
 impl Suite {
-    /// The seeds from this number on, in ascending order. To know the next one may take runs.
+    /// The seeds from this number on, in ascending order. Computing the next one may require simulated runs.
     pub fn seeds_from(&self, first: u64) -> impl Iterator<Item = u64> {
         let slots = (first..u64::MAX).map(|number| (number, self.slot(number)));
         let slots = slots.take_while(|(_, slot)| !matches!(slot, Slot::BeyondTheLast));
         slots.filter(|(_, slot)| !matches!(slot, Slot::Empty)).map(|(seed, _)| seed)
     }
 
-    /// Whether there is a trial of this number. To know that may take runs.
+    /// Whether there is a trial with this seed. Finding out may require simulated runs.
     pub fn has(&self, seed: u64) -> bool {
         matches!(self.slot(seed), Slot::FirstRace(_) | Slot::Later(_))
     }
@@ -196,10 +196,10 @@ impl Suite {
     }
 
     fn slot(&self, number: u64) -> Slot {
-        let Some(place) = usize::try_from(number).ok().and_then(|it| it.checked_sub(1)) else {
+        let Some(index) = usize::try_from(number).ok().and_then(|it| it.checked_sub(1)) else {
             return Slot::BeyondTheLast;
         };
-        let Some(turn) = place.checked_sub(self.targets.len()) else { return Slot::FirstRace(place) };
+        let Some(turn) = index.checked_sub(self.targets.len()) else { return Slot::FirstRace(index) };
         let tracks = self.tracks.of_routes.len();
         if let Some(round) = turn.checked_div(tracks) {
             if let Some(draft) = self.draft_in(turn % tracks, round) {
@@ -223,7 +223,7 @@ impl Suite {
         }
     }
 
-    /// All trials before it in its track get their seeds too.
+    /// Returns the `nth` trial of a track. All earlier trials of the track get their seeds too.
     fn nth_draft(&self, track: &Track, nth: usize) -> Option<Draft> {
         let known = || lock(&track.numbered).get(nth).cloned();
         if known().is_none() {
@@ -246,7 +246,7 @@ impl Suite {
                 Some(Entry::Ready(draft)) => return Some(draft),
                 Some(Entry::Unanalysed(rivalry)) => {
                     let (rival, drafts) = (rivalry.rival(), self.drafts_of_rivalry(rivalry));
-                    backlog.note_analysis(rival, &drafts);
+                    backlog.record_analysis(rival, &drafts);
                     match drafts {
                         Ok(drafts) => backlog.enqueue(drafts),
                         Err(why) => backlog.failures.push(why),
@@ -322,7 +322,7 @@ impl Suite {
     fn add_reads(&self, candidates: &[ReadPair], backlog: &mut Backlog) {
         let drafts = self.analyser.races_of_reads(candidates);
         if !drafts.as_ref().is_ok_and(|it| it.why_none.is_none()) {
-            backlog.note_analysis(Some(Rival::OtherRead(candidates[0].id)), &drafts);
+            backlog.record_analysis(Some(Rival::OtherRead(candidates[0].id)), &drafts);
         }
         match drafts {
             Ok(drafts) => backlog.append(drafts.into_all()),
@@ -332,7 +332,7 @@ impl Suite {
 
     fn add_refusal(&self, id: u32, backlog: &mut Backlog) {
         let drafts = self.analyser.races_of_refusal(id);
-        backlog.note_analysis(Some(Rival::Copy(id)), &drafts);
+        backlog.record_analysis(Some(Rival::Copy(id)), &drafts);
         match drafts {
             Ok(drafts) => backlog.enqueue(drafts),
             Err(why) => backlog.failures.push(why),
@@ -342,12 +342,12 @@ impl Suite {
     fn add_jobs(&self, backlog: &mut Backlog) {
         let analyses: Vec<&Analysis> = self.all_analyses().collect();
         let (drafts, failures) = self.analyser.trials_of_jobs(&analyses, &self.allowed);
-        backlog.beyond_limits += drafts.left_out;
+        backlog.beyond_limits += drafts.omitted_count;
         backlog.failures.extend(failures);
         backlog.append(drafts.into_all());
     }
 
-    /// Those that no route's track has. A route has a circumstance once for its successes, and once for its refusals.
+    /// Adds the circumstances that no route's track has. A route gets each once for its successes, and once for its refusals.
     fn add_remaining_circumstances(&self, backlog: &mut Backlog) {
         let model = &self.analyser.model;
         let kind = |Draft { trial, form }: &Draft| {
@@ -377,7 +377,7 @@ impl Backlog {
     }
 
     fn enqueue(&mut self, drafts: Drafts) {
-        self.beyond_limits += drafts.left_out;
+        self.beyond_limits += drafts.omitted_count;
         for (tier, list) in drafts.lists {
             self.queue.add(tier, list.into_iter().map(Entry::Ready));
         }

@@ -1,8 +1,8 @@
 //! Which requests of a test are webhooks, and how those are delivered.
 //!
 //! A provider delivers an event at least once, and in any order. So each event comes twice, and is swapped with the next one that
-//! conflicts with it. No run can tell a webhook from another request. It is one if the user names its route. It looks like one if
-//! it has a signature in a header, or "hook" in its path and no credentials; its findings then only warn.
+//! conflicts with it. A run cannot distinguish a webhook from another request. A request is one if the user names its route. It is
+//! guessed to be one if it has a signature in a header, or "hook" in its path and no credentials; its findings then only warn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use dacapo_harness::plan::{Aim, TrialRequest};
 use super::targets::message;
 use crate::trials::learn::{TestModel, listed, routes};
 
-/// So many events of one route are tried.
+/// At most this many events of one route are tried.
 pub(super) const EVENTS_OF_ROUTE_MAX: usize = 12;
 
 /// The webhooks of a test.
@@ -20,7 +20,7 @@ pub(super) struct Webhooks {
     pub(super) deliveries: Vec<Delivery>,
     /// How many events are beyond the limit.
     pub(super) left_out: usize,
-    /// Whether the user has named each route.
+    /// The routes of webhooks, each with whether the user has named it.
     routes: BTreeMap<String, bool>,
 }
 
@@ -38,7 +38,7 @@ struct Event {
 }
 
 impl Webhooks {
-    /// The error says which of the user's patterns fits no request.
+    /// Finds the webhooks of a test. The error says which of the user's patterns matches no request.
     pub(super) fn of(model: &TestModel, patterns: &[String]) -> Result<Self, String> {
         let (events, mut webhooks) = (events(model, patterns)?, Self::default());
         let mut tried: BTreeMap<&str, usize> = BTreeMap::new();
@@ -60,7 +60,7 @@ impl Webhooks {
         Ok(webhooks)
     }
 
-    /// Lines for people: which routes are webhooks, and how to name the others.
+    /// Returns lines to print: which routes are webhooks, and how to name those that are only guessed.
     pub(super) fn summary(&self) -> Vec<String> {
         let [named, guessed] = [true, false].map(|wanted| {
             let routes = self.routes.iter().filter(|(_, is_named)| **is_named == wanted);
@@ -80,7 +80,7 @@ impl Webhooks {
     }
 }
 
-/// The different webhooks that change something.
+/// The distinct webhook requests that change something.
 fn events(model: &TestModel, patterns: &[String]) -> Result<Vec<Event>, String> {
     let fits = |pattern: &str, id| routes::is_named(pattern, &message(model.request(id)), &model.step(id).route);
     let changing = || model.own_requests().filter(|id| model.step(*id).changes);

@@ -3,8 +3,8 @@
 //! Each route gets one burst, reads too, and another if the test also has a refusal of it: errors are where connections leak.
 //! What the copies get and what they change is not judged, so a service may shed load.
 //!
-//! It is a finding if a read or one more copy then gets a 5xx or no response, also after ten minutes, and does not after a single
-//! request. A change that alone gets a 5xx other than 500 may have met a quota. The same requests in turn tell a leak from a deadlock.
+//! It is a finding if a read or one more copy then gets a 5xx or no response, even after ten minutes, but not after a single request.
+//! If only a change gets a 5xx other than 500, it may have hit a quota. Sending the copies serially separates a leak from a deadlock.
 
 use std::collections::BTreeSet;
 
@@ -14,16 +14,16 @@ use dacapo_harness::plan::{Circumstance, Trial};
 use super::{Account, Proposal, Rule, TestFacts};
 use crate::{
     script::{
-        Answer, Part, RunResponse, ScriptRun, Way,
+        Answer, Part, RunResponse, ScriptRun, SendMode,
         circumstance::{BURST_IN_TURN, WITHOUT_BURST},
     },
     trials::judge::{Anomaly, Conditions, Judge, Judgement, Mismatch},
 };
 
-/// Within this rest, a single worker serves a burst of requests that take ten seconds each.
+/// Within this time, a single worker serves a burst of requests that take ten seconds each.
 const RECOVERY_US: u64 = 600_000_000;
 
-/// So many reads show whether the service still works.
+/// This many follow-up reads check whether the service still works.
 const LOOK_MAX: usize = 2;
 
 const LEAK: &str = "leak. As many requests in turn do the same, so each keeps something, such as a connection of a pool. \
@@ -62,17 +62,17 @@ impl Rule for Burst {
         if failures(run).is_empty() {
             return Ok(None);
         }
-        let mismatch = |run: &ScriptRun, way| {
-            let (baseline, mut differences) = (judge.baseline(way)?, Vec::new());
+        let mismatch = |run: &ScriptRun, mode| {
+            let (baseline, mut differences) = (judge.baseline(mode)?, Vec::new());
             for own in failures(run) {
                 if let Some(other) = baseline.of(own.part).find(|it| it.id == own.id && !it.answer.has_failed()) {
                     differences.extend(judge.rules.between_responses([run, &baseline], [own, other]));
                 }
             }
-            Ok::<_, String>((!differences.is_empty()).then_some(Mismatch { way, differences }))
+            Ok::<_, String>((!differences.is_empty()).then_some(Mismatch { mode, differences }))
         };
         let Some(with_single) = mismatch(run, WITHOUT_BURST)? else { return Ok(None) };
-        let late = (judge.play)(Conditions::OfTrial, Way::AsTried, RECOVERY_US)?;
+        let late = (judge.play)(Conditions::OfTrial, SendMode::AsTried, RECOVERY_US)?;
         if mismatch(&late, WITHOUT_BURST)?.is_none() {
             return Ok(None);
         }
@@ -83,7 +83,7 @@ impl Rule for Burst {
 
     fn account(&self, _: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
         let hangs = failures(run).iter().any(|response| response.answer.body == Answer::TOO_LATE);
-        let (otherwise, pattern) = match anomaly.nearest().map(|mismatch| mismatch.way) {
+        let (otherwise, pattern) = match anomaly.nearest().map(|mismatch| mismatch.mode) {
             Some(BURST_IN_TURN) => ("if they come in turn", if hangs { DEADLOCK } else { DAMAGE }),
             _ => ("if it comes once", LEAK),
         };
@@ -98,7 +98,7 @@ impl Rule for Burst {
     }
 }
 
-/// The trial that tries any request of another, and sends no later change.
+/// Returns a trial that tries request `id` of the trial `whole`, and sends no later change.
 fn ending_at(whole: &Trial, id: u32, route: &str) -> Trial {
     let mut trial = whole.clone();
     let in_order = whole.before.iter().chain(&whole.tried).chain(&whole.after);

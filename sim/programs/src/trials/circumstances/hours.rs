@@ -3,7 +3,7 @@
 //! * The test runs first, and fills pools and caches. After the wait come its reads, and then all its requests anew.
 //! * It is a finding if one of those gets a 5xx or no response, and does not without the wait. Nothing else is compared, so
 //!   expired logins and reservations are no finding. A request that fails is not repeated: the first user would see the error.
-//! * If a leap of the time has disturbed a heartbeat, the finding must also show without leaps.
+//! * If a leap of the clocks has disturbed a heartbeat, the finding must also occur without leaps.
 //! * There are only as many trials as it takes to reach each service and each provider once.
 
 use std::{cmp::Reverse, collections::BTreeSet};
@@ -54,7 +54,7 @@ impl Rule for HoursPass {
             return Ok(None);
         }
         let differences = judge.rules.between_responses([run, &control], pair);
-        let mismatch = (!differences.is_empty()).then_some(Mismatch { way: WITHOUT_HOURS, differences });
+        let mismatch = (!differences.is_empty()).then_some(Mismatch { mode: WITHOUT_HOURS, differences });
         Ok(mismatch.map(|mismatch| Anomaly { verdict: Verdict::WorksHoursLater, mismatches: vec![mismatch] }))
     }
 
@@ -77,8 +77,8 @@ fn services_of<'a>(model: &'a TestModel, trial: &Trial) -> BTreeSet<&'a ServiceN
     let mut services = BTreeSet::new();
     for id in trial.sent() {
         services.insert(&model.request(id).service);
-        let footprint = &model.step(id).footprint;
-        for resource in footprint.reads().into_iter().chain(footprint.writes()) {
+        let access_set = &model.step(id).access_set;
+        for resource in access_set.reads().into_iter().chain(access_set.writes()) {
             if let Resource::Provider(provider) = resource {
                 services.insert(provider);
             }
@@ -92,7 +92,7 @@ fn after_the_wait(run: &ScriptRun) -> impl Iterator<Item = &RunResponse> {
     from_tried.filter(|response| matches!(response.part, Part::Unheard | Part::Before))
 }
 
-/// The first request that fails only after the wait, in both runs. A limit of the rate hides what it would get without.
+/// The first request that fails only with the wait, as its response in each run. A 429 in `control` hides the normal result.
 fn first_failure<'a>(run: &'a ScriptRun, control: &'a ScriptRun) -> Option<[&'a RunResponse; 2]> {
     let mut pairs = after_the_wait(run).zip(after_the_wait(control)).map(<[&RunResponse; 2]>::from);
     pairs.find(|[own, usual]| own.answer.has_failed() && !usual.answer.has_failed() && usual.answer.status != 429)

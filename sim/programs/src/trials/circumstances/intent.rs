@@ -1,10 +1,10 @@
-//! How a request says that its copy means the same, and nothing new.
+//! Detects a request's *intent*: the sign that a copy of it means the same operation, and not a new one.
 
 use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
     observe::protocols::web::idempotency_key,
-    script::request::{fields_with_uploads, fixed_ids, is_hint, path, plain, without_flows},
+    script::request::{fields_with_uploads, fixed_ids, is_id_name, path, plain, without_flows},
 };
 
 /// A UUID may as well name an author or a device. It names the request's own object if the name of its field has no other words
@@ -39,14 +39,14 @@ const OWN_WORDS: [&str; 23] = [
 pub(super) enum Intent {
     /// An idempotency key.
     Key,
-    /// A UUID that the client has made for it.
+    /// A UUID that the client has generated for the request.
     Uuid(String),
-    /// It names an object. That is an intent only if it pays for the object.
+    /// The request names an object. That counts as an intent only if it pays for the object.
     Object,
 }
 
 impl Intent {
-    /// That of the tried request, which writes these tables.
+    /// Returns the intent of the tried request, which writes `tables`.
     pub(super) fn of<'a>(trial: &Trial, tables: impl IntoIterator<Item = &'a str>) -> Option<Self> {
         let request = trial.request(trial.tried[0])?;
         let (message, body) = (without_flows(request), plain(&request.body));
@@ -69,30 +69,30 @@ impl Intent {
         let names_object = request.route.contains('{')
             || request.path.iter().chain(&request.body).any(|piece| matches!(piece, Piece::Flow { .. }))
             || !fixed_ids(request).is_empty()
-            || fields.iter().any(|(name, _)| is_hint(name));
+            || fields.iter().any(|(name, _)| is_id_name(name));
         names_object.then_some(Self::Object)
     }
 }
 
-/// Whether it is a POST that sends nothing but ids and values of earlier responses, as a button does.
+/// Whether the request is a POST that sends only ids and values from earlier responses, as a button does.
 pub(super) fn is_button(request: &TrialRequest) -> bool {
     let fields = fields_with_uploads(&without_flows(request));
-    request.method == "POST" && fields.iter().all(|(name, value)| is_hint(name) || value == "null")
+    request.method == "POST" && fields.iter().all(|(name, value)| is_id_name(name) || value == "null")
 }
 
-/// `note.id` and `noteId` are of the subject `notes`, and `author.id` is not.
+/// Whether a field names the request's own object. For the subject `notes`, `note.id` and `noteId` do, and `author.id` does not.
 fn is_own_field(path: &str, subject: &str) -> bool {
     let mut spaced = String::new();
     let is_index = |name: &&str| name.starts_with(char::is_numeric);
     // The items of a batch are its own objects, whatever their list is called.
     for name in path.rsplit('.').take_while(|name| !is_index(name)) {
-        for sign in name.chars().chain([' ']) {
-            spaced.extend((sign.is_uppercase() && spaced.ends_with(char::is_lowercase)).then_some(' '));
-            spaced.push(sign);
+        for ch in name.chars().chain([' ']) {
+            spaced.extend((ch.is_uppercase() && spaced.ends_with(char::is_lowercase)).then_some(' '));
+            spaced.push(ch);
         }
     }
     let spaced = spaced.to_lowercase();
-    let mut words = spaced.split(|sign: char| !sign.is_alphanumeric()).filter(|word| !word.is_empty());
+    let mut words = spaced.split(|ch: char| !ch.is_alphanumeric()).filter(|word| !word.is_empty());
     !spaced.is_empty() && words.all(|word| OWN_WORDS.contains(&word) || subject.contains(word.trim_end_matches('y')))
 }
 
@@ -101,7 +101,7 @@ fn is_uuid(text: &str) -> bool {
     matches!(groups[..], [8, 4, 4, 4, 12] | [32]) && text.chars().all(|sign| sign == '-' || sign.is_ascii_hexdigit())
 }
 
-/// Whether an earlier change or a fixture has it, so that it refers to something.
+/// Whether an earlier change or a fixture contains `uuid`, so that it refers to something that exists.
 fn is_known_before(trial: &Trial, uuid: &str) -> bool {
     let mut earlier = trial.before.iter().filter_map(|id| trial.request(*id)).filter(|request| !request.is_read);
     let fixtures = serde_json::to_string(&trial.tables).expect("rows are JSON");

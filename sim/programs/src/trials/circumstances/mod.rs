@@ -1,14 +1,14 @@
 //! Circumstances: the test runs as in a baseline, with one change that production has and that must not matter.
 //!
-//! Each is a [`Rule`] in a file of its own, which begins with its policy. A rule chooses its trials, judges their runs, and has
-//! the words for its findings. `script::circumstance` has its moves. All else is shared:
+//! Each is a [`Rule`] in a file of its own, which begins with its policy. A rule chooses its trials, judges their runs, and describes
+//! its findings. `script::circumstance` has the steps that its runs perform. Everything else is shared:
 //!
 //! * Such a trial tries one request, so it has the snapshots and baselines of that request's crashes.
 //! * The number of trials grows with routes or with hosts, and never with their product. They follow the other trials of their route,
 //!   or of all routes if they are about the whole application.
 //! * A calm campaign has none, and one that names its faults has only the circumstances of those.
-//! * Before a difference counts, its baseline is made again with another seed and clock, and what then differs is noise.
-//! * A finding fails only a strict campaign. So does a program that ends only under a circumstance.
+//! * Before a difference counts, its baseline is run again with another seed and clock. Whatever then differs is noise.
+//! * A finding fails only a strict campaign. That also holds for a program that exits only under a circumstance.
 
 mod burst;
 pub(super) mod hosts;
@@ -32,7 +32,7 @@ use super::{
 };
 use crate::script::ScriptRun;
 
-/// In the order of their seeds.
+/// All rules, in the order of their seeds.
 const ALL: &[&dyn Rule] = &[
     &sent_again::SentAgain,
     &reads_first::ReadsFirst,
@@ -55,13 +55,13 @@ pub(super) trait Rule {
         false
     }
 
-    /// Its trials for a test.
+    /// Proposes its trials for a test.
     fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal>;
 
-    /// What is wrong with the run of one of them.
+    /// Judges the run of one of its trials.
     fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement;
 
-    /// The words for that.
+    /// Describes an anomaly that `judge` has found.
     fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account;
 }
 
@@ -69,11 +69,11 @@ pub(super) trait Rule {
 pub(super) struct TestFacts<'a> {
     pub(super) model: &'a TestModel,
     pub(super) allowed: &'a AllowedFaults,
-    /// Of each target whose baselines have succeeded, also if it is untested.
+    /// The analysis of each target whose baselines have succeeded, even if it is untested.
     pub(super) analyses: Vec<&'a Analysis>,
 }
 
-/// A trial of a circumstance, without its number.
+/// A trial of a circumstance that has no seed yet.
 #[derive(Debug, Clone)]
 pub(super) struct Proposal {
     /// It tries one request, and has no aim yet.
@@ -84,11 +84,11 @@ pub(super) struct Proposal {
     pub(super) lasting_us: Option<u64>,
 }
 
-/// The words of a finding.
+/// The phrases from which a finding's text is built.
 pub(super) struct Account {
-    /// The rest of a sentence that begins with the tried request, such as `was sent again`. Acceptances need the `was`.
+    /// The rest of a sentence that begins with the tried request, such as `was sent again`. Acceptances match on the `was`.
     pub(super) done: String,
-    /// It follows what a baseline has, such as `if it is sent once`.
+    /// The clause that follows the description of the baseline's result, such as `if it is sent once`.
     pub(super) otherwise: &'static str,
     /// What is wrong, if the differences do not say it.
     pub(super) outcome: Option<String>,
@@ -101,13 +101,13 @@ pub(super) fn choose(facts: &TestFacts<'_>, only_faults: bool) -> Vec<Proposal> 
     ALL.iter().filter(|rule| rule.has_fault() || !only_faults).flat_map(|rule| rule.choose(facts)).collect()
 }
 
-/// Those that need only the analyses of their own route.
+/// The trials of one route, from those rules that need only the analyses of that route.
 pub(super) fn of_route(facts: &TestFacts<'_>, route: &str, only_faults: bool) -> Vec<Proposal> {
     let rules = ALL.iter().filter(|rule| rule.is_of_route() && (rule.has_fault() || !only_faults));
     rules.flat_map(|rule| rule.choose(facts)).filter(|proposal| proposal.trial.route == route).collect()
 }
 
-/// None unless the trial has a circumstance.
+/// The rule of the trial's circumstance, if it has one.
 pub(super) fn rule_of(trial: &Trial) -> Option<&'static dyn Rule> {
     Some(match trial.circumstance()? {
         Circumstance::SentAgain => &sent_again::SentAgain,
@@ -121,7 +121,7 @@ pub(super) fn rule_of(trial: &Trial) -> Option<&'static dyn Rule> {
 }
 
 impl Proposal {
-    /// One without faults.
+    /// Creates a proposal without faults.
     pub(super) const fn of(trial: Trial, circumstance: Circumstance) -> Self {
         Self { trial, circumstance, faults: Vec::new(), lasting_us: None }
     }

@@ -1,10 +1,10 @@
-//! A database, cache or broker is away for a while. Each has one trial for a test, with two outages.
+//! A database, cache or broker is away for a while. Each store gets one trial per test case, with two outages.
 //!
-//! The store is asked to end, so it keeps what it usually keeps. Reads come meanwhile, and may fail. What differs afterwards is run
-//! again with minutes for recovery, and once more with a restart of all that use the store. It is a finding if
+//! The store is shut down gracefully, so it keeps what it usually keeps. Reads are sent meanwhile, and may fail. If results differ
+//! afterwards, the run is repeated with minutes for recovery, and once more with a restart of the store's clients. It is a finding if
 //!
-//! * one of them stays down;
-//! * a request fails, a result differs or an effect is missing, and that restart mends it. Otherwise the store has lost state.
+//! * one of the clients stays down;
+//! * a request fails, a result differs or an effect is missing, and that restart fixes it. Otherwise the store has lost state.
 //!
 //! A request may fail a few times on dead connections. If a change did, it may be half done, and only lasting failures count.
 
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     left_out,
-    script::{HostRole, IDLE, Part, RunResponse, ScriptRun, Way},
+    script::{HostRole, IDLE, Part, RunResponse, ScriptRun, SendMode},
     trials::{
         choose::crashes,
         compare::{CallExcess, Difference, Origin},
@@ -46,7 +46,7 @@ impl Rule for Outage {
 
     fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
         let (tests, mut proposals) = (facts.whole_tests(), Vec::new());
-        for host in facts.hosts_that_are(HostRole::Store).into_iter().map(|store| &store.name) {
+        for host in facts.hosts_with_role(HostRole::Store).into_iter().map(|store| &store.name) {
             let leave = |id: u32| Fault {
                 id,
                 family: Family::GracefulRestart,
@@ -72,34 +72,34 @@ impl Rule for Outage {
         let has_victim = |run: &ScriptRun, baseline: &ScriptRun| {
             hosts::callers(baseline, store).iter().any(|caller| hosts::stays_down(&caller.name, run, baseline))
         };
-        let baseline = judge.baseline(Way::AsTried)?;
+        let baseline = judge.baseline(SendMode::AsTried)?;
         let (early, is_down) = (damage(judge, run, &baseline), has_victim(run, &baseline));
         if early.is_empty() && !is_down {
             return Ok(None);
         }
         let [late, baseline] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Baseline)?];
-        // A recurring job has missed its ticks, and has recovered if it goes on in both runs.
+        // A recurring job has missed its ticks. It has recovered if its results keep changing with time in both runs.
         let with_time =
-            [judge.rules.between(run, &late), judge.rules.between(&*judge.baseline(Way::AsTried)?, &baseline)];
-        let goes_on = |it: &Difference| with_time.iter().all(|all| all.iter().any(|other| other.is_at(it)));
+            [judge.rules.between(run, &late), judge.rules.between(&*judge.baseline(SendMode::AsTried)?, &baseline)];
+        let evolves = |it: &Difference| with_time.iter().all(|all| all.iter().any(|other| other.is_at(it)));
         let lasting =
-            only(damage(judge, &late, &baseline), |it| early.iter().any(|other| other.is_at(it)) && !goes_on(it));
+            only(damage(judge, &late, &baseline), |it| early.iter().any(|other| other.is_at(it)) && !evolves(it));
         if is_down && has_victim(&late, &baseline) {
-            let found = anomaly(Verdict::RecoversFromOutage, Way::AsTried, lasting);
+            let found = anomaly(Verdict::RecoversFromOutage, SendMode::AsTried, lasting);
             return Ok(found.or(Some(Anomaly::bare(Verdict::RecoversFromOutage))));
         }
         if lasting.is_empty() {
             return Ok(None);
         }
         let restarted = patient(judge, Conditions::Altered(Alteration::RestartedCallers))?;
-        let anyway = judge.rules.between(&restarted, &baseline);
+        let remaining = judge.rules.between(&restarted, &baseline);
         let stays = |it: &Difference| {
-            anyway.iter().any(|other| other.has_origin_of(it) && (other.is_breakdown() || !it.is_breakdown()))
+            remaining.iter().any(|other| other.has_origin_of(it) && (other.is_breakdown() || !it.is_breakdown()))
         };
         let (lost, fixed): (Vec<_>, Vec<_>) = lasting.into_iter().partition(stays);
         let lost = only(lost, |it| it.is_loss() || it.is_breakdown());
-        Ok(anomaly(Verdict::RecoversFromOutage, Way::AsTried, fixed)
-            .or_else(|| anomaly(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
+        Ok(anomaly(Verdict::RecoversFromOutage, SendMode::AsTried, fixed)
+            .or_else(|| anomaly(Verdict::ForgetsAtRestart, SendMode::AsTried, lost)))
     }
 
     fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
@@ -113,7 +113,7 @@ impl Rule for Outage {
         if anomaly.verdict != Verdict::RecoversFromOutage {
             return account;
         }
-        // A migration has ended before.
+        // Ignore a program that had already exited, such as a migration.
         let callers: Vec<_> = hosts::callers(run, store).into_iter().filter(|it| it.is_lasting).collect();
         let fails = anomaly.nearest().is_some_and(|mismatch| mismatch.differences.iter().any(Difference::is_breakdown));
         let mut words: Vec<String> = callers.iter().filter_map(|host| hosts::last_words(host, trial)).collect();

@@ -1,10 +1,10 @@
-//! The test's reads come before a change too, so that caches are full. Each target that a read can precede gets one trial.
+//! The test's reads are also sent before a change, to fill caches. Each target that a read can precede gets one trial.
 //!
 //! A value of a later read is *stale* if all of this holds:
 //!
-//! * It differs from the baseline, in which the change shows there. So a count of views is not stale.
-//! * It is what the early read has got, and what a run has that reads early and omits the change. So a read may use something up.
-//! * No row has it. So a read may store what it shows, as when the first view of an invoice fixes its address.
+//! * It differs from the baseline, and the change is visible at that place in the baseline. So a count of views is not stale.
+//! * It equals both the early read's value and that of a run which reads early and omits the change. So a read may use something up.
+//! * No row contains it. So a read may store what it shows, as when the first view of an invoice fixes its address.
 //!
 //! It is a finding if the value is the same after two minutes and one more read. Otherwise it only warns.
 
@@ -14,7 +14,7 @@ use dacapo_harness::plan::{Circumstance, Trial};
 use super::{Account, Proposal, Rule, TestFacts};
 use crate::{
     script::{
-        LONG_REST_US, Part, RunResponse, ScriptRun, Way,
+        LONG_REST_US, Part, RunResponse, ScriptRun, SendMode,
         circumstance::{READS_ONLY, READS_TWICE, early_reads},
     },
     trials::{
@@ -47,25 +47,25 @@ impl Rule for ReadsFirst {
         if stale.is_empty() {
             return Ok(None);
         }
-        let (omitted, reads_only) = (judge.baseline(Way::Omitted)?, judge.baseline(READS_ONLY)?);
+        let (omitted, reads_only) = (judge.baseline(SendMode::Omitted)?, judge.baseline(READS_ONLY)?);
         stale.retain(|it| !it.is_equal_in([&baseline, &omitted]) && it.is_equal_in([run, &reads_only]));
         if stale.is_empty() {
             return Ok(None);
         }
         let late = (judge.play)(Conditions::OfTrial, READS_TWICE, LONG_REST_US)?;
-        let (lasting, passing): (Vec<_>, Vec<_>) = stale.into_iter().partition(|it| it.is_equal_in([run, &late]));
+        let (lasting, transient): (Vec<_>, Vec<_>) = stale.into_iter().partition(|it| it.is_equal_in([run, &late]));
         let (verdict, shown) =
-            if lasting.is_empty() { (Verdict::MendsLate, passing) } else { (Verdict::ReadsAreFresh, lasting) };
+            if lasting.is_empty() { (Verdict::MendsLate, transient) } else { (Verdict::ReadsAreFresh, lasting) };
         let differences = shown.iter().map(|it| it.difference.clone()).collect();
-        Ok(Some(Anomaly::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
+        Ok(Some(Anomaly::of(verdict, Mismatch { mode: ONLY_FIRST, differences })))
     }
 
     fn account(&self, _: &Trial, _: &ScriptRun, anomaly: &Anomaly) -> Account {
-        let stays = anomaly.verdict == Verdict::ReadsAreFresh;
+        let is_lasting = anomaly.verdict == Verdict::ReadsAreFresh;
         Account {
             done: "was sent after the test's reads".to_owned(),
             otherwise: "without the earlier read",
-            outcome: stays.then(|| "the read is still stale after 2 minutes".to_owned()),
+            outcome: is_lasting.then(|| "the read is still stale after 2 minutes".to_owned()),
             pattern: Some(PATTERN.to_owned()),
         }
     }
@@ -84,7 +84,7 @@ impl<'a> Suspect<'a> {
         Some(Self { judge, difference, read: run.responses.iter().find(|response| response.operation == operation)? })
     }
 
-    /// An early page may also have a message that it shows once, so only its status counts.
+    /// Whether the early read got the same value. A page may contain a one-time message, so of pages only the status counts.
     fn is_as_early(&self, run: &ScriptRun) -> bool {
         let mut early = run.of(Part::Unheard).filter(|early| early.line == self.read.line);
         early.any(|it| it.answer.is_page() && self.read.answer.is_page() || self.is_equal([run, run], [self.read, it]))
@@ -102,7 +102,7 @@ impl<'a> Suspect<'a> {
     }
 }
 
-/// Whether a row differs from the baseline as a response does.
+/// Whether a row differs from the baseline in the same way as a response.
 fn has_value_of(row: &Difference, response: &Difference) -> bool {
     match (table_of(row), &row.change, &response.change) {
         (Some(_), Change::Value { here, baseline, .. }, Change::Line { here: line, baseline: baseline_line }) => {

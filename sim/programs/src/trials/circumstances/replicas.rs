@@ -1,12 +1,12 @@
-//! Two replicas of an application are asked in turn. Each application has one trial for a test, which is compared with a run
-//! that has one replica. Whatever differs is run again with longer waits, and with all requests sent to the first of the two.
+//! Two replicas of an application get the requests alternately. Each application has one trial per test case, which is compared
+//! with a run that has one replica. Any difference is checked again with longer waits, and with all requests sent to the first replica.
 //!
 //! * A *job runs twice* if an [effect](hosts), a row or an amount is doubled even then. What each replica adds once without
-//!   the test's changes is its registration. What recurs must come about twice as fast.
-//! * A *result differs* if that needs the turns, and lasts for some seconds. A replica may tell its own name.
+//!   the test's changes is only its registration. What recurs must occur about twice as fast.
+//! * A *result differs* if it does so only when requests alternate, and for some seconds. A replica may show its own name.
 //!
-//! Unless the project says that the service has several replicas, both only warn. A proxy chooses the replica itself. If
-//! the second does not start, or gets none of the requests, that is not tested.
+//! Unless the project declares several replicas of the service, both only warn. A proxy chooses the replica itself. If the
+//! second replica does not start, or gets none of the requests, the circumstance is reported as not tested.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     script::{
-        HostReport, HostRole, LONG_REST_US, Part, REST_US, ScriptRun, Way,
+        HostReport, HostRole, LONG_REST_US, Part, REST_US, ScriptRun, SendMode,
         deployment::{IN_THE_DAY, TO_FIRST_REPLICA, WITHOUT_CHANGES},
     },
     trials::{
@@ -31,7 +31,7 @@ use crate::{
     },
 };
 
-/// What recurs is doubled from this factor on. The replicas' timers do not tick together.
+/// Something recurring counts as doubled from this factor on. It is below 2, since the replicas' timers do not tick together.
 const DOUBLED: f64 = 1.75;
 
 const JOB: &str = "a job that each replica runs. Claim each run or item in the database, by a unique key or one UPDATE, or run the \
@@ -44,7 +44,7 @@ pub(super) struct Replicas;
 impl Rule for Replicas {
     fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
         let (tests, mut proposals) = (facts.whole_tests(), Vec::new());
-        for host in [HostRole::Application, HostRole::Proxy].into_iter().flat_map(|it| facts.hosts_that_are(it)) {
+        for host in [HostRole::Application, HostRole::Proxy].into_iter().flat_map(|it| facts.hosts_with_role(it)) {
             let Some(spec) = facts.allowed.hosts.iter().find(|spec| spec.name == host.name) else { continue };
             let is_demanded = spec.instances > 1 || spec.will_have_replicas;
             let is_tried = !spec.is_spared && !spec.is_bus && (is_demanded || host.role == HostRole::Application);
@@ -66,10 +66,10 @@ impl Rule for Replicas {
         }
         let verdict = if is_demanded { Verdict::ReplicasAgree } else { Verdict::ReplicasDiffer };
         let is_front = judge.trial.requests.iter().any(|request| request.service == *service);
-        let pair = Pair { judge, replicas, is_front, is_demanded };
+        let pair = Comparison { judge, replicas, is_front, is_demanded };
         // The members of a cluster cannot work alone.
-        let is_whole = |one: &Arc<ScriptRun>| !judge.rules.between(one, run).iter().any(Difference::is_breakdown);
-        let one = pair.with_one(Way::AsTried, REST_US).ok().filter(is_whole);
+        let works_alone = |one: &Arc<ScriptRun>| !judge.rules.between(one, run).iter().any(Difference::is_breakdown);
+        let one = pair.with_one(SendMode::AsTried, REST_US).ok().filter(works_alone);
         if let Some(one) = &one {
             if pair.differences(run, one)?.is_empty() {
                 return Ok(untested);
@@ -79,9 +79,9 @@ impl Rule for Replicas {
             }
         }
         let has_baseline = is_front || one.is_some() && !pair.replicas[0].asked_by.is_empty();
-        let differences = if has_baseline { pair.caused_by_turns(run)? } else { Vec::new() };
+        let differences = if has_baseline { pair.caused_by_alternation(run)? } else { Vec::new() };
         let is_blind = !is_front && one.is_none();
-        Ok(anomaly(verdict, Way::AsTried, differences)
+        Ok(anomaly(verdict, SendMode::AsTried, differences)
             .or(untested)
             .or(is_blind.then(|| Anomaly::bare(Verdict::StepIsMissed))))
     }
@@ -91,7 +91,7 @@ impl Rule for Replicas {
         let mut done = format!("was sent with the rest of its test, while {service} had two replicas");
         let pattern = match anomaly.nearest() {
             None => None,
-            Some(mismatch) if mismatch.way == TO_FIRST_REPLICA => Some(JOB),
+            Some(mismatch) if mismatch.mode == TO_FIRST_REPLICA => Some(JOB),
             Some(mismatch) => {
                 done.push_str(" that were asked in turn");
                 Some(if mismatch.differences[0].is_denial() { SESSION } else { STATE })
@@ -109,15 +109,15 @@ impl Rule for Replicas {
 }
 
 /// Compares the runs with two replicas and with one.
-struct Pair<'a> {
+struct Comparison<'a> {
     judge: &'a Judge<'a>,
     replicas: Vec<&'a HostReport>,
-    /// The test asks the service itself, so a script can choose the replica.
+    /// The test sends its requests directly to the service, so a script can choose the replica.
     is_front: bool,
     is_demanded: bool,
 }
 
-impl Pair<'_> {
+impl Comparison<'_> {
     fn doubled_by_jobs(&self, one: &ScriptRun) -> Result<Vec<Difference>, String> {
         let is_of_job = |it: &Difference| it.amounts().is_some() && (it.part == Part::LookAgain || !is_of_response(it));
         let early = only(self.differences(&*self.with_two(TO_FIRST_REPLICA, REST_US)?, one)?, is_of_job);
@@ -126,25 +126,29 @@ impl Pair<'_> {
         }
         let late = self.differences(
             &*self.with_two(TO_FIRST_REPLICA, LONG_REST_US)?,
-            &*self.with_one(Way::AsTried, LONG_REST_US)?,
+            &*self.with_one(SendMode::AsTried, LONG_REST_US)?,
         )?;
         let empty = [self.with_two(WITHOUT_CHANGES, REST_US)?, self.with_one(WITHOUT_CHANGES, REST_US)?];
-        let anyway = self.judge.rules.between(&empty[0], &empty[1]);
-        // Behind a proxy the turns go on, so a response may show what one replica has in memory.
-        let has_turns = !self.is_front && !self.replicas[1].asked_by.is_empty();
+        let at_idle = self.judge.rules.between(&empty[0], &empty[1]);
+        // A proxy keeps alternating between the replicas, so a response may show what one replica has in memory.
+        let alternates = !self.is_front && !self.replicas[1].asked_by.is_empty();
         let is_doubled = |early: &Difference, late: &Difference| match (early.amounts(), late.amounts()) {
             _ if !is_of_response(early) && table_of(early).is_none() => true,
-            _ if has_turns && is_of_response(early) => false,
-            (first, last) if first == last => !anyway.iter().any(|other| other.is_at(early)),
+            _ if alternates && is_of_response(early) => false,
+            (first, last) if first == last => !at_idle.iter().any(|other| other.is_at(early)),
             (Some([two, one]), Some([later_two, later_one])) => (later_two - two) / (later_one - one) >= DOUBLED,
             _ => false,
         };
         Ok(only(early, |it| late.iter().any(|late| late.is_at(it) && is_doubled(it, late))))
     }
 
-    fn caused_by_turns(&self, run: &ScriptRun) -> Result<Vec<Difference>, String> {
+    fn caused_by_alternation(&self, run: &ScriptRun) -> Result<Vec<Difference>, String> {
         let without_turns = |rest_us| {
-            if self.is_front { self.with_two(TO_FIRST_REPLICA, rest_us) } else { self.with_one(Way::AsTried, rest_us) }
+            if self.is_front {
+                self.with_two(TO_FIRST_REPLICA, rest_us)
+            } else {
+                self.with_one(SendMode::AsTried, rest_us)
+            }
         };
         let early = only(self.differences(run, &*without_turns(REST_US)?)?, |it| table_of(it).is_none());
         if early.is_empty() {
@@ -168,7 +172,7 @@ impl Pair<'_> {
             let counts = [calls.len(), usual.count(kind)];
             if counts[1] > 0 && counts[0] as f64 >= DOUBLED * counts[1] as f64 {
                 let empty = self.with_two(WITHOUT_CHANGES, REST_US)?;
-                if hosts::is_effect(calls[0], &rules.tally(&empty, &|_| true).beside(kind), trial) {
+                if hosts::is_effect(calls[0], &rules.tally(&empty, &|_| true).on_route(kind), trial) {
                     all.push(rules.surplus_of(kind, calls[0], counts));
                 }
             }
@@ -177,15 +181,15 @@ impl Pair<'_> {
         Ok(all)
     }
 
-    fn with_two(&self, way: Way, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
-        (self.judge.play)(Conditions::OfTrial, way, rest_us)
+    fn with_two(&self, mode: SendMode, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
+        (self.judge.play)(Conditions::OfTrial, mode, rest_us)
     }
 
-    fn with_one(&self, way: Way, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
-        // All services with one replica share the baseline.
+    fn with_one(&self, mode: SendMode, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
+        // Services that normally have one replica all share the baseline.
         let conditions =
             if self.is_demanded { Conditions::Altered(Alteration::OneReplica) } else { Conditions::Baseline };
-        (self.judge.play)(conditions, way, rest_us)
+        (self.judge.play)(conditions, mode, rest_us)
     }
 }
 

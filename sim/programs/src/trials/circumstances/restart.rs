@@ -1,12 +1,12 @@
-//! An idle application restarts. Each has one trial, after as many of the test's changes as possible.
+//! An idle application restarts. Each application has one trial, after as many of the test's changes as possible.
 //!
 //! Whatever looks harmful is run again with longer waits, and with two restarts. It is a finding if
 //!
 //! * a request fails from then on, unless it also fails without the test's changes: that is lost state;
-//! * an [effect](hosts) comes again, or once more with each restart. A call that recurs anyway counts only if it is a mail;
-//! * each restart adds to what a read shows. What only the first one does is a migration, or a job that was due.
+//! * an [effect](hosts) is repeated, or occurs once more with each restart. A call that recurs anyway counts only if it is a mail;
+//! * each restart adds to what a read shows. What only the first restart does is a migration, or a job that was due.
 //!
-//! Lost state only warns. A crash that an idle restart explains is judged in this way too, so that every route's state is met.
+//! Lost state only warns. A crash that an idle restart explains is also judged in this way, which covers every route's state.
 
 use dacapo_core::{NodeName, finding::Verdict};
 use dacapo_harness::{
@@ -19,7 +19,7 @@ use super::{
     hosts::{self, Alteration, anomaly, only, patient},
 };
 use crate::{
-    script::{Call, HostRole, ParsedPlan, Part, REST_US, ScriptRun, Way, deployment::WITHOUT_CHANGES},
+    script::{Call, HostRole, ParsedPlan, Part, REST_US, ScriptRun, SendMode, deployment::WITHOUT_CHANGES},
     trials::{
         choose::crashes,
         compare::Difference,
@@ -30,7 +30,7 @@ use crate::{
     },
 };
 
-/// A call that a baseline makes so often recurs by itself.
+/// A call that a baseline makes at least this often recurs by itself.
 const RECURRING: usize = 3;
 
 const FAILS: &str =
@@ -47,7 +47,7 @@ impl Rule for Restart {
     }
 
     fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
-        // A test may end by removing what it has made.
+        // Scores how much state a trial leaves, since a test may end by deleting what it has created.
         let state = |trial: &&Trial| -> i32 {
             let sent = trial.before.iter().chain(&trial.tried).filter_map(|id| trial.request(*id));
             sent.filter(|it| !it.is_read).map(|it| if it.method == "DELETE" { -1 } else { 1 }).sum()
@@ -55,7 +55,7 @@ impl Rule for Restart {
         let trials = facts.analyses.iter().map(|analysis| &analysis.trial);
         let Some(trial) = trials.max_by_key(|it| (it.untested.is_none(), state(it))) else { return Vec::new() };
         let mut proposals = Vec::new();
-        for host in facts.hosts_that_are(HostRole::Application) {
+        for host in facts.hosts_with_role(HostRole::Application) {
             let (mut fault, circumstance) =
                 (crashes::when_idle(&host.name), Circumstance::Restart { host: host.name.clone() });
             if facts.allowed.admits(&mut fault) {
@@ -70,7 +70,7 @@ impl Rule for Restart {
         if run.fault_step.is_none() || hosts::report(run, host).is_none_or(|host| host.starts < 2) {
             return Ok(Some(Anomaly::bare(Verdict::StepIsMissed)));
         }
-        let baseline = judge.baseline(Way::AsTried)?;
+        let baseline = judge.baseline(SendMode::AsTried)?;
         let responses = only(judge.rules.between(run, &baseline), is_of_response);
         let is_down = hosts::stays_down(host, run, &baseline);
         if is_down || responses.iter().any(Difference::is_breakdown) {
@@ -78,16 +78,19 @@ impl Rule for Restart {
             let empty = (judge.play)(Conditions::Baseline, WITHOUT_CHANGES, REST_US)?;
             let of_lost_state = only(judge.rules.between(&empty, &baseline), Difference::is_breakdown);
             let lasts = |it: &Difference| it.is_breakdown() && !of_lost_state.iter().any(|other| other.is_at(it));
-            let found =
-                anomaly(Verdict::RestartIsHarmless, Way::AsTried, only(judge.rules.between(&late, &baseline), lasts));
+            let found = anomaly(
+                Verdict::RestartIsHarmless,
+                SendMode::AsTried,
+                only(judge.rules.between(&late, &baseline), lasts),
+            );
             if found.is_some() || is_down && hosts::stays_down(host, &late, &baseline) {
                 return Ok(found.or(Some(Anomaly::bare(Verdict::RestartIsHarmless))));
             }
         }
         let harm = [repeated_effects(judge, run, &baseline)?, additions(judge, &responses)?].concat();
         let lost = only(responses, |it| it.part != Part::Retry && (it.is_loss() || it.is_breakdown()));
-        Ok(anomaly(Verdict::RestartIsHarmless, Way::AsTried, harm)
-            .or_else(|| anomaly(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
+        Ok(anomaly(Verdict::RestartIsHarmless, SendMode::AsTried, harm)
+            .or_else(|| anomaly(Verdict::ForgetsAtRestart, SendMode::AsTried, lost)))
     }
 
     fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
@@ -113,7 +116,7 @@ pub(in crate::trials) fn may_be_harm(difference: &Difference) -> bool {
     difference.is_breakdown() || difference.amounts().is_some_and(|[here, baseline]| here > baseline)
 }
 
-/// The plan in which the application that a crash takes down restarts after that request instead.
+/// Returns the plan in which the crashed application instead restarts after the request, when it is idle.
 pub(in crate::trials) fn in_place_of_crash(plan: &ParsedPlan, trial: &Trial, run: &ScriptRun) -> Option<ParsedPlan> {
     let fault = plan.faults.first().and_then(crashes::idle_restart)?;
     let host = hosts::report(run, fault.what.hosts().first()?).filter(|host| host.role != HostRole::Store)?;
@@ -124,7 +127,7 @@ pub(in crate::trials) fn in_place_of_crash(plan: &ParsedPlan, trial: &Trial, run
 }
 
 fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Result<Vec<Difference>, String> {
-    // What a later request calls again follows from lost state.
+    // Ignore the calls of later requests: if those repeat a call, the cause is lost state.
     let is_unasked = &|call: &Call| call.request.0 < Part::LogIn;
     let [mut suspects, usual] = [run, baseline].map(|run| judge.rules.tally(run, is_unasked));
     suspects.0.retain(|kind, calls| calls.len() > usual.count(kind));
@@ -132,8 +135,8 @@ fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) ->
         return Ok(Vec::new());
     }
     let empty = (judge.play)(Conditions::OfTrial, WITHOUT_CHANGES, REST_US)?;
-    let (anyway, mut found) = (judge.rules.tally(&empty, is_unasked), Vec::new());
-    suspects.0.retain(|kind, calls| hosts::is_effect(calls[0], &anyway.beside(kind), judge.trial));
+    let (idle, mut found) = (judge.rules.tally(&empty, is_unasked), Vec::new());
+    suspects.0.retain(|kind, calls| hosts::is_effect(calls[0], &idle.on_route(kind), judge.trial));
     for (kind, calls) in &suspects.0 {
         let count = |conditions| patient(judge, conditions).map(|run| judge.rules.tally(&run, is_unasked).count(kind));
         let (never, once) = (count(Conditions::Baseline)?, count(Conditions::OfTrial)?);
@@ -145,7 +148,7 @@ fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) ->
     Ok(found)
 }
 
-/// The last restart comes at the same time in both runs, so what is only in memory is equal.
+/// Finds what each restart adds. The last restart comes at the same time in both runs, so state in memory is equal.
 fn additions(judge: &Judge<'_>, responses: &[Difference]) -> Result<Vec<Difference>, String> {
     let grows = |it: &Difference| it.amounts().map(|[here, baseline]| here > baseline);
     let suspects = only(responses.to_vec(), |it| it.part == Part::Look && grows(it).is_some());
@@ -158,8 +161,8 @@ fn additions(judge: &Judge<'_>, responses: &[Difference]) -> Result<Vec<Differen
     if suspects.is_empty() {
         return Ok(suspects);
     }
-    // A restart shifts the ticks of what grows with time, as a list of heartbeats does.
-    let with_time = judge.rules.between(&*patient(judge, Conditions::Baseline)?, &*judge.baseline(Way::AsTried)?);
+    // Ignore what grows with time anyway, such as a list of heartbeats, since a restart shifts its ticks.
+    let with_time = judge.rules.between(&*patient(judge, Conditions::Baseline)?, &*judge.baseline(SendMode::AsTried)?);
     Ok(only(suspects, |it| !with_time.iter().any(|other| other.is_at(it))))
 }
 

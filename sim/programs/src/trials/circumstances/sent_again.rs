@@ -9,10 +9,10 @@
 //! | a UUID of the client's | repeats a payment, adds again to what a read shows, or adds to all the same tables |
 //! | an object that the first request has *settled* | repeats a payment, or books the object's price again where a read shows it |
 //!
-//! A request settles an object if it changes a value that its copy leaves alone, such as a status. It does not if the object keeps
-//! count of both, or has a total with room for both: those are instalments. A repeated mail only warns.
+//! A request settles an object if it changes a value that its copy leaves alone, such as a status. It does not if the object counts
+//! both requests, or has a total that covers both: those are instalments. A repeated mail only warns.
 //!
-//! A call is a payment if it has an amount and the application keeps its receipt, or if its path has a hint.
+//! A call is a payment if it has an amount and the application stores its receipt, or if its path ends in a word such as `charge`.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ use super::{
 use crate::{
     observe::protocols::http::Message,
     script::{
-        Call, Part, Resource, Role, ScriptRun, Table, Way,
+        Call, Part, Resource, Role, ScriptRun, SendMode, Table,
         request::{ends_like_id, fields},
     },
     trials::{
@@ -45,7 +45,7 @@ use crate::{
 /// A call moves money if the last segment of its path is one of these, or its plural.
 const PAYMENT_HINTS: [&str; 7] = ["charge", "pay", "payment", "capture", "refund", "transfer", "payout"];
 
-/// Smaller numbers are mostly flags and ids, and larger ones times and telephone numbers.
+/// The range of plausible amounts. Smaller numbers are mostly flags and ids, and larger ones times and telephone numbers.
 const AMOUNTS: std::ops::Range<f64> = 5.0..1e8;
 
 const IGNORED_KEY: &str = "ignored idempotency key. Store the key under a unique index, in the transaction of the effect, \
@@ -66,10 +66,10 @@ impl Rule for SentAgain {
         let (mut routes, mut proposals) = (BTreeSet::new(), Vec::new());
         for analysis in facts.analyses.iter().filter(|analysis| analysis.trial.untested.is_none()) {
             let trial = &analysis.trial;
-            let calls = analysis.footprint.writes().iter().any(|it| matches!(it, Resource::Provider(_)));
+            let calls = analysis.access_set.writes().iter().any(|it| matches!(it, Resource::Provider(_)));
             let may_pay = calls || is_button(facts.model.request(trial.tried[0]));
             let tables = analysis
-                .footprint
+                .access_set
                 .writes()
                 .into_iter()
                 .filter_map(|it| if let Resource::Table(name) = it { Some(name.as_str()) } else { None });
@@ -87,23 +87,23 @@ impl Rule for SentAgain {
         let Some(intent) = Intent::of(judge.trial, grown_tables(&all)).filter(|_| !all.is_empty()) else {
             return Ok(None);
         };
-        let omitted = judge.baseline(Way::Omitted)?;
+        let omitted = judge.baseline(SendMode::Omitted)?;
         let exists = |uuid: &str| omitted.of(Part::Look).any(|it| it.answer.is_good() && it.answer.body.contains(uuid));
         let first = judge.rules.between(&once, &omitted);
         let effects =
             Effects { judge, once: &once, twice: run, first: state(judge, &first), second: state(judge, &all) };
         let calls: Vec<_> = all.iter().filter_map(|it| Some((it, effects.repeated_call(it)?))).collect();
         let payment = calls.iter().map(|(_, call)| *call).find(|call| effects.is_payment(call));
-        let is_twice = match intent {
+        let is_double = match intent {
             Intent::Key => payment.is_some() || effects.repeats(|_| true) || calls.iter().any(|it| !is_mail(it.1)),
             Intent::Uuid(uuid) if !exists(&uuid) => payment.is_some() || effects.repeats(is_addition),
             _ if !effects.settles(payment) => return Ok(None),
             _ => payment.is_some() || effects.books_price_again(),
         };
-        let calls = calls.iter().filter(|(_, call)| is_twice || is_mail(call)).map(|(difference, _)| *difference);
-        let differences: Vec<_> = calls.chain(effects.second.iter().copied().filter(|_| is_twice)).cloned().collect();
-        let verdict = if is_twice { Verdict::AgainAsOnce } else { Verdict::MailedAgain };
-        Ok((!differences.is_empty()).then(|| Anomaly::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
+        let calls = calls.iter().filter(|(_, call)| is_double || is_mail(call)).map(|(difference, _)| *difference);
+        let differences: Vec<_> = calls.chain(effects.second.iter().copied().filter(|_| is_double)).cloned().collect();
+        let verdict = if is_double { Verdict::AgainAsOnce } else { Verdict::MailedAgain };
+        Ok((!differences.is_empty()).then(|| Anomaly::of(verdict, Mismatch { mode: ONLY_FIRST, differences })))
     }
 
     fn account(&self, trial: &Trial, _: &ScriptRun, anomaly: &Anomaly) -> Account {
@@ -132,7 +132,7 @@ struct Effects<'a> {
 }
 
 impl Effects<'_> {
-    /// The call behind a difference, if both requests have made it. One that reads make too checks a token or the like.
+    /// The call behind a difference, if both requests made it. A call that reads also make only checks a token or the like.
     fn repeated_call(&self, difference: &Difference) -> Option<&Call> {
         let Origin::Call { excess: CallExcess::Extra, route, .. } = &difference.origin else { return None };
         let made_in =
@@ -152,7 +152,7 @@ impl Effects<'_> {
             || keeps_receipt && !amounts_of(call).is_empty() && !is_mail(call)
     }
 
-    /// Whether the copy has changed the same again. Some rows alone may be a log of attempts.
+    /// Whether the copy repeats a change of the first request. Without a read, all rows must repeat: some may only log attempts.
     fn repeats(&self, counts: fn(&Difference) -> bool) -> bool {
         let is_repeated = |one: &&Difference| self.second.iter().any(|other| counts(other) && is_alike(one, other));
         let (reads, mut rows): (Vec<&Difference>, Vec<_>) = self.first.iter().partition(|it| is_of_response(it));
@@ -168,7 +168,7 @@ impl Effects<'_> {
 
     fn settles(&self, payment: Option<&Call>) -> bool {
         let is_of_object = |one: &Difference| self.settled().any(|other| source(one) == source(other));
-        // A count that the first request has brought to zero is what was due.
+        // If the first request brought a number to zero, that was the amount due, and not a count of payments.
         let keeps_count = self.second.iter().any(|it| is_of_object(it) && numbers(it).is_some_and(|it| it[1] != 0.0));
         let amount = payment.and_then(|call| amounts_of(call).into_iter().reduce(f64::max));
         let has_room = amount.is_some_and(|amount| self.prices().iter().any(|total| *total >= 2.0 * amount));
@@ -191,7 +191,7 @@ impl Effects<'_> {
     }
 }
 
-/// The differences of the look, without bookkeeping.
+/// The differences at the follow-up reads, without those in bookkeeping tables.
 fn state<'a>(judge: &Judge<'_>, all: &'a [Difference]) -> Vec<&'a Difference> {
     let is_state = |it: &&Difference| table_of(it).is_none_or(|table| judge.trial.is_state(table));
     all.iter().filter(|it| it.part == Part::Look).filter(is_state).collect()
@@ -201,7 +201,7 @@ fn grown_tables(differences: &[Difference]) -> impl Iterator<Item = &str> {
     differences.iter().filter(|it| is_addition(it)).filter_map(table_of)
 }
 
-/// Its read, table or route of a provider.
+/// The name of the read, table or provider's route in which a difference occurs.
 fn source(difference: &Difference) -> &str {
     let (Origin::Response { line: name, .. } | Origin::Table { name, .. } | Origin::Call { route: name, .. }) =
         &difference.origin;
@@ -238,7 +238,7 @@ fn amount(name: &str, text: &str) -> Option<f64> {
     number(text).filter(|number| AMOUNTS.contains(number) && !ends_like_id(name))
 }
 
-/// Providers take mails by HTTP too.
+/// Whether a call sends a mail, which providers also accept by HTTP.
 fn is_mail(call: &Call) -> bool {
     call.method == "MAIL" || call.body.contains('@') || call.body.contains("%40") || call.path.contains("mail")
 }
@@ -249,7 +249,7 @@ fn amounts_of(call: &Call) -> Vec<f64> {
     fields(&message).iter().filter_map(|(name, value)| amount(name, value)).collect()
 }
 
-/// Empty unless the difference is of a row.
+/// The amounts in the row that a difference is about. Empty if it is not about a row.
 fn amounts_in_row(run: &ScriptRun, difference: &Difference) -> Vec<f64> {
     let Origin::Table { name, keys: [Some(key), _], .. } = &difference.origin else { return Vec::new() };
     let mut tables = run.readings.iter().filter(|it| it.part == Part::Look).flat_map(|it| &it.tables);

@@ -3,7 +3,8 @@
 //! * Reads, calls that have not arrived, and requests for an OAuth client's access token do not count.
 //! * Calls with one idempotency key count once. A new key is a new call.
 //! * The exact repeat of a call counts once too if it is a PUT or a DELETE, or if the provider has refused it.
-//! * A call in doubt that has no key may come again, and one that has not arrived may be missing. Both are told apart.
+//! * A call *in doubt* (its caller cannot know if it arrived) may be repeated if it has no key, or be missing if it never arrived.
+//!   Both cases are reported as differences of their own kinds.
 //! * Headers are not compared. A signature in a body is noise, or is left out where the ids that it may cover differ.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,16 +26,16 @@ use crate::{
     script::{
         Call, Part, ScriptRun,
         places::{LONG, decoded},
-        request::{is_hint, last_word},
+        request::{is_id_name, last_word},
         tree::{NOISE, Node, Syntax, name_of},
         words::{self, is_number},
     },
 };
 
-/// The method and the route of a mail.
+/// The value that a mail has as both its method and its route.
 pub(super) const MAIL: &str = "MAIL";
 
-/// The calls that count at one route of a provider, in two runs.
+/// The calls that count at one route of a provider, in the trial and in the baseline.
 #[derive(Clone)]
 pub(super) struct RouteCalls<'a> {
     pub(super) provider: &'a ServiceName,
@@ -44,7 +45,7 @@ pub(super) struct RouteCalls<'a> {
     lost_in_doubt: usize,
 }
 
-/// The calls that were made in those parts of two runs that are comparable.
+/// Groups the calls of two runs by route. Only calls in the comparable parts of the runs are included.
 pub(super) fn by_route<'a>(
     rules: &Rules,
     runs: [&'a ScriptRun; 2],
@@ -76,7 +77,7 @@ pub(super) fn by_route<'a>(
     routes.into_values().collect()
 }
 
-/// Whether the user's pattern names the provider or the route of a call. A `*` at its end stands for any rest.
+/// Whether the user's pattern names the provider or the route of a call. A trailing `*` matches any suffix.
 pub(super) fn is_named(pattern: &str, call: &Call) -> bool {
     let route = if pattern.starts_with('/') { format!("{} {pattern}", call.method) } else { pattern.to_owned() };
     let fits = |name: &str| route.strip_suffix('*').map_or(name == route, |begin| name.starts_with(begin));
@@ -109,7 +110,7 @@ impl RouteCalls<'_> {
         })
     }
 
-    /// Pairs the identifiers with which the provider has answered equal calls.
+    /// Pairs the identifiers that the provider has returned for equal calls in the two runs.
     pub(super) fn map(&self, rules: &Rules, kinds: &mut Kinds) {
         let mut objects: BTreeMap<FieldPath, [Vec<Object>; 2]> = BTreeMap::new();
         for (side, tree) in self.classified(rules).iter().enumerate() {
@@ -123,7 +124,7 @@ impl RouteCalls<'_> {
             let kind = Kind { evidence: Evidence::Provider, scope: self.scope(), path, after: String::new() };
             let pairs = kinds.0.entry(kind).or_default();
             pairs.add(objects);
-            // Of a repeated call, the application may have kept either response.
+            // If a call was repeated, the application may have stored either response.
             pairs.same.append(&mut pairs.tied);
         }
     }
@@ -135,29 +136,29 @@ impl RouteCalls<'_> {
 }
 
 impl Comparison<'_> {
-    pub(super) fn of_calls(&self, route: &RouteCalls<'_>) -> Vec<Difference> {
+    pub(super) fn diff_calls(&self, route: &RouteCalls<'_>) -> Vec<Difference> {
         if self.rules.is_unstable(&route.scope(), &[]) {
             return Vec::new();
         }
-        let all = self.of_all_calls(route);
+        let all = self.diff_all_calls(route);
         let [own, baseline] = &route.calls;
         let in_doubt = own.iter().position(|call| call.is_in_doubt && call.idempotency_key.is_none());
         let Some(at) = in_doubt.filter(|_| own.len() > baseline.len() && !baseline.is_empty()) else { return all };
         // The call in doubt may name an object that was rolled back, and then equals no other call.
         let mut certain = route.clone();
         certain.calls[0].remove(at);
-        let mut rest = self.of_all_calls(&certain);
+        let mut rest = self.diff_all_calls(&certain);
         if rest.len() >= all.len() {
             return all;
         }
-        let like = body_in_words(&route.classified(self.rules)[0].items()[at]);
+        let like = describe_body(&route.classified(self.rules)[0].items()[at]);
         let of_same = |it: &&Difference| matches!(&it.change, Change::Copies { like: other, .. } if *other == like);
         let change = all.iter().find(of_same).unwrap_or(&all[0]).change.clone();
         rest.push(route.difference(CallExcess::RepeatInDoubt, Vec::new(), change));
         rest
     }
 
-    fn of_all_calls(&self, route: &RouteCalls<'_>) -> Vec<Difference> {
+    fn diff_all_calls(&self, route: &RouteCalls<'_>) -> Vec<Difference> {
         let mut trees = route.classified(self.rules);
         self.relabel(&route.scope(), &BTreeMap::new(), &mut trees);
         if self.mapping.moved.keys().any(|(own, _)| is_number(own)) {
@@ -175,7 +176,7 @@ impl Comparison<'_> {
                     _ if nth < route.lost_in_doubt => CallExcess::MissingInDoubt,
                     _ => CallExcess::Missing,
                 };
-                let (like, counts) = (body_in_words(&calls[side][at]), occurrences(digests[side][at], &digests));
+                let (like, counts) = (describe_body(&calls[side][at]), occurrences(digests[side][at], &digests));
                 found.push(route.difference(excess, Vec::new(), Change::Copies { like, counts }));
             }
         }
@@ -198,7 +199,7 @@ fn path_of(call: &Call) -> &str {
     call.path.split('?').next().unwrap_or_default()
 }
 
-/// Such as `POST /v1/charges/{id}/refund`.
+/// The route of a call, such as `POST /v1/charges/{id}/refund`.
 pub(in crate::trials) fn route_of(call: &Call) -> String {
     let mut segments = Vec::new();
     for segment in path_of(call).split('/') {
@@ -228,11 +229,11 @@ pub(super) fn body_of(call: &Call, rules: &Rules) -> Node {
     }
 }
 
-fn body_in_words(call: &Node) -> String {
+fn describe_body(call: &Node) -> String {
     call.field(&PathStep::Content).filter(|body| !body.is_empty()).map(in_brief).unwrap_or_default()
 }
 
-/// The values in the provider's response that it has made up: tokens, long numbers, and numbers with a hint.
+/// The values that the provider has generated in its response: tokens, long numbers, and numbers in fields named like ids.
 pub(in crate::trials) fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath, String)> {
     let mut response = match serde_json::from_str(&call.response) {
         Ok(json) => Node::of_json(&json),
@@ -249,7 +250,7 @@ pub(in crate::trials) fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath
             let is_echo = call.path.split(['/', '?', '=', '&']).any(|part| part == text)
                 || sent.contains(&(name_of(&path).to_owned(), text.clone()))
                 || is_no_amount && call.body.contains(text);
-            if !is_echo && (is_no_amount || is_hint(name_of(&path))) {
+            if !is_echo && (is_no_amount || is_id_name(name_of(&path))) {
                 all.push((path.clone(), text.clone()));
             }
         }

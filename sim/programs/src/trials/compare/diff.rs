@@ -1,4 +1,4 @@
-//! How two classified trees differ. The first is always that of the trial, and the second that of the baseline.
+//! Computes how two classified trees differ. The first is always the trial's, and the second the baseline's.
 
 use std::{
     cmp::Reverse,
@@ -13,14 +13,14 @@ use super::{
 };
 use crate::script::tree::{Detail, Node};
 
-/// Of the items that two lists do not share, so many on each side are examined and told. Any one is a difference.
+/// At most this many unshared items of each list are examined and reported. One is enough for a difference.
 const ITEMS_MAX: usize = 200;
 
 pub(super) type Changes = Vec<(FieldPath, Change)>;
 
 /// The indices of the items that two lists do not share.
 pub(super) struct ListDiff {
-    /// Each item with the one that is most like it.
+    /// Pairs of an item of the first list and the most similar item of the second.
     pub(super) changed: Vec<[usize; 2]>,
     pub(super) extra: Vec<usize>,
     pub(super) missing: Vec<usize>,
@@ -84,7 +84,7 @@ impl ListDiff {
     }
 }
 
-/// What an item may have in common with another.
+/// The features by which the similarity of two items is measured.
 fn features(item: &Node) -> BTreeSet<(&PathStep, u64)> {
     let mut all = BTreeSet::from([(&PathStep::Item, item.digest(Detail::WithoutNumbers))]);
     for (step, child) in item.children().take(ITEMS_MAX) {
@@ -115,7 +115,7 @@ fn add_changes(nodes: [&Node; 2], path: &mut FieldPath, found: &mut Changes) {
             }
         }
         [Node::Lines(here), Node::Lines(baseline)] => add_lines([here, baseline], path, found),
-        // An empty map by ids is read as a record.
+        // A map keyed by ids is parsed as a list, but an empty one as a record.
         [Node::List(_), other] | [other, Node::List(_)] if is_list_beside(other, nodes) => {
             add_items(nodes.map(Node::items), path, found);
         }
@@ -169,7 +169,7 @@ fn add_lines(lines: [&[Node]; 2], path: &[PathStep], found: &mut Changes) {
             }
         }
     }
-    // First comes what a reader of the page sees, and what the other page does not have at all.
+    // Report first what a reader of the page sees, and what the other page does not have at all.
     changes.sort_by_key(|(line, change)| {
         (!has_text(line), matches!(change, Change::Lines { counts, .. } if !counts.contains(&0)))
     });

@@ -9,7 +9,7 @@ use crate::script::{Part, ScriptRun};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::trials) struct Difference {
-    /// That of a call is always [`Part::After`].
+    /// The part of the run in which it shows. For a call, that is always [`Part::After`].
     pub(in crate::trials) part: Part,
     pub(in crate::trials) origin: Origin,
     pub(in crate::trials) path: FieldPath,
@@ -48,7 +48,7 @@ pub(in crate::trials) enum CallExcess {
     Changed,
 }
 
-/// Of two counts, the first is that of the trial. `is_empty` says that the trial has no value, or an empty one.
+/// What differs. `here` and the first of two counts are the trial's. `is_empty` says that the trial has no value, or an empty one.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::trials) enum Change {
     Status {
@@ -68,7 +68,7 @@ pub(in crate::trials) enum Change {
         counts: [usize; 2],
         example: String,
     },
-    /// So many of a field's identifiers differ from each other.
+    /// The number of distinct identifiers in a field differs.
     Identifiers {
         counts: [usize; 2],
     },
@@ -80,11 +80,11 @@ pub(in crate::trials) enum Change {
         line: String,
         counts: [usize; 2],
     },
-    /// So many rows share the value of the column at the path.
+    /// The number of rows that share a value of the column at the path differs.
     Duplicates {
         counts: [usize; 2],
     },
-    /// So many rows or calls are like this one.
+    /// The number of rows or calls that equal `like` differs.
     Copies {
         like: String,
         counts: [usize; 2],
@@ -100,7 +100,7 @@ pub(in crate::trials) struct Status {
 }
 
 impl Difference {
-    /// What the story of this run follows.
+    /// The value that the story of this run traces back.
     pub(in crate::trials) fn differing(&self, run: &ScriptRun) -> Differing {
         let mut differing = Differing::default();
         let mut fields =
@@ -125,12 +125,12 @@ impl Difference {
         differing
     }
 
-    /// The type of its events, if it is in the log of the bus.
+    /// The event type, if the difference is in the log of the bus.
     pub(in crate::trials) fn event_type(&self) -> Option<&str> {
         if let Origin::Table { name, .. } = &self.origin { Trial::event_type_in(name) } else { None }
     }
 
-    /// Its table, if the trial has a row of it twice.
+    /// The table, if the difference is a duplicate row in the trial.
     pub(in crate::trials) fn table_with_duplicate(&self) -> Option<&str> {
         match (&self.origin, &self.change) {
             (Origin::Table { name, .. }, Change::Duplicates { .. }) => Some(name),
@@ -139,7 +139,7 @@ impl Difference {
     }
 
     /// Whether only a number or a flag differs.
-    pub(in crate::trials) fn is_of_measure(&self) -> bool {
+    pub(in crate::trials) fn is_numeric(&self) -> bool {
         let (Change::Value { here, baseline, .. } | Change::Line { here, baseline }) = &self.change else {
             return false;
         };

@@ -7,7 +7,7 @@ use dacapo_core::ServiceName;
 use super::{CallExcess, Difference, Origin, Rules, calls, difference::Change};
 use crate::script::{Call, ScriptRun, places::LONG, tree::NOISE};
 
-/// Calls that are equal but for times and tokens. Baselines may never make them, and so teach nothing of their noise.
+/// Identifies calls that are equal except for times and tokens. Baselines may never make them, so their noise cannot be learned.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::trials) struct CallKind {
     provider: ServiceName,
@@ -32,7 +32,7 @@ impl Rules {
         Tally(kinds)
     }
 
-    /// The difference that a trial and a baseline have so many calls like this one.
+    /// Builds the difference for calls like `call`, which a trial and a baseline have made `counts` times.
     pub(in crate::trials) fn surplus_of(&self, kind: &CallKind, call: &Call, counts: [usize; 2]) -> Difference {
         let body = calls::body_of(call, self);
         let like = if body.is_empty() { String::new() } else { super::sentence::in_brief(&body) };
@@ -54,8 +54,8 @@ impl Tally<'_> {
         self.0.get(kind).map_or(0, Vec::len)
     }
 
-    /// All calls at the route of this kind.
-    pub(in crate::trials) fn beside(&self, kind: &CallKind) -> Vec<&Call> {
+    /// All calls to the same route as `kind`.
+    pub(in crate::trials) fn on_route(&self, kind: &CallKind) -> Vec<&Call> {
         let of_route = self.0.iter().filter(|(it, _)| (&it.provider, &it.route) == (&kind.provider, &kind.route));
         of_route.flat_map(|(_, calls)| calls).copied().collect()
     }
@@ -67,13 +67,13 @@ impl Difference {
         matches!(self.change, Change::Status { here, baseline } if matches!((here.code, baseline.code), (0 | 500.., 1..500)))
     }
 
-    /// Whether it is a 401, a 403 or a redirect, as for a lost session.
+    /// Whether the trial gets a 401, a 403 or a redirect, as for a lost session.
     pub(in crate::trials) const fn is_denial(&self) -> bool {
         matches!(self.change, Change::Status { here, .. } if matches!(here.code, 302 | 303 | 401 | 403))
     }
 
-    /// The count or the number in the trial, and that in the baseline. Of two lines, the first numbers that differ, or else
-    /// their lengths in words if the trial has more.
+    /// The count or number in the trial, and that in the baseline. For two lines, these are the first numbers that differ, or else
+    /// the word counts if the trial's line is longer.
     pub(in crate::trials) fn amounts(&self) -> Option<[f64; 2]> {
         let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
         let counted = |[here, baseline]: [usize; 2]| (here > baseline).then_some([here as f64, baseline as f64]);
@@ -84,7 +84,7 @@ impl Difference {
             | Change::Duplicates { counts } => counted(*counts),
             Change::Value { here, baseline, .. } => Some([number(here)?, number(baseline)?]),
             Change::Line { here, baseline } => {
-                let [here, baseline] = [here, baseline].map(|line| line.split(is_between).collect::<Vec<_>>());
+                let [here, baseline] = [here, baseline].map(|line| line.split(is_separator).collect::<Vec<_>>());
                 if here.len() != baseline.len() {
                     return counted([here.len(), baseline.len()]);
                 }
@@ -95,7 +95,7 @@ impl Difference {
         }
     }
 
-    /// Whether it is gone once the trial's text has one name for the other.
+    /// Whether the difference vanishes when `name` is replaced by `usual`.
     pub(in crate::trials) fn is_only_of_name(&self, name: &str, usual: &str) -> bool {
         let (Change::Value { here, baseline, .. } | Change::Line { here, baseline }) = &self.change else {
             return false;
@@ -103,12 +103,12 @@ impl Difference {
         here.replace(name, usual) == baseline.replace(name, usual)
     }
 
-    /// Whether a difference between two other runs of the same requests is in the same field.
+    /// Whether `other`, a difference between two other runs of the same requests, is in the same field.
     pub(in crate::trials) fn is_at(&self, other: &Self) -> bool {
         self.has_origin_of(other) && self.path == other.path
     }
 
-    /// Whether it is in the same response, table or route of a provider.
+    /// Whether `other` is in the same response, table or route of a provider.
     pub(in crate::trials) fn has_origin_of(&self, other: &Self) -> bool {
         let has_same_origin = match (&self.origin, &other.origin) {
             (Origin::Response { operation: one, .. }, Origin::Response { operation: other, .. }) => {
@@ -121,12 +121,12 @@ impl Difference {
     }
 }
 
-fn is_between(letter: char) -> bool {
+fn is_separator(letter: char) -> bool {
     !letter.is_alphanumeric() && !"-_.@".contains(letter)
 }
 
 fn without_tokens(text: &str) -> String {
     let is_token = |word: &str| word.len() >= LONG && word.contains(char::is_numeric) && !word.contains('@');
-    let words = text.split(|letter| is_between(letter) && letter != ':');
+    let words = text.split(|letter| is_separator(letter) && letter != ':');
     words.map(|word| if is_token(word) { NOISE } else { word }).collect::<Vec<_>>().join(" ")
 }

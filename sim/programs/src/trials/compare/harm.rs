@@ -1,7 +1,7 @@
 //! Names the harm of a trial in a few words, for the title of its finding.
 //!
-//! A call says most, since nothing takes it back. Then comes a failing response, a row, and any other response. What is half done
-//! has a surplus beside one baseline and a loss beside the other, and is named by the loss.
+//! A call ranks highest, since it cannot be undone. Then come a failing response, a row, and any other response. Work that is half
+//! done shows a surplus against one baseline and a loss against the other. It is named by the loss.
 
 use dacapo_core::finding::Location;
 use dacapo_harness::plan::Trial;
@@ -9,7 +9,7 @@ use dacapo_harness::plan::Trial;
 use super::{CallExcess, Change, Difference, Origin, calls::MAIL, places::place_of};
 use crate::observe::protocols::secrets::masked;
 
-/// Such as `Missing row of orders`.
+/// Describes the worst of the differences, such as `Missing row of orders`.
 pub(in crate::trials) fn worst_harm<'a>(
     trial: &Trial,
     differences: impl Iterator<Item = &'a Difference>,

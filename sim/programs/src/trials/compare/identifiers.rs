@@ -1,7 +1,7 @@
-//! Which values are identifiers, and which numbers are known to be none.
+//! Decides which values are identifiers, and which numbers are known not to be.
 //!
-//! A value is an identifier if the catalogue says so, or if a response has issued it and a later request addresses
-//! something with it. A name is only a hint, and only if its last word is one of [`HINTS`].
+//! A value is an identifier if the database's catalogue says so, or if a response has issued it and a later request addresses
+//! something with it. A field's name is only a hint, and only if its last word is one of [`ID_WORDS`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,9 +14,9 @@ use super::{Rules, released::was_name_of_id, rows};
 use crate::script::{
     Part, RunResponse, ScriptRun,
     places::LONG,
-    request::{self, HINTS, is_hint, last_word, plain, without_flows},
+    request::{self, ID_WORDS, is_id_name, last_word, plain, without_flows},
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
-    words::{AFTER_BYTES_MAX, is_number, is_of_word},
+    words::{AFTER_BYTES_MAX, is_number, is_word_char},
 };
 
 /// A number in a text, or a word that is known to be an identifier.
@@ -29,15 +29,16 @@ pub(super) struct Mention<'a> {
     pub(super) setting: Setting,
 }
 
+/// How a mention appears in its text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Setting {
-    /// It is all of its text.
+    /// It is the whole text.
     Alone,
     /// It is the value of the word before it, as in `amount=10`.
     Named,
     /// It is a segment of a path.
     Segment,
-    /// It is written as no quantity is: `#7`, `order-7`, `0007`.
+    /// It is written in a way that no quantity is: `#7`, `order-7`, `0007`.
     Label,
     InText,
 }
@@ -48,7 +49,7 @@ pub(super) fn mentions<'a>(text: &'a str, known: &BTreeSet<String>) -> Vec<Menti
         return vec![Mention { range: 0..text.len(), value: text, after: "", setting: Setting::Label }];
     }
     let (mut all, mut after, mut after_end) = (Vec::new(), "", 0);
-    for word_range in runs(text, is_of_word) {
+    for word_range in runs(text, is_word_char) {
         let word = &text[word_range.clone()];
         if known.contains(word) {
             all.push(Mention { range: word_range, value: word, after, setting: Setting::Label });
@@ -65,13 +66,13 @@ pub(super) fn mentions<'a>(text: &'a str, known: &BTreeSet<String>) -> Vec<Menti
     all
 }
 
-/// None for the digits of a fraction, a time or a token.
+/// Returns `None` for the digits of a fraction, a time or a token.
 fn setting_of(text: &str, digits: &Range<usize>, word_end: usize) -> Option<Setting> {
     let (before, rest) = (&text[..digits.start], &text[digits.end..]);
     let follows =
         |signs: &[char], kind: fn(char) -> bool| before.strip_suffix(signs).is_some_and(|it| it.ends_with(kind));
-    let goes_on = rest.strip_prefix(['.', ':']).is_some_and(|rest| rest.starts_with(char::is_numeric));
-    if goes_on || follows(&['.', ':'], char::is_numeric) || rest.starts_with(char::is_alphabetic) {
+    let continues = rest.strip_prefix(['.', ':']).is_some_and(|rest| rest.starts_with(char::is_numeric));
+    if continues || follows(&['.', ':'], char::is_numeric) || rest.starts_with(char::is_alphabetic) {
         return None;
     }
     let is_padded = digits.len() > 2 && text[digits.start..].starts_with('0');
@@ -89,7 +90,7 @@ fn setting_of(text: &str, digits: &Range<usize>, word_end: usize) -> Option<Sett
 }
 
 impl Rules {
-    /// Notes what a request addresses with the values of earlier responses, and which numbers it has chosen itself.
+    /// Records what a request addresses with the values of earlier responses, and which numbers it has chosen itself.
     pub(super) fn learn_identifiers(&mut self, request: &TrialRequest) {
         for (pieces, is_target) in [(&request.path, true), (&request.body, false)] {
             let mut before = "";
@@ -103,7 +104,7 @@ impl Rules {
                 // A change may also copy an amount or a version into one of its fields.
                 let only_addresses = request.is_read || request.method == "DELETE";
                 let is_long = or.len() >= LONG && !or.contains('.');
-                if is_segment || only_addresses || is_long || is_hint(field) || is_hint(source) {
+                if is_segment || only_addresses || is_long || is_id_name(field) || is_id_name(source) {
                     for id in from {
                         self.add(&self.scope_of(*id), &[], FieldClass::Issues { place: place.clone() });
                     }
@@ -129,7 +130,7 @@ impl Rules {
     /// Takes the identifiers that a response issues out of its leaves.
     pub(super) fn take_identifiers(&self, response: &RunResponse, tree: &mut Node) {
         // The server has not issued a `product_id` that the test has chosen.
-        let issues = |name: &str| is_hint(name) && (HINTS.contains(&name) || !self.chosen.contains(name));
+        let issues = |name: &str| is_id_name(name) && (ID_WORDS.contains(&name) || !self.chosen.contains(name));
         let addresses = |word: &str| {
             self.at(&FieldScope::Everywhere, &[]).contains(&FieldClass::Addresses { after: word.to_owned() })
         };
@@ -157,12 +158,12 @@ impl Rules {
         }
     }
 
-    /// Marks the leaves that name objects, and tells each other leaf how many of those beside it have its value.
+    /// Marks the leaves that name objects, and records in each leaf how many identifiers among its siblings have its value.
     pub(super) fn mark_references(&self, node: &mut Node) {
         let mut identifiers: BTreeMap<String, usize> = BTreeMap::new();
         for (step, child) in node.children_mut() {
             if let (PathStep::Field(name), Node::Leaf(leaf)) = (step, &mut *child) {
-                leaf.is_identifier |= is_hint(name) || self.refers(name);
+                leaf.is_identifier |= is_id_name(name) || self.refers(name);
                 let value = leaf.issued.first().map_or(&leaf.text, |(_, value)| value);
                 if leaf.is_identifier {
                     *identifiers.entry(value.clone()).or_default() += 1;
@@ -177,7 +178,7 @@ impl Rules {
         }
     }
 
-    /// Notes the numbers that change in the course of a run while their objects stay.
+    /// Records as quantities the numbers that change during a run while their objects remain.
     pub(super) fn learn_quantities(&mut self, run: &ScriptRun) {
         let mut latest: BTreeMap<(u32, &str), &RunResponse> = BTreeMap::new();
         for response in run.responses.iter().filter(|it| it.is_read && !it.is_guessed && it.part != Part::Unheard) {
@@ -228,7 +229,7 @@ impl Numbers {
     }
 }
 
-/// Takes all of a leaf for an identifier that was issued there.
+/// Treats the whole leaf as an identifier that was issued there, and replaces its text by a placeholder.
 pub(super) fn take_whole(leaf: &mut Leaf) {
     leaf.issued.push((String::new(), std::mem::replace(&mut leaf.text, ID.to_owned())));
     (leaf.is_identifier, leaf.syntax) = (true, Syntax::Quoted);
@@ -243,20 +244,20 @@ fn take_mentions(leaf: &mut Leaf, is_issued: impl Fn(&Mention<'_>) -> bool) {
     leaf.text = replaced(&leaf.text, &ranges);
 }
 
-/// The names of the fields in which a request sends a number that does not flow.
+/// The names of the fields in which a request sends a number that does not come from an earlier response.
 fn fields_with_own_numbers(request: &TrialRequest) -> Vec<String> {
     let message = without_flows(request);
     let numbers = request::fields(&message).into_iter().filter(|(_, value)| value.parse::<u64>().is_ok());
     numbers.map(|(path, _)| last_word(&path).to_owned()).collect()
 }
 
-/// The longest stretches of a text whose signs all are of one kind.
+/// The maximal ranges of a text in which every character satisfies `is_of_kind`.
 fn runs(text: &str, is_of_kind: fn(char) -> bool) -> Vec<Range<usize>> {
     let mut all: Vec<Range<usize>> = Vec::new();
-    for (at, sign) in text.match_indices(is_of_kind) {
+    for (at, ch) in text.match_indices(is_of_kind) {
         match all.last_mut() {
-            Some(last) if last.end == at => last.end += sign.len(),
-            _ => all.push(at..at + sign.len()),
+            Some(last) if last.end == at => last.end += ch.len(),
+            _ => all.push(at..at + ch.len()),
         }
     }
     all

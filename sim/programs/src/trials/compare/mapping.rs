@@ -1,7 +1,7 @@
-//! Which identifier of a trial names the same object as which of a baseline, for each kind of object.
+//! Maps each identifier of a trial to the baseline's identifier for the same object, for each kind of object.
 //!
-//! They differ since PostgreSQL skips 32 ids after a crash, a rolled-back insert skips one, and racers take each other's.
-//! Objects belong together by their content, and else by the order in which they were made.
+//! They differ since PostgreSQL skips 32 ids after a crash, a rolled-back insert skips one, and racing requests swap theirs.
+//! Objects are matched by their content, or else by the order in which they were created.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +12,23 @@ use crate::script::{
     words::is_number,
 };
 
-/// Among objects with equal content, each may stand for those that were made up to so many places from it.
+/// Among objects with equal content, each may match those that were created at most this many positions before or after it.
 const TIE_DISTANCE_MAX: usize = 3;
 
 /// An identifier in the trial, and one in the baseline.
 pub(super) type Pair = (String, String);
 
-/// A kind of object, known by the spot that issues its identifiers.
+/// A kind of object, identified by the location that issues its identifiers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
     pub(super) evidence: Evidence,
     pub(super) scope: FieldScope,
     pub(super) path: FieldPath,
-    /// The word before them in a text, or the place of their flow.
+    /// The word that precedes the identifiers in a text, or the place of their flow.
     pub(super) after: String,
 }
 
+/// How it is known that a value is an identifier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Evidence {
     Catalogue,
@@ -38,13 +39,13 @@ pub(super) enum Evidence {
 
 #[derive(Default)]
 pub(super) struct Pairs {
-    /// They name the same object.
+    /// The pairs that name the same object.
     pub(super) same: BTreeSet<Pair>,
-    /// They name objects that nothing else tells apart.
+    /// The pairs that name objects which are otherwise indistinguishable.
     pub(super) tied: BTreeSet<Pair>,
 }
 
-/// An identifier, and digests of the record that it names.
+/// An identifier, and two digests of the record that it names: `content` omits identifiers, and `outline` omits numbers.
 pub(super) struct Object {
     id: String,
     content: u64,
@@ -62,7 +63,7 @@ pub(super) struct Mapping {
     pub(super) moved: BTreeMap<Pair, Vec<Kind>>,
     /// The tied pairs of all kinds.
     pub(super) tied: BTreeSet<Pair>,
-    /// The moved identifiers that are no numbers.
+    /// The moved identifiers that are not numbers.
     pub(super) words: BTreeSet<String>,
 }
 
@@ -94,8 +95,8 @@ impl Kinds {
         for (kind, pairs) in &self.0 {
             // A database may use an id again, and a provider answers a repeated call with a new one.
             let is_certain = matches!(kind.evidence, Evidence::Catalogue | Evidence::Provider);
-            let believed = if is_certain { pairs.same.iter().collect() } else { pairs.one_to_one() };
-            for pair in believed.into_iter().filter(|(own, baseline)| own != baseline) {
+            let trusted = if is_certain { pairs.same.iter().collect() } else { pairs.one_to_one() };
+            for pair in trusted.into_iter().filter(|(own, baseline)| own != baseline) {
                 mapping.moved.entry(pair.clone()).or_default().push(kind.clone());
                 mapping.words.extend([&pair.0, &pair.1].into_iter().filter(|id| !is_number(id)).cloned());
             }
@@ -115,7 +116,7 @@ impl Mapping {
         self.moved.contains_key(&(baseline.clone(), own.clone()))
     }
 
-    /// The numbers that mean another object in each run since one run has skipped some, by this evidence.
+    /// The numbers that name a different object in each run because one run skipped some. Only kinds with this `evidence` count.
     pub(super) fn skipped(&self, evidence: &[Evidence]) -> BTreeSet<u64> {
         let mut numbers = BTreeSet::new();
         for (pair, kinds) in &self.moved {

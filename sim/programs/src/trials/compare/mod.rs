@@ -1,4 +1,4 @@
-//! The one comparison of a trial with a baseline: of responses, of rows, and of calls to providers.
+//! Compares a trial's run with a baseline: their responses, rows, and calls to providers.
 //!
 //! 1. **Parse** (`tree`, `markup`, `words`). Each becomes a tree whose leaves have paths. Lists have no order.
 //! 2. **Classify** each path of each route, table and provider's route (`rules`):
@@ -10,9 +10,9 @@
 //!    | identifier | the catalogue, a flow, a provider's response, or a hint (`identifiers`) | one to one (`mapping`) |
 //!    | state | none is needed | exactly, but for the identifiers that it mentions (`references`) |
 //!
-//! 3. **Diff** (`diff`). `responses`, `rows` and `calls` each begin with what counts of them.
-//! 4. **Tell** each difference (`difference`, `sentence`, `harm`), and all that was left out (`summary`). The judge weighs them,
-//!    and a finding is known by their `places`.
+//! 3. **Diff** (`diff`). The heads of `responses`, `rows` and `calls` say what is compared of each.
+//! 4. **Describe** each difference (`difference`, `sentence`, `harm`), and all that was left out (`summary`). The judge weighs
+//!    the differences, and a finding is identified by their `places`.
 //!
 //! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
 
@@ -51,14 +51,14 @@ use self::{
 use crate::script::{Part, RunResponse, ScriptRun};
 
 impl Rules {
-    /// All differences from the look on, in the order of the run. Within a part come responses, rows, and then calls.
+    /// All differences from the follow-up reads on, in the order of the run. Within a part come responses, rows, and then calls.
     pub(super) fn between(&self, run: &ScriptRun, baseline: &ScriptRun) -> Vec<Difference> {
-        self.compare([run, baseline], &|comparison| comparison.of_runs([run, baseline]))
+        self.compare([run, baseline], &|comparison| comparison.diff_runs([run, baseline]))
     }
 
-    /// The differences between two responses of these runs, such as those of racers.
+    /// The differences between two responses of these runs, such as those of racing requests.
     pub(super) fn between_responses(&self, runs: [&ScriptRun; 2], responses: [&RunResponse; 2]) -> Vec<Difference> {
-        self.compare(runs, &|comparison| comparison.of_responses(responses))
+        self.compare(runs, &|comparison| comparison.diff_responses(responses))
     }
 
     /// Whether a table is still compared at the last reading. If not, a lack of differences there says nothing.
@@ -74,7 +74,7 @@ impl Rules {
         !changes.any(|pair| comparison.is_misled(pair))
     }
 
-    /// Most runs are equal as they are, so identifiers are mapped only once something differs.
+    /// Computes `differences`. Most runs are equal as they are, so identifiers are mapped only if something differs.
     fn compare(
         &self,
         runs: [&ScriptRun; 2],
@@ -111,12 +111,12 @@ impl Rules {
 }
 
 impl Comparison<'_> {
-    fn of_runs(&self, runs: [&ScriptRun; 2]) -> Vec<Difference> {
+    fn diff_runs(&self, runs: [&ScriptRun; 2]) -> Vec<Difference> {
         let is_current = self.rules.released.is_none();
         let providers: BTreeSet<_> = runs.iter().flat_map(|run| &run.calls).map(|call| &call.provider).collect();
         let (mut found, mut misled_in) = (Vec::new(), None);
         for pair @ [own, _] in responses::pairs(runs).into_iter().filter(|[own, _]| own.part >= Part::Look) {
-            // The calls themselves are compared, by rules that a provider's list of them does not follow.
+            // Skip reads of a provider's list of calls. The calls themselves are compared, by rules that such a list does not follow.
             let asks_provider = self.rules.requests.get(&own.id).is_some_and(|(to, _)| providers.contains(to));
             match (self.is_misled(pair), own.is_read) {
                 (true, false) => {
@@ -125,29 +125,29 @@ impl Comparison<'_> {
                 }
                 (true, true) => {}
                 (false, true) if is_current && asks_provider => {}
-                (false, _) => found.extend(self.of_responses(pair)),
+                (false, _) => found.extend(self.diff_responses(pair)),
             }
         }
         let is_comparable = |part: Part| is_current && misled_in.is_none_or(|misled| part < misled);
         let tables = rows::pairs(runs);
         for pair in tables.iter().filter(|pair| is_comparable(pair.part)) {
-            found.extend(self.of_tables(pair, &tables));
+            found.extend(self.diff_tables(pair, &tables));
         }
         for route in calls::by_route(self.rules, runs, &is_comparable) {
-            found.extend(self.of_calls(&route));
+            found.extend(self.diff_calls(&route));
         }
         found.sort_by_key(|difference| difference.part);
         found.dedup();
         found
     }
 
-    /// Whether an id that the test has written out means another object in each run.
+    /// Whether an id that is hard-coded in the test means a different object in each run.
     fn is_misled(&self, [own, baseline]: [&RunResponse; 2]) -> bool {
         if own.part == Part::Retry || own.fixed_ids.is_empty() {
             return false;
         }
         let mut evidence = vec![Evidence::Flow, Evidence::Hint];
-        // Some table has nearly always skipped a small number, so that counts only if one run misses the object.
+        // Nearly always some table has skipped a small number. So that evidence counts only if just one run misses the object.
         let [here, there] = [own, baseline].map(|response| matches!(response.answer.status, 400 | 404 | 422));
         evidence.extend((here != there).then_some(Evidence::Catalogue));
         !self.mapping.skipped(&evidence).is_disjoint(&own.fixed_ids)

@@ -1,7 +1,7 @@
-//! Learns what differs between two baselines of one script.
+//! Learns *noise*: what differs between two baselines of one script.
 //!
-//! As little as possible is left out. That is a word of a text or a link; else the rest of that text; else the value.
-//! Only if the trees still differ is a field or a list unstable as a whole, and that for one request, not for its route.
+//! As little as possible is left out: a word of a text or link, else the rest of that text, else the whole value. Only if the
+//! trees still differ is a whole field or list marked unstable, and then only for one request, not for its route.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,24 +18,24 @@ use crate::script::{
     words,
 };
 
-/// So often unstable parts are taken out of two trees, before all of them is given up.
+/// Unstable parts are removed from two trees at most this many times. Then the whole trees count as unstable.
 const ROUNDS_MAX: usize = 3;
 
 impl Rules {
-    /// Adds what two baselines of one script show.
+    /// Learns the noise between two baselines of one script.
     pub(in crate::trials) fn learn(&mut self, runs: [&ScriptRun; 2]) {
         let [ones, others] = runs.map(|run| run.responses.iter().filter(|response| response.part != Part::Unheard));
-        let mut parted_in = None;
+        let mut diverged_in = None;
         for (one, other) in ones.zip(others) {
-            // From a change on that has succeeded in only one of the runs, their states differ.
+            // After a change that has succeeded in only one of the runs, their states differ.
             if (one.part, one.id) != (other.part, other.id) || !one.is_read && one.answer.status != other.answer.status
             {
-                parted_in = Some(one.part);
+                diverged_in = Some(one.part);
                 break;
             }
             self.learn_responses([one, other]);
         }
-        let is_comparable = |part: Part| parted_in.is_none_or(|parted| part < parted);
+        let is_comparable = |part: Part| diverged_in.is_none_or(|parted| part < parted);
         for tables in rows::pairs(runs).iter().filter(|tables| is_comparable(tables.part)) {
             let scope = tables.scope();
             if !self.ignores(&scope, &[]) {
@@ -60,7 +60,7 @@ impl Rules {
         if has_same_status {
             self.learn_values(&self.scope_of(one.id), pair.map(|response| self.parse_response(response)));
         }
-        // A value that stood in may name an object in only one of the runs.
+        // A guessed value may name an object in only one of the runs.
         if one.is_guessed {
             return;
         }
@@ -93,10 +93,10 @@ impl Rules {
                 return;
             }
             for (mut path, _) in changes {
-                // A name with digits is data, and the next run has yet another.
-                let is_made = |step: &PathStep| matches!(step, PathStep::Field(name) if words::form_of(name).is_some());
+                // A field name with digits is data, and the next run will have a different one.
+                let is_data = |step: &PathStep| matches!(step, PathStep::Field(name) if words::form_of(name).is_some());
                 let is_column = matches!(scope, FieldScope::Table(_)) && path.len() <= 2;
-                if !is_column && path.last().is_some_and(is_made) {
+                if !is_column && path.last().is_some_and(is_data) {
                     path.pop();
                 }
                 self.add(scope, &path, FieldClass::Unstable);
@@ -132,7 +132,7 @@ fn classify(path: &[PathStep], leaves: [&[&mut Leaf]; 2], classes: &mut BTreeSet
     *classes = [FieldClass::Noise].into();
 }
 
-/// The texts of each run that the other does not have, apart from known noise. They are sorted.
+/// The sorted texts of each run that the other lacks, apart from known noise.
 fn differing<'a>(leaves: [&'a [&mut Leaf]; 2], classes: &BTreeSet<FieldClass>) -> [Vec<&'a str>; 2] {
     let masked = |leaf: &&mut Leaf| match classes.len() {
         0 => leaf.text.clone(),
@@ -147,7 +147,7 @@ fn differing<'a>(leaves: [&'a [&mut Leaf]; 2], classes: &BTreeSet<FieldClass>) -
     })
 }
 
-/// The numbers, times and tokens of which both runs have equally many at one spot, but other ones.
+/// Finds the numbers, times and tokens of which both runs have equally many at one location, but with different values.
 fn noisy_words(texts: &[Vec<&str>; 2], classes: &BTreeSet<FieldClass>) -> Vec<FieldClass> {
     let mut spots: BTreeMap<(String, WordForm), [Vec<&str>; 2]> = BTreeMap::new();
     for (side, texts) in texts.iter().enumerate() {
@@ -170,7 +170,7 @@ fn noisy_words(texts: &[Vec<&str>; 2], classes: &BTreeSet<FieldClass>) -> Vec<Fi
     found
 }
 
-/// The rest of two texts from their first word that differs.
+/// Classifies the rest of two texts as noise, from the first word in which they differ.
 fn noisy_rest(texts: [&str; 2], classes: &BTreeSet<FieldClass>) -> Option<FieldClass> {
     let [ones, others] = texts.map(|text| words::of(text, classes));
     let mut pairs = ones.into_iter().zip(others);

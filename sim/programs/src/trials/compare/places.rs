@@ -1,11 +1,11 @@
-//! The places by which a finding is known: those that differ in a trial, and those that a comparison can see at all.
+//! A finding is identified by *places*, such as a field or a column. Finds those that differ in a trial, and those that are compared.
 
 use std::collections::BTreeSet;
 
 use dacapo_core::finding::Location;
 use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
 
-use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence::path_in_words};
+use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence::format_path};
 use crate::{
     observe::protocols::secrets::masked,
     script::{
@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Each wrong value with its places. Fields show one value if they have the same name, and are wrong in the same way.
+/// Groups the differing places by wrong value. Fields show the same value if they have the same name, and are wrong in the same way.
 pub(in crate::trials) fn wrong_values<'a>(
     trial: &Trial,
     differences: impl Iterator<Item = &'a Difference>,
@@ -99,10 +99,10 @@ fn route_of(trial: &Trial, id: u32) -> &str {
 }
 
 fn field_of(path: &[PathStep]) -> String {
-    without_values(path_in_words(path).trim_end_matches("[]"))
+    without_values(format_path(path).trim_end_matches("[]"))
 }
 
-/// The value of a secret field, as in `token=4711`, is no part of a name.
+/// Masks the value of a secret field, as in `token=4711`, since it is not part of a name.
 fn without_values(name: &str) -> String {
     masked(name, &BTreeSet::new())
 }

@@ -20,11 +20,11 @@ use super::{
     mapping::{Evidence, Kind, Mapping, Pair},
 };
 use crate::script::{
-    request::is_hint,
+    request::is_id_name,
     tree::{Leaf, Node, name_of, replaced},
 };
 
-/// A lost or doubled effect moves a count by less, so a number that follows an id over such a gap is that id.
+/// A lost or doubled effect changes a count by less than this. So a number that moves with an id over such a gap is that id.
 const GAP_MIN: u64 = 16;
 
 /// The comparison of two runs under one mapping.
@@ -33,6 +33,7 @@ pub(super) struct Comparison<'a> {
     pub(super) mapping: &'a Mapping,
 }
 
+/// What a number in a tree is known to be. `Declared` is a reference by the database's catalogue.
 #[derive(Clone, Copy, PartialEq)]
 enum Meaning<'a> {
     Declared(&'a Kind),
@@ -41,7 +42,7 @@ enum Meaning<'a> {
     Unknown,
 }
 
-/// The values that both runs have at one path, after one word.
+/// The values that both runs have at one path and after the same word.
 #[derive(Default)]
 struct Spot {
     values: [Vec<String>; 2],
@@ -53,7 +54,7 @@ struct Spot {
 type Labels = [BTreeMap<String, usize>; 2];
 
 impl Comparison<'_> {
-    /// `declared` has the kinds to which the catalogue says that paths refer.
+    /// Gives equal labels to the values that refer to the same object. `declared` has the kind that each foreign key refers to.
     pub(super) fn relabel(&self, scope: &FieldScope, declared: &BTreeMap<FieldPath, Kind>, trees: &mut [Node; 2]) {
         if self.mapping.is_identity() {
             return;
@@ -105,7 +106,7 @@ impl Comparison<'_> {
             Setting::Named => after,
             Setting::Alone | Setting::InText => name_of(path),
         };
-        if is_hint(name) || path.last() == Some(&PathStep::Key) {
+        if is_id_name(name) || path.last() == Some(&PathStep::Key) {
             Meaning::Reference
         } else if self.rules.at(scope, path).contains(&FieldClass::Quantity { after: after.to_owned() }) {
             Meaning::Quantity
@@ -145,8 +146,8 @@ impl Comparison<'_> {
         if moves.is_empty() { Labels::default() } else { connected(&pairs) }
     }
 
-    /// The pairs of a value of the trial with those that it may stand for. `is_same` says that both runs have the same
-    /// values at this spot, though maybe in other records.
+    /// Pairs a value of the trial with each baseline value that it may correspond to. `is_same` says that both runs have the same
+    /// values at this spot, though maybe in different records.
     fn partners(&self, scope: &FieldScope, meaning: Meaning<'_>, spot: &Spot, value: &str, is_same: bool) -> Vec<Pair> {
         let of_value = || (value.to_owned(), String::new())..(format!("{value}\0"), String::new());
         let mut found = vec![(value.to_owned(), value.to_owned())];
@@ -177,7 +178,7 @@ impl Comparison<'_> {
     }
 }
 
-/// Whether it is the response's own `id` or its redirect, and no reference such as `owner_id`.
+/// Whether `kind` is the response's own `id` or its redirect, and not a reference such as `owner_id`.
 fn names_its_response(kind: &Kind) -> bool {
     matches!(&kind.path[..], [PathStep::Url]) || matches!(&kind.path[..], [PathStep::Field(name)] if name == "id")
 }
@@ -186,7 +187,7 @@ fn is_far((own, baseline): &Pair) -> bool {
     matches!((own.parse::<u64>(), baseline.parse()), (Ok(own), Ok(baseline)) if own.abs_diff(baseline) >= GAP_MIN)
 }
 
-/// How many kinds of objects these are at least. A table and several routes may all show the same objects.
+/// A lower bound on the distinct kinds of object in `kinds`. A table and several routes may all show the same objects.
 fn distinct_kinds(kinds: &[Kind]) -> usize {
     let mut by_view: BTreeMap<Option<&FieldScope>, usize> = BTreeMap::new();
     for kind in kinds.iter().filter(|kind| kind.after.is_empty()) {
@@ -195,7 +196,7 @@ fn distinct_kinds(kinds: &[Kind]) -> usize {
     by_view.into_values().max().unwrap_or(1)
 }
 
-/// How often each value occurs, whichever it is.
+/// The sorted counts of how often each value occurs.
 fn frequencies(values: &[String]) -> Vec<usize> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for value in values {
@@ -206,7 +207,7 @@ fn frequencies(values: &[String]) -> Vec<usize> {
     counts
 }
 
-/// Gives one label to all values that pairs connect.
+/// Gives one label to each connected component of the graph whose edges are `pairs`.
 fn connected(pairs: &[Pair]) -> Labels {
     let mut partners: BTreeMap<(usize, &String), Vec<&String>> = BTreeMap::new();
     for (own, baseline) in pairs {

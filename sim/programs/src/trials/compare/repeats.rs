@@ -1,4 +1,4 @@
-//! What tells that work was done more than once.
+//! Helpers that recognise work which was done more than once.
 
 use super::{
     Rules, calls,
@@ -13,7 +13,7 @@ impl Rules {
         let [all, mut fewer] = [(); 2].map(|()| ScriptRun { calls: run.calls.clone(), ..ScriptRun::default() });
         fewer.calls.remove(position);
         self.compare([&all, &fewer], &|comparison| {
-            calls::by_route(self, [&all, &fewer], &|_| true).iter().flat_map(|it| comparison.of_calls(it)).collect()
+            calls::by_route(self, [&all, &fewer], &|_| true).iter().flat_map(|it| comparison.diff_calls(it)).collect()
         })
     }
 }
@@ -45,7 +45,7 @@ impl Difference {
         matches!(self.change, Change::Copies { counts: [own, baseline], .. } if 0 < own && own < baseline)
     }
 
-    /// Whether a single value differs that is no number.
+    /// Whether the difference is in a single value that is not a number.
     pub(in crate::trials) fn is_of_text(&self) -> bool {
         matches!(&self.change, Change::Value { here, .. } if here.trim_matches('"').parse::<f64>().is_err())
     }

@@ -18,7 +18,7 @@ use crate::script::{
     words,
 };
 
-/// Each response of a trial with that to the same request in the same part of a baseline.
+/// Pairs each response of a trial with the baseline's response to the same request in the same part.
 pub(super) fn pairs([run, baseline]: [&ScriptRun; 2]) -> Vec<[&RunResponse; 2]> {
     let others: BTreeMap<_, _> = baseline.responses.iter().map(|it| ((it.part, it.id), it)).collect();
     let own = run.responses.iter().filter(|response| response.part != Part::Unheard);
@@ -51,11 +51,11 @@ impl Rules {
         tree
     }
 
-    /// Whether two responses to one request are compared at all, and are not equal to the byte.
+    /// Whether two responses to one request are compared at all, and are not byte for byte equal.
     pub(super) fn may_differ(&self, [own, baseline]: [&RunResponse; 2]) -> bool {
         let is_unstable = self.is_unstable(&FieldScope::Request(own.id), &[])
             || self.released.as_ref().is_some_and(|noise| noise.has_response(own.id));
-        // A limit of the rate counts our own repetitions.
+        // A rate limit also counts the reads that a trial repeats.
         let is_limited = own.is_read && (own.answer.status == 429 || baseline.answer.status == 429);
         let [here, there] = [&own.answer, &baseline.answer].map(|it| (it.status, it.location(), &it.body));
         here != there && !is_limited && (!is_unstable || own.answer.has_failed())
@@ -63,7 +63,7 @@ impl Rules {
 
     /// Pairs the identifiers that the responses of two runs issue.
     pub(super) fn map_responses(&self, pairs: &[[&RunResponse; 2]], kinds: &mut Kinds) {
-        // The equal responses of such a route count too, since they may show that a pair is not one-to-one.
+        // All responses of a differing route count, since equal ones may show that a pair is not one-to-one.
         let differing: BTreeSet<FieldScope> =
             pairs.iter().filter(|pair| self.may_differ(**pair)).map(|[own, _]| self.scope_of(own.id)).collect();
         for pair in pairs.iter().filter(|pair| pair.iter().all(|response| (200..400).contains(&response.answer.status)))
@@ -90,19 +90,19 @@ impl Rules {
 }
 
 impl Comparison<'_> {
-    pub(super) fn of_responses(&self, pair: [&RunResponse; 2]) -> Vec<Difference> {
+    pub(super) fn diff_responses(&self, pair: [&RunResponse; 2]) -> Vec<Difference> {
         if !self.rules.may_differ(pair) {
             return Vec::new();
         }
         let [here, baseline] = pair.map(status_of);
         let changes =
-            if here == baseline { self.of_bodies(pair) } else { vec![(Vec::new(), Change::Status { here, baseline })] };
+            if here == baseline { self.diff_body(pair) } else { vec![(Vec::new(), Change::Status { here, baseline })] };
         let RunResponse { part, operation, is_read, ref line, .. } = *pair[0];
         let origin = Origin::Response { operation, is_read, line: line.clone() };
         changes.into_iter().map(|(path, change)| Difference { part, origin: origin.clone(), path, change }).collect()
     }
 
-    fn of_bodies(&self, pair: [&RunResponse; 2]) -> Changes {
+    fn diff_body(&self, pair: [&RunResponse; 2]) -> Changes {
         let mut trees = pair.map(|response| self.rules.classified_response(response));
         self.relabel(&self.rules.scope_of(pair[0].id), &BTreeMap::new(), &mut trees);
         let mut changes = diff::between(trees.each_ref());

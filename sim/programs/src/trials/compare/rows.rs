@@ -1,7 +1,7 @@
 //! Compares the rows of tables as multisets.
 //!
-//! Times are masked, but null stays null. The key of a new row is an identifier if the database issues it, or if its name
-//! is a hint. That of a row with which all runs begin is state. A store that either run could not read is not compared.
+//! Times are masked, but null stays null. The key of a new row is an identifier if the database issues it, or if its name looks like
+//! an id. The key of a row that all runs begin with is state. A store that either run could not read is not compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,26 +19,26 @@ use super::{
 };
 use crate::script::{
     Column, Part, Reading, Role, ScriptRun, Table,
-    request::is_hint,
+    request::is_id_name,
     tree::{Detail, Leaf, Node, Syntax},
 };
 
-/// Of a table with more changed rows, those that are the same in both runs are set aside before they become trees.
+/// If a table has more changed rows than this, the rows that both runs share are dropped before trees are built.
 const ROWS_MAX: usize = 1_000;
 
-/// So many references are followed to the column that issues their values.
+/// At most this many foreign keys are followed, to reach the column that issues their values.
 const REFERENCES_MAX: usize = 8;
 
 type Row = Vec<Value>;
 
-/// One table at the same reading of two runs.
+/// One table at the same *reading* (a dump of the changed rows) of two runs.
 pub(super) struct TablePair<'a> {
     pub(super) part: Part,
-    /// Its name and columns.
+    /// The table of either run, for its name and columns.
     table: &'a Table,
-    /// What each run has of the rows that either has changed.
+    /// Each run's versions of the rows that either run has changed.
     rows: [Vec<&'a Row>; 2],
-    /// The keys of those of them with which all runs begin.
+    /// The keys of the changed rows that existed when the runs began.
     old_keys: BTreeSet<String>,
 }
 
@@ -79,10 +79,10 @@ pub(super) fn updates(run: &ScriptRun) -> Vec<(FieldScope, [Node; 2])> {
     all
 }
 
-/// Whether the values of a column are taken for identifiers only by its name. An ORM may draw them from a sequence itself.
+/// Whether a column counts as an identifier only because of its name. An ORM may draw its values from a sequence itself.
 pub(super) fn is_hinted_key(table: &Table, column: &Column) -> bool {
     let is_sole_key = column.is_key && table.columns.iter().filter(|column| column.is_key).count() == 1;
-    column.role == Role::Plain && is_sole_key && is_hint(&column.name)
+    column.role == Role::Plain && is_sole_key && is_id_name(&column.name)
 }
 
 pub(super) fn path_of(column: &str) -> FieldPath {
@@ -132,7 +132,7 @@ impl<'a> TablePair<'a> {
         let is_new = !self.old_keys.contains(&text_of(&key_of(self.table, row)));
         for (column, (_, node)) in self.table.columns.iter().zip(record.children_mut()) {
             let Node::Leaf(leaf) = node else { continue };
-            if is_new && issues(self.table, column) {
+            if is_new && issues_ids(self.table, column) {
                 take_whole(leaf);
             }
             leaf.is_identifier |= matches!(column.role, Role::Reference { .. });
@@ -140,7 +140,7 @@ impl<'a> TablePair<'a> {
         record
     }
 
-    /// The kind of object that each column names by the catalogue.
+    /// The kind of object to which each column refers, according to the database's catalogue.
     fn declared(&self, all: &[Self]) -> BTreeMap<FieldPath, Kind> {
         let kinds = self.table.columns.iter().filter_map(|it| Some((path_of(&it.name), self.kind_of(it, all)?)));
         kinds.collect()
@@ -163,7 +163,7 @@ impl<'a> TablePair<'a> {
             };
             (table, column) = (next, next.columns.iter().find(|other| other.name.eq_ignore_ascii_case(name))?);
         }
-        issues(table, column).then(|| kind(&table.name, &column.name))
+        issues_ids(table, column).then(|| kind(&table.name, &column.name))
     }
 
     /// `rows` are the indices of the row in the trial, and of its counterpart in the baseline.
@@ -173,7 +173,7 @@ impl<'a> TablePair<'a> {
         Difference { part: self.part, origin, path, change }
     }
 
-    /// Tells an extra row by a column whose value only one row has in the baseline. Texts are preferred to references.
+    /// Reports an extra row as a duplicate, by a column whose value only one baseline row has. Texts are preferred to references.
     fn duplicate(&self, extra: usize, rows: [&[Node]; 2]) -> Option<Difference> {
         let mut columns = Vec::new();
         for (step, node) in rows[0][extra].fields() {
@@ -195,7 +195,7 @@ impl<'a> TablePair<'a> {
 }
 
 impl Comparison<'_> {
-    pub(super) fn of_tables(&self, pair: &TablePair<'_>, all: &[TablePair<'_>]) -> Vec<Difference> {
+    pub(super) fn diff_tables(&self, pair: &TablePair<'_>, all: &[TablePair<'_>]) -> Vec<Difference> {
         let scope = pair.scope();
         if pair.rows[0] == pair.rows[1] || self.rules.ignores(&scope, &[]) || self.rules.is_unstable(&scope, &[]) {
             return Vec::new();
@@ -234,7 +234,7 @@ impl Rules {
         self.add(&FieldScope::Table(name.to_owned()), &[], FieldClass::Unstable);
     }
 
-    /// Whether the rows of a difference at a look were not repaired, but deleted with their object, as in the baseline.
+    /// Whether the rows that differ at the follow-up reads were later not repaired, but deleted with their object, as in the baseline.
     #[expect(clippy::unused_self, reason = "the judge asks its rules all that concerns a difference")]
     pub(in crate::trials) fn is_deleted_later(
         &self,
@@ -248,7 +248,7 @@ impl Rules {
         match keys {
             [_, Some(twin)] => history(baseline, name).is_gone(twin),
             [None, None] => false,
-            // The baseline never had such a row. If it deletes nothing there or in a parent, the row was cleared up.
+            // The baseline never had such a row. If it deletes nothing there or in a parent table, the trial has cleaned the row up.
             [Some(key), None] => {
                 let mut related = vec![name.as_str()];
                 for column in own.at_look.iter().flat_map(|table| &table.columns) {
@@ -262,7 +262,7 @@ impl Rules {
     }
 }
 
-/// A table of one run at a look, and at the last reading.
+/// A table of one run at the follow-up reads (`at_look`), and at the last reading.
 struct History<'a> {
     at_look: Option<&'a Table>,
     at_last: Option<&'a Table>,
@@ -276,7 +276,7 @@ impl<'a> History<'a> {
     }
 
     fn is_gone(&self, key: &Row) -> bool {
-        // Without a primary key, an update cannot be told from a deletion but by the number of rows.
+        // Without a primary key, only the number of rows distinguishes an update from a deletion.
         let has_key = self.at_look.or(self.at_last).is_some_and(|table| table.columns.iter().any(|it| it.is_key));
         self.has_fewer(&|table, row| key_of(table, row) == *key) && (has_key || self.has_shrunk())
     }
@@ -294,7 +294,7 @@ impl<'a> History<'a> {
     }
 }
 
-fn issues(table: &Table, column: &Column) -> bool {
+fn issues_ids(table: &Table, column: &Column) -> bool {
     column.role == Role::Issued || is_hinted_key(table, column)
 }
 
@@ -312,7 +312,7 @@ fn record(table: &Table, row: &Row) -> Node {
     Node::Record(fields)
 }
 
-/// The values of its primary key, or all if the table has none.
+/// The values of a row's primary key, or all its values if the table has none.
 fn key_of(table: &Table, row: &Row) -> Row {
     let key: Row = table.columns.iter().zip(row).filter(|(column, _)| column.is_key).map(|it| it.1.clone()).collect();
     if key.is_empty() { row.clone() } else { key }

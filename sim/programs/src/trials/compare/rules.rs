@@ -1,4 +1,4 @@
-//! The class of each field, by its scope and path, and the masking of what is noise or ignored.
+//! Stores the class of each field (noise, unstable, identifier) by scope and path, and masks what is noise or ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::script::{
     words,
 };
 
-/// What is known of the fields of a test.
+/// How each field of a test is compared.
 #[derive(Debug, Clone, Default)]
 pub(in crate::trials) struct Rules {
     pub(super) classes: BTreeMap<FieldScope, BTreeMap<FieldPath, BTreeSet<FieldClass>>>,
@@ -19,9 +19,10 @@ pub(in crate::trials) struct Rules {
     pub(super) requests: BTreeMap<u32, (ServiceName, String)>,
     /// The names of the fields in which the test sends numbers that it has chosen itself.
     pub(super) chosen: BTreeSet<String>,
+    /// The patterns that the user has asked to ignore.
     pub(super) ignored: Vec<String>,
     pub(super) secrets: BTreeSet<String>,
-    /// Only a trial of revision 0 has it.
+    /// The noise in the format of version 0.2. Only a trial of revision 0 has it.
     pub(super) released: Option<ReleasedNoise>,
 }
 
@@ -80,7 +81,7 @@ impl Rules {
         }
     }
 
-    /// Reads a text without the lines that the user ignores. A line also ends between two tags.
+    /// Parses a text without the lines that the user ignores. A line also ends between two tags.
     pub(super) fn read_text(&self, text: &str) -> Node {
         let mut text = text.to_owned();
         if self.ignores_line(&text) {

@@ -1,4 +1,4 @@
-//! The words for one difference. Accepted findings match them, so those of responses are a released format.
+//! Describes one difference in words. Acceptances match this text, so the wording for responses is a released format.
 
 use std::collections::BTreeSet;
 
@@ -21,22 +21,22 @@ use crate::{
 
 const VALUE_CHARS_MAX: usize = 90;
 
-/// So much is shown of two long values before their first difference.
+/// This many characters of two long values are shown before their first difference.
 const LEAD_CHARS: usize = 30;
 
 impl Difference {
-    /// Such as `GET /cart: total is 8, but 10`. What follows the "but" is that of the baseline.
+    /// Describes the difference, such as `GET /cart: total is 8, but 10`. The baseline's value follows the "but".
     pub(in crate::trials) fn sentence(&self, secrets: &BTreeSet<String>) -> String {
         // Acceptances may quote the beginning of a field's value.
-        self.in_words(secrets, matches!(self.change, Change::Line { .. }), "but")
+        self.describe(secrets, matches!(self.change, Change::Line { .. }), "but")
     }
 
-    /// The sentence for a story, which shows any two long values where they differ.
+    /// The sentence for a story. It shows two long values at the place where they differ.
     pub(in crate::trials) fn evidence(&self, secrets: &BTreeSet<String>) -> String {
-        self.in_words(secrets, true, "expected")
+        self.describe(secrets, true, "expected")
     }
 
-    /// The two values of that sentence by themselves.
+    /// The two values of that sentence as separate fields.
     pub(in crate::trials) fn comparison(&self, secrets: &BTreeSet<String>, condition: &str) -> Comparison {
         let (field, [_, here, baseline]) = (self.field(), self.clauses());
         let counting = |what: String, counts: &[usize; 2]| [what, counts[0].to_string(), counts[1].to_string()];
@@ -48,7 +48,7 @@ impl Difference {
             Change::Copies { counts, .. } => match &self.origin {
                 Origin::Call { route, .. } if route == MAIL => counting(format!("mails like {here}"), counts),
                 Origin::Call { .. } => counting(format!("calls of {here}"), counts),
-                _ => counting(format!("{}s like {here}", self.row_in_words()), counts),
+                _ => counting(format!("{}s like {here}", self.row_noun()), counts),
             },
             _ => [field, here, baseline],
         };
@@ -84,7 +84,7 @@ impl Difference {
         }
     }
 
-    fn in_words(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool, before_baseline: &str) -> String {
+    fn describe(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool, before_baseline: &str) -> String {
         let (subject, [what, here, baseline]) =
             (self.subject(secrets), self.fit_to_show(self.clauses(), secrets, may_cut_beginning));
         let names_field = matches!(
@@ -94,19 +94,19 @@ impl Difference {
         format!("{subject}{} {what} {here}, {before_baseline} {baseline}", if names_field { ":" } else { "" })
     }
 
-    fn row_in_words(&self) -> &'static str {
+    fn row_noun(&self) -> &'static str {
         if self.event_type().is_some() { "event" } else { "row" }
     }
 
     fn field(&self) -> String {
-        match (path_in_words(&self.path), &self.origin) {
+        match (format_path(&self.path), &self.origin) {
             (field, _) if !field.is_empty() => field,
             (_, Origin::Response { .. }) => "the response".to_owned(),
             _ => "the body".to_owned(),
         }
     }
 
-    /// What differs, how it is in the trial, and how in the baseline.
+    /// Three clauses: what differs, its value in the trial, and its value in the baseline.
     fn clauses(&self) -> [String; 3] {
         let field = self.field();
         let times = |number: usize| count(number as u64, "time", "times");
@@ -136,7 +136,7 @@ impl Difference {
                     let call = format!("{route} {like}").trim_end().to_owned();
                     [format!("got {} of", counted(*here, "call")), call, spelled(*baseline)]
                 }
-                _ => [format!("has {} like", counted(*here, self.row_in_words())), like.clone(), spelled(*baseline)],
+                _ => [format!("has {} like", counted(*here, self.row_noun())), like.clone(), spelled(*baseline)],
             },
         }
     }
@@ -157,7 +157,7 @@ fn near_difference(values: [String; 2]) -> [String; 2] {
 }
 
 /// Such as `items[].price`, or `<input.quantity> value`.
-pub(super) fn path_in_words(path: &[PathStep]) -> String {
+pub(super) fn format_path(path: &[PathStep]) -> String {
     let mut text = String::new();
     for step in path {
         match step {
@@ -173,7 +173,7 @@ pub(super) fn path_in_words(path: &[PathStep]) -> String {
     text.trim_start_matches("[].").trim_start_matches('.').to_owned()
 }
 
-/// Whether this value, or list of values, must not be shown. A number in a field such as `tokens_left` only counts.
+/// Whether this value, or list of values, must not be shown. A number in a field such as `tokens_left` is only a count.
 pub(super) fn is_secret_value(path: &[PathStep], node: &Node) -> bool {
     let Node::Leaf(leaf) = node.items().first().unwrap_or(node) else { return false };
     match leaf.syntax {
@@ -187,7 +187,7 @@ pub(super) fn shown(node: &Node) -> String {
     json(node, &mut Vec::new()).to_string()
 }
 
-/// An item without the fields that are masked or empty.
+/// An item as JSON, without the fields that are masked or empty.
 pub(super) fn in_brief(item: &Node) -> String {
     let whole = json(item, &mut Vec::new());
     let mut fields = whole.as_object().cloned().unwrap_or_default();
@@ -234,7 +234,7 @@ fn json(node: &Node, path: &mut Vec<PathStep>) -> Value {
             let mut object = serde_json::Map::new();
             for (step, child) in fields {
                 path.push(step.clone());
-                object.insert(path_in_words(std::slice::from_ref(step)), json(child, path));
+                object.insert(format_path(std::slice::from_ref(step)), json(child, path));
                 path.pop();
             }
             object.into()

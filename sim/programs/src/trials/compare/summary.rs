@@ -1,34 +1,34 @@
-//! Tells all that comparisons leave out, and all that they take for an identifier by a hint alone.
+//! Reports everything that comparisons leave out, and everything that they treat as an identifier only because of its name or form.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_harness::plan::{FieldClass, FieldRule, FieldScope, PathStep};
 
-use super::{Rules, calls, rows, sentence::path_in_words};
+use super::{Rules, calls, rows, sentence::format_path};
 use crate::{
     observe::protocols::secrets::masked,
-    script::{Role, ScriptRun, Table, request::is_hint, tree::name_of},
+    script::{Role, ScriptRun, Table, request::is_id_name, tree::name_of},
 };
 
-/// A line names so many fields, and so many routes or tables of each. It counts the others.
+/// A line names at most this many fields, and this many routes or tables of each. It counts the others.
 const FIELDS_MAX: usize = 24;
 const SCOPES_MAX: usize = 3;
 
-/// Fields in words, each with the routes and tables that have it.
+/// Descriptions of fields, each with the routes and tables that have the field.
 #[derive(Default)]
 struct Fields(BTreeMap<String, BTreeSet<String>>);
 
 impl Rules {
-    /// Labels and lines for people. `baseline` is a baseline of the whole test.
+    /// Returns labelled lines to print. `baseline` is a baseline of the whole test.
     pub(in crate::trials) fn summary(&self, baseline: &ScriptRun) -> Vec<(&'static str, String)> {
         let (mut times, mut hints) = (Fields::default(), self.hints_in_responses(baseline));
         for table in tables(baseline) {
             let scope = FieldScope::Table(table.name.clone());
             for column in table.columns.iter().filter(|_| !self.ignores(&scope, &[])) {
                 if column.role == Role::Time {
-                    times.add(column.name.clone(), self.scope_in_words(&scope));
+                    times.add(column.name.clone(), self.describe_scope(&scope));
                 } else if rows::is_hinted_key(table, column) {
-                    hints.add(column.name.clone(), self.scope_in_words(&scope));
+                    hints.add(column.name.clone(), self.describe_scope(&scope));
                 }
             }
         }
@@ -44,7 +44,7 @@ impl Rules {
         lines
     }
 
-    /// The noise that these rules have learned since they were `earlier`, in words.
+    /// Describes the noise that these rules know and `earlier` does not.
     pub(in crate::trials) fn noise_since(&self, earlier: &Self) -> Vec<String> {
         let (known, mut new) = (earlier.noise().0, Vec::new());
         for (field, scopes) in self.noise().0 {
@@ -57,7 +57,7 @@ impl Rules {
     fn noise(&self) -> Fields {
         let mut noise = Fields::default();
         for FieldRule { scope, path, class, .. } in self.all() {
-            let field = field_in_words(&path);
+            let field = describe_field(&path);
             let what = match class {
                 FieldClass::Unstable if path.is_empty() => "all".to_owned(),
                 FieldClass::Noise | FieldClass::Unstable => field,
@@ -67,7 +67,7 @@ impl Rules {
                 },
                 _ => continue,
             };
-            noise.add(what, self.scope_in_words(&scope));
+            noise.add(what, self.describe_scope(&scope));
         }
         noise
     }
@@ -84,18 +84,18 @@ impl Rules {
                 for (after, _) in leaves.iter().filter(|leaf| !leaf.is_noise).flat_map(|leaf| &leaf.issued) {
                     let field = match after.as_str() {
                         "" if self.at(&scope, &[]).iter().any(is_flow) => continue,
-                        "" => field_in_words(&path),
-                        name if is_hint(name) => format!("{name} in {}", field_in_words(&path)),
+                        "" => describe_field(&path),
+                        name if is_id_name(name) => format!("{name} in {}", describe_field(&path)),
                         segment => format!("{segment}/# in links"),
                     };
-                    hints.add(field, self.scope_in_words(&scope));
+                    hints.add(field, self.describe_scope(&scope));
                 }
             }
         }
         hints
     }
 
-    fn scope_in_words(&self, scope: &FieldScope) -> String {
+    fn describe_scope(&self, scope: &FieldScope) -> String {
         match scope {
             FieldScope::Route(route) => route.clone(),
             FieldScope::Request(id) => self.requests.get(id).map_or_else(|| format!("request {id}"), |it| it.1.clone()),
@@ -120,22 +120,22 @@ impl Fields {
     }
 }
 
-fn listed(items: &[String], separator: &str, most: usize) -> String {
-    match items.len().saturating_sub(most) {
+fn listed(items: &[String], separator: &str, limit: usize) -> String {
+    match items.len().saturating_sub(limit) {
         0 => items.join(separator),
-        more => format!("{} and {more} more", items[..most].join(separator)),
+        more => format!("{} and {more} more", items[..limit].join(separator)),
     }
 }
 
-fn field_in_words(path: &[PathStep]) -> String {
-    Some(path_in_words(path)).filter(|words| !matches!(&**words, "" | "[]")).unwrap_or_else(|| "the body".to_owned())
+fn describe_field(path: &[PathStep]) -> String {
+    Some(format_path(path)).filter(|words| !matches!(&**words, "" | "[]")).unwrap_or_else(|| "the body".to_owned())
 }
 
 fn tables(run: &ScriptRun) -> impl Iterator<Item = &Table> {
     run.readings.iter().flat_map(|reading| &reading.tables)
 }
 
-/// Whether a name that is to be ignored may mean anything in this run.
+/// Whether an ignored name may match anything in this run.
 fn occurs(ignored: &str, run: &ScriptRun) -> bool {
     let is_in_table = |word: &str, table: &Table| {
         table.name.eq_ignore_ascii_case(word)

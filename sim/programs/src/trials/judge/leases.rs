@@ -1,20 +1,20 @@
-//! Before work is called stuck, its lease gets hours to run out.
+//! Before work is reported as stuck, waits for hours so that its lease can expire.
 //!
-//! Time alone mends nothing: caches, logins and old rows expire, and then all runs look alike. So hours excuse a trial only if an
-//! application has written something in them that it does not write in a baseline, and if the result is then right.
+//! Time alone repairs nothing: caches, logins and old rows expire, and then all runs look alike. So the wait excuses a trial only if
+//! an application writes something during it that it does not write in a baseline, and if the result is then right.
 
 use std::sync::Arc;
 
 use super::{Conditions, Judge, Mismatch, weight::is_of_response};
 use crate::{
-    script::{HOURS_US, LONG_REST_US, REST_US, ScriptRun, Way},
+    script::{HOURS_US, LONG_REST_US, REST_US, ScriptRun, SendMode},
     trials::compare::Difference,
 };
 
 const LEASE_REST_US: u64 = HOURS_US + REST_US;
 
-/// What a baseline writes more often during the hours is a heartbeat, whose count says nothing.
-const HABIT_TIMES: u32 = 3;
+/// A write that a baseline makes more often than this during the hours is a heartbeat, whose count means nothing.
+const REPEATS_MAX: u32 = 3;
 
 impl Judge<'_> {
     /// Whether all is right after two minutes, or after hours.
@@ -24,29 +24,29 @@ impl Judge<'_> {
         match may_have_lease.then(|| self.after_hours()) {
             Some(Ok(late)) if self.rules.between(&late, run).is_empty() => Ok(false),
             Some(Ok(_)) => {
-                // Hours that cannot be compared excuse nothing.
-                let mends = self.mends_late(run)? || self.is_taken_up_again().unwrap_or(false);
+                // If the runs after the hours cannot be compared, they excuse nothing.
+                let recovers = self.recovers_late(run)? || self.is_work_resumed().unwrap_or(false);
                 self.rest_us = LONG_REST_US;
-                Ok(mends)
+                Ok(recovers)
             }
-            _ => self.mends_late(run),
+            _ => self.recovers_late(run),
         }
     }
 
-    /// Leaves out what also changes if a baseline only waits longer, such as the number of hourly reports.
+    /// Drops the differences that also appear if a baseline merely waits longer, such as the number of hourly reports.
     pub(super) fn drop_what_drifts(&self, mismatches: &mut [Mismatch]) -> Result<(), String> {
         for mismatch in mismatches {
-            let longer = (self.play)(Conditions::Baseline, mismatch.way, self.rest_us + HOURS_US)?;
-            mismatch.drop_places_of(&self.rules.between(&longer, &*self.baseline(mismatch.way)?));
+            let longer = (self.play)(Conditions::Baseline, mismatch.mode, self.rest_us + HOURS_US)?;
+            mismatch.drop_places_of(&self.rules.between(&longer, &*self.baseline(mismatch.mode)?));
         }
         Ok(())
     }
 
     fn after_hours(&self) -> Result<Arc<ScriptRun>, String> {
-        (self.play)(Conditions::OfTrial, Way::AsTried, LEASE_REST_US)
+        (self.play)(Conditions::OfTrial, SendMode::AsTried, LEASE_REST_US)
     }
 
-    fn is_taken_up_again(&mut self) -> Result<bool, String> {
+    fn is_work_resumed(&mut self) -> Result<bool, String> {
         let late = self.after_hours()?;
         if late.waited.writes.is_empty() {
             return Ok(false);
@@ -55,7 +55,7 @@ impl Judge<'_> {
         let baseline = self.baseline(self.carried_out())?;
         let is_extra = |(shape, times): (&u64, &u32)| {
             let usual = baseline.waited.writes.get(shape).copied().unwrap_or_default();
-            usual <= HABIT_TIMES && usual < *times
+            usual <= REPEATS_MAX && usual < *times
         };
         if !late.waited.writes.iter().any(is_extra) {
             return Ok(false);
@@ -71,7 +71,7 @@ impl Mismatch {
         self.differences.retain(|own| !others.iter().any(|other| own.has_place_of(other)));
     }
 
-    /// Whether nothing differs but a count of one more attempt, in a row that no response shows.
+    /// Whether the only difference is an attempt count that is one higher, in a row that no response shows.
     pub(super) fn only_counts_attempts(&self) -> bool {
         self.differences.iter().all(|it| !is_of_response(it) && it.is_second_attempt())
     }

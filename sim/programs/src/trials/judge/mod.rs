@@ -1,21 +1,21 @@
-//! The verdict on a trial. This is the whole policy.
+//! Decides the verdict on a trial. This comment states the whole policy.
 //!
-//! **Evidence** is what a run leaves behind: the responses from the look on, the rows of databases, the events of the bus, and the calls that
-//! providers receive. `compare` finds how that differs from a baseline, apart from noise, ids and what the user ignores.
+//! **Evidence** is what a run leaves behind: the responses from the follow-up reads (the *look*) on, the rows of databases, the bus's
+//! events, and the calls to providers. `compare` finds how that differs from a baseline, apart from noise, ids and what the user ignores.
 //!
-//! **A trial passes if one baseline explains all of it.** These baselines are made only when they are needed:
+//! **A trial passes if one baseline explains all its evidence.** These baselines are run only when they are needed:
 //!
 //! | trial | baselines | module |
 //! |---|---|---|
-//! | race | both orders; without a racer that was refused; the rival before the background work; an order that looks as soon as the race | `race` |
+//! | race | both orders; without a refused request; the rival before the background work; an order that reads as early | `race` |
 //! | two reads | both orders, for each response by itself | `reads` |
 //! | webhook | sent once, or in the test's order | `race` |
 //! | crash, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `crash` |
 //! | scheduled job | its peer or the request before or after it; without the kill | `scheduled` |
 //! | circumstance | the same requests without it | `circumstances` |
 //!
-//! A response with a good status is a refusal only if its structure differs from the baseline confirmation, and a baseline without
-//! that request explains the run. That to a repeat must also say so (`repeats`).
+//! A response with a good status is a refusal only if its structure differs from the baseline's confirmation, and a baseline without
+//! that request explains the run. The response to a repeated request must also say that it refuses (`repeats`).
 //!
 //! **Some differences only warn** (`weight`): those in bookkeeping, rows that later requests repair, and a call in doubt. So
 //! does what a retry or two minutes fix, what any restart loses, what a power cut loses unless power cuts were named, a
@@ -26,15 +26,15 @@
 //! call that is dropped; rows that differ in a table whose reads cannot be seen; events that may be a detour (`detours`);
 //! a race of a refused request that writes.
 //!
-//! **A 5xx of a baseline is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
+//! **A 5xx in a baseline is never the expected result**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
 //!
-//! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
-//! then differs is noise. A violation is run again with the long rest, and after a fault with hours (`leases`).
-//! No verdict depends on another trial.
-//! The first trial of each finding is repeated from cold, and so are the baselines from which a violation differs.
+//! **Nothing counts before it is checked.** The nearest baseline is run again with another seed, clock and timing, and whatever
+//! then differs is noise. A violation is run again with the long rest, and after a fault with a wait of hours (`leases`).
+//! No verdict depends on another trial. The first trial of each finding is repeated from cold, and so are the baselines from
+//! which a violation differs.
 //!
-//! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
-//! step never comes, or whose rows cannot be read, warns of that.
+//! A hold that outlasts its sender's timeout is not a race, and is not judged: silence and resets test that failure. A trial warns if
+//! its step is never reached, or if its rows cannot be read.
 //!
 //! A finding belongs to the route whose work was held or interrupted.
 
@@ -84,13 +84,15 @@ use super::{
 };
 use crate::{
     engine::masking::given_secrets,
-    script::{Answer, LONG_REST_US, ParsedPlan, Part, REST_US, RunResponse, Script, ScriptRun, Way, races_two_reads},
+    script::{
+        Answer, LONG_REST_US, ParsedPlan, Part, REST_US, RunResponse, Script, ScriptRun, SendMode, races_two_reads,
+    },
 };
 
-/// Only the first tried request is sent, or both in the test's order, or both in the other.
-pub(super) const ONLY_FIRST: Way = Way::InTurn(&[0]);
-const IN_ORDER: Way = Way::InTurn(&[0, 1]);
-const REVERSED: Way = Way::InTurn(&[1, 0]);
+/// The orders of baselines: only the first tried request, both in the test's order, and both reversed.
+pub(super) const ONLY_FIRST: SendMode = SendMode::InTurn(&[0]);
+const IN_ORDER: SendMode = SendMode::InTurn(&[0, 1]);
+const REVERSED: SendMode = SendMode::InTurn(&[1, 0]);
 
 /// What is wrong with a run, with all its evidence. `story` makes a finding of it.
 pub(super) struct Anomaly {
@@ -102,43 +104,44 @@ pub(super) struct Anomaly {
 /// How a run differs from one baseline.
 #[derive(Clone)]
 pub(super) struct Mismatch {
-    pub(super) way: Way,
+    pub(super) mode: SendMode,
     pub(super) differences: Vec<Difference>,
 }
 
-/// What the verdicts of a campaign have found out so far.
+/// The noise that the verdicts of a campaign have learned so far.
 #[derive(Default)]
 pub(super) struct TrialNoise {
     /// The noise that only trials have shown, in words.
     noise: Mutex<BTreeSet<String>>,
 }
 
-/// The conditions of a run beside a trial.
+/// The conditions of an extra run that is needed to judge a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Conditions {
     Baseline,
     /// A baseline, with another seed, clock and timing.
     Varied,
-    /// A baseline, with rests that are so many microseconds shorter.
+    /// A baseline whose rests are shorter by this many microseconds.
     Hurried(u64),
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
     Altered(circumstances::hosts::Alteration),
+    /// The trial itself, with its faults.
     OfTrial,
     /// A baseline, with a trace of the hours after the tried request.
     Timers,
-    /// A baseline, and it tells its accesses.
+    /// A baseline that records its accesses.
     Traced,
-    /// A baseline, or as in the trial, with pages loaded once more before they are compared.
+    /// A baseline in which pages are loaded once more before they are compared. `ReloadedTrial` does that in the trial.
     Reloaded,
     ReloadedTrial,
 }
 
-/// The error says why a baseline has failed.
+/// `None` if the trial passes. The error says why a baseline has failed.
 pub(super) type Judgement = Result<Option<Anomaly>, String>;
 
-/// Makes a run with this rest before its look.
-pub(super) type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<ScriptRun>, String>;
+/// Performs a run. The number is the rest before its follow-up reads, in microseconds.
+pub(super) type Play<'a> = &'a dyn Fn(Conditions, SendMode, u64) -> Result<Arc<ScriptRun>, String>;
 
 pub(super) struct Judge<'a> {
     pub(super) play: Play<'a>,
@@ -150,10 +153,10 @@ pub(super) struct Judge<'a> {
 
 /// Judges the run of a trial. The error says which baseline has failed.
 pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptRun) -> Result<Option<Story>, String> {
-    // The rest of the last run that has repeated the trial, which is the one that decides.
+    // The rest that the last repetition of the trial used. That run decides the verdict.
     let waited_us = Cell::new(REST_US);
-    let play = &|conditions, way, rest_us| {
-        let script = Script::of(trial, way, rest_us);
+    let play = &|conditions, mode, rest_us| {
+        let script = Script::of(trial, mode, rest_us);
         match conditions {
             Conditions::Baseline => runs.play_once(&plan.baseline(trial), script),
             Conditions::Altered(alteration) => runs.play_once(&alteration.of(plan, run), script),
@@ -170,7 +173,7 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptR
                 waited_us.set(rest_us);
                 runs.play_once(plan, script)
             }
-            Conditions::Timers => runs.play_once(&plan.baseline(trial), Script::of_timers(trial)),
+            Conditions::Timers => runs.play_once(&plan.baseline(trial), Script::for_timers(trial)),
         }
     };
     let judge = || Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
@@ -185,25 +188,25 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptR
         restarted::Attribution::Nothing => return Ok(None),
         restarted::Attribution::Harm(story) => return Ok(Some(*story)),
     }
-    let play_baseline = |mismatch: &Mismatch| play(Conditions::Baseline, mismatch.way, REST_US);
+    let play_baseline = |mismatch: &Mismatch| play(Conditions::Baseline, mismatch.mode, REST_US);
     let is_violation = matches!(severity_of(anomaly.verdict, trial), Severity::Violation);
     let baselines =
         anomaly.mismatches.iter().filter(|_| is_violation).map(play_baseline).collect::<Result<Vec<_>, _>>()?;
     let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|it| it.receipt.as_ref()));
-    runs.branches().confirm(&anomaly.marks(trial), receipts);
+    runs.branches().confirm(&anomaly.digests(trial), receipts);
     Ok(Some(
         story::of(plan, trial, run, &anomaly, &given_secrets(&runs.engine.system.hosts, plan))
             .after_wait(trial, waited_us.get()),
     ))
 }
 
-/// A saved trial would pass in silence once a change has renamed its step.
+/// Reports a step that was never reached. Otherwise a saved trial would silently pass once a code change renames its step.
 fn missed_step(trial: &Trial, run: &ScriptRun) -> Option<Anomaly> {
     let has_step = matches!(trial.aim, Some(Aim::Hold(_) | Aim::Unavailable(_) | Aim::Silence(_)));
     (has_step && run.hit.is_none()).then(|| Anomaly::bare(Verdict::StepIsMissed))
 }
 
-/// The finding for a run that ends since a host does not get over a power cut. None if the trial demands durability.
+/// The finding for a run that ends because a host does not recover from a power cut. `None` if the trial demands durability.
 pub(crate) fn after_power_cut(
     plan: &Plan,
     trial: &Trial,
@@ -223,24 +226,24 @@ pub(crate) fn after_exit(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Sc
     Some(story::of(plan, trial, run, &anomaly, &BTreeSet::new()).without_outcome().ending(how))
 }
 
-/// The defaults of many stores lose the last moments before a power cut, and would fail every request.
+/// Whether losses from a power cut are excused. Many stores by default lose the last moments, which would fail every request.
 fn excuses_power_cut(plan: &Plan, trial: &Trial) -> bool {
     !trial.demands_durability && plan.faults.iter().any(|fault| matches!(fault.what, Harm::PowerCut { .. }))
 }
 
 impl Anomaly {
-    /// One that rests on no comparison.
+    /// Creates an anomaly that is not based on a comparison.
     pub(super) const fn bare(verdict: Verdict) -> Self {
         Self { verdict, mismatches: Vec::new() }
     }
 
-    /// One that rests on one baseline.
+    /// Creates an anomaly that is based on one baseline.
     pub(super) fn of(verdict: Verdict, mismatch: Mismatch) -> Self {
         Self { mismatches: vec![mismatch], ..Self::bare(verdict) }
     }
 
-    /// Digests of which equal findings share one. Only violations are told apart by their places.
-    fn marks(&self, trial: &Trial) -> Vec<u64> {
+    /// Digests that identify the finding: equal findings share at least one. Only violations are distinguished by their places.
+    fn digests(&self, trial: &Trial) -> Vec<u64> {
         let (kind, values) = (digest_of(0, &(&trial.route, self.verdict)), self.wrong_values(trial));
         if values.is_empty() || severity_of(self.verdict, trial) != Severity::Violation {
             return vec![kind];
@@ -248,8 +251,8 @@ impl Anomaly {
         values.iter().flatten().map(|place| digest_of(kind, place)).collect()
     }
 
-    /// A race is measured by the nearest order, since the others differ by design. What is half done lies between its baselines,
-    /// so all of those count.
+    /// The wrong values, each with its places. A race is measured against the nearest order, since the others differ by design.
+    /// Work that is half done lies between its baselines, so all of those count.
     fn wrong_values(&self, trial: &Trial) -> BTreeSet<BTreeSet<Location>> {
         let mismatches = match self.nearest() {
             _ if trial.revision == 0 => &[],
@@ -318,7 +321,7 @@ impl Judge<'_> {
         self.unless_it_hides_a_repeated_call(run, anomaly).map(Some)
     }
 
-    /// A saved trial would pass in vain once its route or its password has changed.
+    /// Fails if the request is refused even in a baseline. A saved trial would otherwise pass once its route or password changes.
     fn check_that_it_tests(&self, run: &ScriptRun) -> Result<(), String> {
         let is_own =
             |it: &&RunResponse| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
@@ -333,14 +336,14 @@ impl Judge<'_> {
         let Some(RunResponse { line, answer, .. }) = baseline.of(Part::Tried(0)).find(|it| !it.answer.is_good()) else {
             return Ok(());
         };
-        // That 5xx is reported itself.
+        // A 5xx in a baseline is reported separately.
         if answer.status >= 500
             && self.trial.revision >= 2
             && matches!(self.trial.kind(), TrialKind::Timing | TrialKind::Hold)
         {
             return Ok(());
         }
-        // A body that tells of errors is no refusal if the request has an effect.
+        // A body that mentions errors is not a refusal if the request has an effect.
         if answer.is_success() && !self.rules.between(&baseline, &*self.baseline(self.omitted())?).is_empty() {
             return Ok(());
         }
@@ -350,7 +353,7 @@ impl Judge<'_> {
         ))
     }
 
-    /// The summary names what no run can read. A store that only this trial has locked or damaged would pass in silence.
+    /// Warns of a store that only this trial has locked or damaged. The summary already names the stores that no run can read.
     fn unread_rows(&self, run: &ScriptRun) -> Judgement {
         if run.unread().is_empty() {
             return Ok(None);
@@ -360,7 +363,7 @@ impl Judge<'_> {
         Ok(is_new.then(|| Anomaly::bare(Verdict::RowsUnread)))
     }
 
-    /// A trial reaches states that the test does not, with noise of their own.
+    /// Judges the run, and learns more noise from each nearest baseline. A trial reaches states that the test does not.
     fn without_noise(&mut self, run: &ScriptRun) -> Judgement {
         let mut varied = Vec::new();
         loop {
@@ -374,10 +377,10 @@ impl Judge<'_> {
                     circumstances::rule_of(self.trial).map_or(Ok(None), |rule| rule.judge(self, run))?
                 }
             };
-            let nearest = anomaly.as_ref().and_then(Anomaly::nearest).map(|mismatch| mismatch.way);
-            let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(anomaly) };
-            varied.push(way);
-            let (one, other) = (self.baseline(way)?, (self.play)(Conditions::Varied, way, self.rest_us)?);
+            let nearest = anomaly.as_ref().and_then(Anomaly::nearest).map(|mismatch| mismatch.mode);
+            let Some(mode) = nearest.filter(|mode| !varied.contains(mode)) else { return Ok(anomaly) };
+            varied.push(mode);
+            let (one, other) = (self.baseline(mode)?, (self.play)(Conditions::Varied, mode, self.rest_us)?);
             self.rules.learn([&one, &other]);
             if let Some(anomaly) = &anomaly {
                 self.leave_out_recurring_events(anomaly)?;
@@ -386,9 +389,9 @@ impl Judge<'_> {
     }
 
     /// Whether all is right after the long rest, and not merely because the effect has expired.
-    fn mends_late(&mut self, run: &ScriptRun) -> Result<bool, String> {
+    fn recovers_late(&mut self, run: &ScriptRun) -> Result<bool, String> {
         self.rest_us = LONG_REST_US;
-        let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
+        let late = (self.play)(Conditions::OfTrial, SendMode::AsTried, self.rest_us)?;
         if self.rules.between(&late, run).is_empty() {
             return Ok(false);
         }
@@ -396,18 +399,18 @@ impl Judge<'_> {
         Ok(!stays_wrong && !self.expires()?)
     }
 
-    /// What is confirmed at once and saved some seconds later is not meant to live only in memory.
+    /// Judges again after the long rest. Data that is confirmed at once and saved seconds later is not meant to live only in memory.
     fn unless_saved_late(&mut self, anomaly: &Anomaly) -> Result<Verdict, String> {
-        if !matches!(anomaly.mismatches[..], [Mismatch { way: ONLY_FIRST, .. }]) {
+        if !matches!(anomaly.mismatches[..], [Mismatch { mode: ONLY_FIRST, .. }]) {
             return Ok(anomaly.verdict);
         }
         self.rest_us = LONG_REST_US;
-        let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
+        let late = (self.play)(Conditions::OfTrial, SendMode::AsTried, self.rest_us)?;
         let verdict = self.without_noise(&late)?.map(|late| late.verdict);
         Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(anomaly.verdict))
     }
 
-    /// Whether the effect of the tried requests is gone after the long rest, as that of a reservation.
+    /// Whether the effect of the tried requests is gone after the long rest, as with a reservation that expires.
     fn expires(&mut self) -> Result<bool, String> {
         let mut shows_after = |rest_us| {
             self.rest_us = rest_us;
@@ -419,16 +422,16 @@ impl Judge<'_> {
     }
 
     /// The baseline in which all tried requests are sent as in the test.
-    fn carried_out(&self) -> Way {
+    fn carried_out(&self) -> SendMode {
         if self.trial.tried.len() == 2 { IN_ORDER } else { ONLY_FIRST }
     }
 
-    fn omitted(&self) -> Way {
-        if self.trial.tried.len() == 2 { Way::InTurn(&[]) } else { Way::Omitted }
+    fn omitted(&self) -> SendMode {
+        if self.trial.tried.len() == 2 { SendMode::InTurn(&[]) } else { SendMode::Omitted }
     }
 
-    pub(super) fn baseline(&self, way: Way) -> Result<Arc<ScriptRun>, String> {
-        (self.play)(Conditions::Baseline, way, self.rest_us)
+    pub(super) fn baseline(&self, mode: SendMode) -> Result<Arc<ScriptRun>, String> {
+        (self.play)(Conditions::Baseline, mode, self.rest_us)
     }
 
     fn hold(&self) -> Option<&Hold> {
@@ -436,8 +439,8 @@ impl Judge<'_> {
     }
 }
 
-/// Whether no request after the fault has got a response, as from a host that hangs at its start. If the host has taken all of
-/// them, and all are of the interrupted route, only that route may hang.
+/// Whether no request after the fault got a response, as when a host hangs at its start. False if the host accepted all of them
+/// and all belong to the interrupted route, since then perhaps only that route hangs.
 fn stays_silent(trial: &Trial, run: &ScriptRun) -> bool {
     let later = || run.responses.iter().filter(|response| response.part >= Part::Look);
     let may_hang_alone = |response: &RunResponse| {

@@ -3,7 +3,7 @@
 //! It is judged as a crash, with three exceptions:
 //!
 //! * A caller that still waits at the end has no timeout. Whatever else is wrong follows from that.
-//! * A call is *dropped* if the request is confirmed, and only the call and its result are missing. Telemetry may be.
+//! * A call is *dropped* if the request is confirmed, and only the call and its result are missing. That may be fine for telemetry.
 //! * A failure is *recorded* if the application goes on to write a state that no baseline has, such as `payment_failed`. Then
 //!   no baseline can tell what is right, except that no call may be made twice.
 
@@ -11,7 +11,7 @@ use dacapo_harness::plan::Aim;
 
 use super::{Anomaly, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict, weight::excess_of};
 use crate::{
-    script::{Access, AccessKind, Footprint, Part, Resource, ScriptRun, Way, databases::Clarity},
+    script::{Access, AccessKind, AccessSet, Part, Resource, ScriptRun, SendMode, databases::Clarity},
     trials::compare::{CallExcess, Difference},
 };
 
@@ -21,13 +21,13 @@ impl Judge<'_> {
             return Ok(Some(Anomaly::bare(Verdict::CallTimesOut)));
         }
         let Some(mut anomaly) = self.crash(run)? else { return Ok(None) };
-        let is_of_one_attempt = |it: &&Mismatch| matches!(it.way, ONLY_FIRST | Way::Lost);
+        let is_of_one_attempt = |it: &&Mismatch| matches!(it.mode, ONLY_FIRST | SendMode::Lost);
         let Some(once) = anomaly.mismatches.iter().find(is_of_one_attempt).filter(|_| anomaly.verdict.may_mend())
         else {
             return Ok(Some(anomaly));
         };
         let is_dropped = |it: &Difference| excess_of(it) == Some(CallExcess::MissingInDoubt);
-        if once.way == ONLY_FIRST
+        if once.mode == ONLY_FIRST
             && once.differences.iter().any(is_dropped)
             && once.differences.iter().all(|it| is_dropped(it) || it.is_loss())
         {
@@ -40,9 +40,9 @@ impl Judge<'_> {
 
     fn writes_after_failure(&self, run: &ScriptRun) -> bool {
         let Some(Aim::Unavailable(failed) | Aim::Silence(failed)) = &self.trial.aim else { return false };
-        let accesses = Footprint::of(run, Part::Tried(0), self.trial.tried[0]).accesses.into_iter();
-        let after = Footprint { accesses: accesses.skip_while(|it| it.step.as_ref() != Some(failed)).collect() };
-        // The run of a trial has only what traffic shows.
+        let accesses = AccessSet::of(run, Part::Tried(0), self.trial.tried[0]).accesses.into_iter();
+        let after = AccessSet { accesses: accesses.skip_while(|it| it.step.as_ref() != Some(failed)).collect() };
+        // A trial's run knows only the accesses that its traffic shows, so SQL that is not understood may be a write.
         let may_write = |it: &Access| {
             let only_calls = it.kind == AccessKind::Control && !it.unseen.names.is_empty();
             it.unseen.is_sql && (only_calls || it.unseen.clarity != Clarity::Parsed)
@@ -53,14 +53,14 @@ impl Judge<'_> {
         after.writes().into_iter().any(|resource| match resource {
             Resource::Table(name) => self.trial.state_tables.contains(name),
             Resource::Provider(_) => false,
-            // Beside tables, such a write is a queue's note that the job has ended.
+            // If state is kept in tables, any other write is only a queue's record that the job has ended.
             _ => self.trial.state_tables.is_empty(),
         })
     }
 
     /// Whether a call of the baseline has arrived more often than it should. A call of another kind, such as a refund, is a reaction.
     fn repeats_a_call(&self, run: &ScriptRun, mismatch: &Mismatch) -> Result<bool, String> {
-        let baseline = self.baseline(mismatch.way)?;
+        let baseline = self.baseline(mismatch.mode)?;
         let times =
             |run: &ScriptRun, path: &str| run.calls.iter().filter(|it| it.has_arrived && it.path == path).count();
         let has_extra = mismatch.differences.iter().any(|it| excess_of(it) == Some(CallExcess::Extra));

@@ -1,6 +1,6 @@
-//! Judges two requests that met, and webhooks.
+//! Judges races of two requests (the *racers*), and webhooks.
 //!
-//! The state must be that of some order. Only then do the racers' own responses matter.
+//! The state must equal that of some serial order. Only then do the racers' own responses matter.
 
 use dacapo_harness::plan::{Piece, TrialRequest};
 
@@ -10,19 +10,19 @@ use super::{
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
-    script::{Answer, Part, RunResponse, ScriptRun, Way, shape},
+    script::{Answer, Part, RunResponse, ScriptRun, SendMode, shape},
     trials::compare::{CallExcess, Difference},
 };
 
-const ONLY_SECOND: Way = Way::InTurn(&[1]);
+const ONLY_SECOND: SendMode = SendMode::InTurn(&[1]);
 
-/// What the baselines so far say of a race.
+/// What the baselines that have been checked so far say about a race.
 #[derive(Default)]
 struct Search {
-    /// One explains the state and the racers' responses, but for the warning.
+    /// Some baseline explains the state and the racers' responses, apart from `warning`.
     is_explained: bool,
     warning: Option<Anomaly>,
-    /// Those with another state, and those with only other responses to the racers.
+    /// The baselines whose state differs, and those in which only the responses to the racers differ.
     of_state: Vec<Mismatch>,
     of_responses: Vec<Mismatch>,
 }
@@ -41,19 +41,20 @@ impl Judge<'_> {
             self.search(&mut search, run, racers, self.without_refused(racers)?)?;
         }
         if !search.is_over() && self.may_come_before_work()? {
-            self.search(&mut search, run, racers, &[Way::BeforeWork])?;
+            self.search(&mut search, run, racers, &[SendMode::BeforeWork])?;
             search.is_explained |= self.was_cut_short(&search.of_state)?;
         }
-        // A value that stands in may be valid only from its own time on, as a signed cookie is. A race looks sooner than its orders.
+        // A guessed value may be valid only from a certain time, like a signed cookie. A race reaches its reads sooner than the serial
+        // orders do, so compare with orders that are hurried by as much.
         if !search.is_explained
             && search.of_responses.is_empty()
             && run.of(Part::Look).any(|response| response.is_guessed)
         {
-            for way in self.orders() {
-                let lag_us = end_of_racers_us(&*self.baseline(way)?).saturating_sub(end_of_racers_us(run));
-                let hurried = (self.play)(Conditions::Hurried(lag_us), way, self.rest_us)?;
-                if let Fit::Explains(warning) = self.fit(run, &hurried, way) {
-                    self.take_fit(&mut search, [run, &hurried], racers, (way, warning));
+            for mode in self.orders() {
+                let lag_us = end_of_racers_us(&*self.baseline(mode)?).saturating_sub(end_of_racers_us(run));
+                let hurried = (self.play)(Conditions::Hurried(lag_us), mode, self.rest_us)?;
+                if let Fit::Explains(warning) = self.fit(run, &hurried, mode) {
+                    self.take_fit(&mut search, [run, &hurried], racers, (mode, warning));
                     break;
                 }
             }
@@ -69,10 +70,10 @@ impl Judge<'_> {
             return Ok(search.warning);
         }
         let verdict = self.verdict_on_responses(racers)?;
-        let ways: Vec<Way> = search.of_responses.iter().map(|mismatch| mismatch.way).collect();
+        let modes: Vec<SendMode> = search.of_responses.iter().map(|mismatch| mismatch.mode).collect();
         // A warning about rows or calls says more.
         if verdict == Verdict::AnswersOnly
-            && let Fit::Explains(Some(warning)) = self.best_fit(run, &ways)?
+            && let Fit::Explains(Some(warning)) = self.best_fit(run, &modes)?
         {
             return Ok(Some(warning));
         }
@@ -81,13 +82,13 @@ impl Judge<'_> {
 
     pub(super) fn webhook(&self, run: &ScriptRun) -> Judgement {
         let is_refused = |n| racer(run, n).is_some_and(|it| !it.answer.is_success());
-        let (verdict, ways): (_, &[Way]) = match self.trial.kind() {
+        let (verdict, modes): (_, &[SendMode]) = match self.trial.kind() {
             TrialKind::Twice => (Verdict::TwiceAsOnce, &[ONLY_FIRST]),
-            // Its sender repeats an event that has come too early.
+            // The sender will repeat an event that was refused for coming too early.
             _ if is_refused(1) => (Verdict::InAnyOrder, &[IN_ORDER, ONLY_FIRST]),
             _ => (Verdict::InAnyOrder, &[IN_ORDER]),
         };
-        Ok(match self.best_fit(run, ways)? {
+        Ok(match self.best_fit(run, modes)? {
             Fit::Explains(warning) => self.lost_early_webhook(run)?.or(warning),
             // An event that is out of date may be dropped, with the mails that it would have caused.
             Fit::Fails(mismatches) if verdict == Verdict::InAnyOrder && mismatches.iter().any(only_lacks_calls) => None,
@@ -103,41 +104,41 @@ impl Judge<'_> {
         search: &mut Search,
         run: &ScriptRun,
         racers: [&RunResponse; 2],
-        ways: &[Way],
+        modes: &[SendMode],
     ) -> Result<(), String> {
-        for &way in ways {
+        for &mode in modes {
             if search.is_over() {
                 break;
             }
-            let baseline = self.baseline(way)?;
-            match self.fit(run, &baseline, way) {
+            let baseline = self.baseline(mode)?;
+            match self.fit(run, &baseline, mode) {
                 Fit::Fails(mismatch) => search.of_state.push(mismatch),
-                Fit::Explains(warning) => self.take_fit(search, [run, &baseline], racers, (way, warning)),
+                Fit::Explains(warning) => self.take_fit(search, [run, &baseline], racers, (mode, warning)),
             }
         }
         Ok(())
     }
 
-    /// A baseline explains the state, but for the warning. Then the racers' responses decide.
+    /// Records a baseline that explains the state, apart from the warning. The racers' responses then decide.
     fn take_fit(
         &self,
         search: &mut Search,
         runs: [&ScriptRun; 2],
         racers: [&RunResponse; 2],
-        (way, warning): (Way, Option<Anomaly>),
+        (mode, warning): (SendMode, Option<Anomaly>),
     ) {
         match self.between_racers(runs, racers) {
             none if none.is_empty() => (search.is_explained, search.warning) = (true, warning),
-            differences => search.of_responses.push(Mismatch { way, differences }),
+            differences => search.of_responses.push(Mismatch { mode, differences }),
         }
     }
 
     /// The orders in which both racers can be sent, and that can end differently.
-    pub(super) fn orders(&self) -> Vec<Way> {
+    pub(super) fn orders(&self) -> Vec<SendMode> {
         let first = self.trial.tried[0];
-        // Of two copies, later requests use the values of the first, which may have been served last.
+        // Later requests use the values of the first of two copies, which may have been served last.
         let is_of_first = |piece: &Piece| match piece {
-            // A cookie that it only renews is its value too: a session may hold a message for the next page.
+            // A cookie that the first request only renews counts too: a session may hold a message for the next page.
             Piece::Flow { from, .. } if self.trial.revision > 0 => from.contains(&first),
             _ => piece.source() == Some(first),
         };
@@ -147,13 +148,13 @@ impl Judge<'_> {
         if needs_first || self.is_copy() && !is_used { vec![IN_ORDER] } else { vec![IN_ORDER, REVERSED] }
     }
 
-    /// A racer that was refused may count as not sent.
-    fn without_refused(&self, [first, second]: [&RunResponse; 2]) -> Result<&'static [Way], String> {
+    /// The baselines that omit the refused racers, since a refused request may count as not sent.
+    fn without_refused(&self, [first, second]: [&RunResponse; 2]) -> Result<&'static [SendMode], String> {
         Ok(match [self.is_confirmed(first)?, self.is_confirmed(second)?] {
             [true, true] => &[],
             [true, false] => &[ONLY_FIRST],
             [false, true] => &[ONLY_SECOND],
-            [false, false] => &[Way::InTurn(&[]), ONLY_FIRST, ONLY_SECOND],
+            [false, false] => &[SendMode::InTurn(&[]), ONLY_FIRST, ONLY_SECOND],
         })
     }
 
@@ -176,9 +177,9 @@ impl Judge<'_> {
 
     /// Whether a racer gets such a response in some baseline order.
     fn in_some_order(&self, id: u32, is_such: impl Fn(&RunResponse) -> bool) -> Result<bool, String> {
-        for way in self.orders() {
+        for mode in self.orders() {
             if self
-                .baseline(way)?
+                .baseline(mode)?
                 .responses
                 .iter()
                 .any(|it| it.id == id && matches!(it.part, Part::Tried(_)) && is_such(it))
@@ -189,14 +190,14 @@ impl Judge<'_> {
         Ok(false)
     }
 
-    /// A rival that comes before a job may change what the job does. That is no baseline if the job does all as usual, and
-    /// only undoes what the rival did.
+    /// Whether sending the rival before the job is a valid baseline. The rival may change what the job does. It is not valid if the
+    /// job does everything as usual, and only undoes what the rival did.
     fn may_come_before_work(&self) -> Result<bool, String> {
         if self.hold().is_none_or(|hold| hold.start_of_work.is_none()) {
             return Ok(false);
         }
         let in_order = self.baseline(IN_ORDER)?;
-        let Fit::Fails(early) = self.fit(&*self.baseline(Way::BeforeWork)?, &in_order, IN_ORDER) else {
+        let Fit::Fails(early) = self.fit(&*self.baseline(SendMode::BeforeWork)?, &in_order, IN_ORDER) else {
             return Ok(true);
         };
         let of_rival = self.rules.between(&*self.baseline(ONLY_FIRST)?, &in_order);
@@ -206,15 +207,15 @@ impl Judge<'_> {
 
     /// Whether a job has made its calls, and then left the state alone because of a rival that may also come after it.
     fn was_cut_short(&self, mismatches: &[Mismatch]) -> Result<bool, String> {
-        let differs_only = |way, in_calls: bool| {
-            let mismatch = mismatches.iter().find(|it| it.way == way);
+        let differs_only = |mode, in_calls: bool| {
+            let mismatch = mismatches.iter().find(|it| it.mode == mode);
             mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
         };
         let may_come_after = racer(&*self.baseline(IN_ORDER)?, 1).is_some_and(|rival| rival.answer.is_success());
-        Ok(may_come_after && differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true))
+        Ok(may_come_after && differs_only(IN_ORDER, false) && differs_only(SendMode::BeforeWork, true))
     }
 
-    /// How the good responses to the racers differ. Copies may have each other's.
+    /// How the successful responses to the racers differ from the baseline's. Two copies may have swapped theirs.
     fn between_racers(&self, [run, baseline]: [&ScriptRun; 2], racers: [&RunResponse; 2]) -> Vec<Difference> {
         let paired_with = |places: [usize; 2]| {
             let mut differences = Vec::new();
@@ -232,7 +233,7 @@ impl Judge<'_> {
         straight
     }
 
-    /// What violates `created_twice` by its responses keeps that name, although rows or calls show it too.
+    /// Keeps the verdict `created_twice` if the responses alone give it, although rows or calls show the damage too.
     fn verdict_on_state(&self, racers: [&RunResponse; 2], mismatches: &[Mismatch]) -> Result<Verdict, String> {
         let reads_agree = mismatches.iter().any(|it| !it.differences.iter().any(is_of_response));
         if reads_agree && self.is_copy() && self.verdict_on_responses(racers)? == Verdict::CreatedTwice {
@@ -264,7 +265,7 @@ impl Judge<'_> {
         Ok(Verdict::AnswersOnly)
     }
 
-    /// Whether both copies were confirmed as the first is in turn, where the second is refused.
+    /// Whether both copies were confirmed, although the second is refused when they are sent one after the other.
     fn should_refuse_a_copy(&self, racers: [&RunResponse; 2]) -> Result<bool, String> {
         let in_turn = self.baseline(IN_ORDER)?;
         let (Some(first), Some(second)) = (racer(&in_turn, 0), racer(&in_turn, 1)) else { return Ok(false) };
@@ -272,7 +273,7 @@ impl Judge<'_> {
         let confirms =
             |own: &Answer| own.is_good() && own.has_shape_of(confirmation) && !repeats::is_refused(own, confirmation);
         let are_confirmed = racers.iter().all(|it| confirms(&it.answer));
-        // Whoever deletes what is gone has what they asked for.
+        // A 404 for deleting what is already gone is not a real refusal.
         let is_gone = second.line.starts_with("DELETE ") && matches!(repeat.status, 404 | 410);
         if !are_confirmed || is_gone || repeat.has_failed() {
             return Ok(false);
@@ -285,7 +286,7 @@ impl Judge<'_> {
     }
 
     /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last.
-    fn is_refused_when_last(&self, own: &RunResponse, [last, first, without]: [Way; 3]) -> Result<bool, String> {
+    fn is_refused_when_last(&self, own: &RunResponse, [last, first, without]: [SendMode; 3]) -> Result<bool, String> {
         let (as_last, as_first) = (self.baseline(last)?, self.baseline(first)?);
         let Some((refusal, confirmation)) = as_last.of(own.part).zip(as_first.of(own.part)).next() else {
             return Ok(false);

@@ -1,6 +1,6 @@
-//! Events that time alone brings again and again, such as those of a heartbeat, are noise.
+//! Treats as noise the events that recur with time alone, such as those of a heartbeat.
 //!
-//! A trial and its baselines last differently long, so each has another number of them. A type *recurs* if a baseline has more
+//! A trial and its baselines differ in length, so each has a different number of them. A type *recurs* if a baseline has more
 //! of its events after the long rest, and more again after twice that. The event of a deadline comes once, and is still compared.
 
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use super::{Anomaly, Conditions, Judge, weight::table_of};
 use crate::script::{LONG_REST_US, REST_US};
 
 impl Judge<'_> {
-    /// Stops comparing the recurring events on which an anomaly rests.
+    /// Stops comparing the recurring events on which an anomaly is based.
     pub(super) fn leave_out_recurring_events(&mut self, anomaly: &Anomaly) -> Result<(), String> {
         let differences = anomaly.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
         let tables: BTreeSet<&str> = differences.filter(|it| it.event_type().is_some()).filter_map(table_of).collect();

@@ -1,17 +1,17 @@
-//! Whether the response to a repeated request refuses it, although its status is good.
+//! Decides whether the response to a repeated request refuses it, although its status is good.
 //!
 //! An idempotent route often responds to a repeat in another shape: `204` after `200`, `"created": false`, or "already a member".
 //! Two copies that both get the first shape have done no harm. So a repeat is refused only if its response says so:
 //!
 //! * It has a sign of an error that the confirmation lacks: in the name of a field that is set, as the value of a field such as
 //!   `status`, in the target of a redirect, or as the first word of a text.
-//! * Or a flag that was true is false, as in `"booked": false`. A flag that only says whether there was work to do is none.
+//! * Or a flag that was true is false, as in `"booked": false`. A flag that only says whether there was work to do does not count.
 
 use serde_json::Value;
 
 use crate::script::Answer;
 
-/// How the words for an error begin.
+/// The prefixes of words that mean an error.
 const ERRORS: &[&str] = &["err", "fail", "refus", "reject", "denied", "declin", "invalid", "conflict", "forbid"];
 
 /// The fields whose value says how a request has ended.

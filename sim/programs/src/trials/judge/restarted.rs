@@ -1,8 +1,8 @@
-//! A crash that an idle restart explains has only lost state, unless that restart does harm of its own.
+//! Checks a crash whose result an idle restart also gives. Such a crash has only lost state, unless the restart itself does harm.
 
 use super::{Anomaly, Conditions, ONLY_FIRST, Play, Verdict, judge, story::Story, weight::excess_of};
 use crate::{
-    script::{ParsedPlan, REST_US, Script, ScriptRun, Way},
+    script::{ParsedPlan, REST_US, Script, ScriptRun, SendMode},
     trials::{
         circumstances::restart::{in_place_of_crash, may_be_harm},
         compare::{CallExcess, Difference, Rules},
@@ -10,10 +10,10 @@ use crate::{
     },
 };
 
-/// What is told of a trial.
+/// What to report for a trial.
 pub(super) enum Attribution {
     AsJudged,
-    /// The start only migrates or fetches a token, or its harm does not need this request and is told by another trial.
+    /// The start only migrates or fetches a token, or its harm does not need this request and another trial reports it.
     Nothing,
     Harm(Box<Story>),
 }
@@ -32,21 +32,22 @@ pub(super) fn examine(
         return Ok(Attribution::AsJudged);
     };
     let trial = restart.trial().expect("it has that of the strike");
-    let restarted = runs.play_once(&restart, Script::of(trial, Way::AsTried, REST_US))?;
+    let restarted = runs.play_once(&restart, Script::of(trial, SendMode::AsTried, REST_US))?;
     let harm = judge(runs, &restart, trial, &restarted)?.filter(|it| it.finding.verdict == Verdict::RestartIsHarmless);
     let rules = Rules::of(crash, &runs.test.ignored);
     let Some(mut story) = harm else {
-        // A surplus is lost state only if the request has removed it.
-        let [done, omitted] = [ONLY_FIRST, Way::Omitted].map(|way| play(Conditions::Baseline, way, REST_US));
+        // A surplus means lost state only if the request had removed it.
+        let [done, omitted] = [ONLY_FIRST, SendMode::Omitted].map(|mode| play(Conditions::Baseline, mode, REST_US));
         let effects = rules.between(&*done?, &*omitted?);
         let mut of_state = differences().filter(|it| excess_of(it) != Some(CallExcess::Extra));
         let has_lost =
             of_state.any(|it| !may_be_harm(it) || it.is_breakdown() || effects.iter().any(|own| own.has_origin_of(it)));
         return Ok(if has_lost { Attribution::AsJudged } else { Attribution::Nothing });
     };
-    let [without, baseline] = [Conditions::Restarted, Conditions::Baseline].map(|it| play(it, Way::Omitted, REST_US));
+    let [without, baseline] =
+        [Conditions::Restarted, Conditions::Baseline].map(|it| play(it, SendMode::Omitted, REST_US));
     let anyway = rules.between(&*without?, &*baseline?);
-    // Of a test with fixtures, the restart's own trial has only the reads of one case.
+    // In a test with fixtures, the restart's own trial has only the reads of one test case.
     let is_found_elsewhere = |it: &Difference| {
         anyway.iter().any(|other| other.is_at(it) || crash.tables.is_empty() && it.has_place_of(other))
     };

@@ -1,4 +1,4 @@
-//! Judges the trials of scheduled jobs, hours after the job, when all leases have run out.
+//! Judges the trials of scheduled jobs, hours after the job, when all leases have expired.
 //!
 //! | the job | must end as if | or else |
 //! |---|---|---|
@@ -6,8 +6,8 @@
 //! | waits for a request | that had come before it or after it, or not at all if it was refused | `as_if_in_turn` |
 //! | is killed | it had not been | `job_is_resumed` |
 //!
-//! What also changes with a longer wait does not count, and after a kill neither does what any restart changes. A kill that only
-//! loses or repeats the last call warns: without an idempotency key, a job has to choose between the two.
+//! What also changes with a longer wait does not count. After a kill, neither does what any restart changes. A kill that only
+//! loses or repeats the last call is a warning: without an idempotency key, a job must risk one or the other.
 //!
 //! A baseline can be wrong itself: see [`repeated_call`].
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     script::{
-        Access, AccessKind, Call, HOURS_US, LONG_REST_US, Part, Resource, ScriptRun, Way, hours::LONG_BEFORE_JOB,
+        Access, AccessKind, Call, HOURS_US, LONG_REST_US, Part, Resource, ScriptRun, SendMode, hours::LONG_BEFORE_JOB,
         in_words,
     },
     trials::{
@@ -38,10 +38,10 @@ pub(in crate::trials) struct Repeat<'a> {
     differences: Vec<Difference>,
 }
 
-/// In a trace of timers: the call that the tried request has made with success, and that the very next run of a job makes again.
+/// Finds, in a trace of timers, a call that the tried request made successfully, and that the very next run of a job repeats.
 ///
-/// It must come exactly twice, and get the same response, so it is neither a heartbeat nor a poll. A job that has first let a
-/// run go by is meant to come later, and so is a mail after minutes.
+/// The call must occur exactly twice with the same response, so it is neither a heartbeat nor a poll. A call is taken as an intended
+/// reminder if the job skipped a run before it, or if it is a mail that comes minutes later.
 pub(in crate::trials) fn repeated_call<'a>(run: &'a ScriptRun, rules: &Rules) -> Option<Repeat<'a>> {
     let is_call = |it: &&Access| it.reads.iter().chain(&it.writes).any(|it| matches!(it, Resource::Provider(_)));
     let own: Vec<&Access> = run.accesses.iter().filter(|it| it.request.0 == Part::Tried(0)).collect();
@@ -98,7 +98,7 @@ impl Judge<'_> {
         }
     }
 
-    /// Whether any trial is only blamed for lacking the call that a job repeats in baselines. That has a trial of its own.
+    /// Whether the trial's only anomaly is that it lacks the call which a job repeats in baselines. That repeat has its own trial.
     pub(super) fn only_lacks_repeat_of_job(&self, anomaly: &Anomaly) -> Result<bool, String> {
         let is_repeat = |it: &Difference| excess_of(it).is_some() && it.lacks_only_a_repeat();
         let mismatch = anomaly.mismatches.iter().find(|it| it.differences.iter().all(is_repeat));
@@ -112,37 +112,40 @@ impl Judge<'_> {
         let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
         let Some(Repeat { differences, .. }) = repeated_call(&trace, &self.rules) else { return Ok(None) };
         // A schedule that is due anyway makes its call without the request too.
-        let omitted = self.baseline(Way::Omitted)?;
+        let omitted = self.baseline(SendMode::Omitted)?;
         let caused = self.rules.between(&*self.baseline(ONLY_FIRST)?, &omitted);
         if !caused.iter().any(|it| it.has_place_of(&differences[0]) && it.surplus() >= 2) {
             return Ok(None);
         }
-        Ok(Some(Anomaly { verdict: Verdict::JobRunsOnce, mismatches: vec![Mismatch { way: ONLY_FIRST, differences }] }))
+        Ok(Some(Anomaly {
+            verdict: Verdict::JobRunsOnce,
+            mismatches: vec![Mismatch { mode: ONLY_FIRST, differences }],
+        }))
     }
 
-    /// Peers that start together may meet in a baseline too. So the yardstick is the run in which one of them begins late.
+    /// Peers that start together may also race in a baseline. So the trial is compared with the run in which one begins late.
     fn job_and_peer(&mut self, run: &ScriptRun) -> Judgement {
-        let anomaly = self.anomaly_of_job(run, &[Way::BeforeWork], Verdict::JobRunsOnce)?;
+        let anomaly = self.anomaly_of_job(run, &[SendMode::BeforeWork], Verdict::JobRunsOnce)?;
         // A text may only say which of them has done the work.
         Ok(anomaly.filter(|anomaly| !anomaly.mismatches[0].differences.iter().all(Difference::is_of_text)))
     }
 
     fn job_and_request(&mut self, run: &ScriptRun) -> Judgement {
         let is_confirmed = |run: &ScriptRun| run.of(Part::Tried(1)).all(|rival| rival.answer.is_good());
-        let mut ways = vec![Way::BeforeWork, IN_ORDER, LONG_BEFORE_JOB];
+        let mut modes = vec![SendMode::BeforeWork, IN_ORDER, LONG_BEFORE_JOB];
         if !is_confirmed(run) {
-            ways.push(ONLY_FIRST);
+            modes.push(ONLY_FIRST);
         } else if !is_confirmed(&*self.baseline(IN_ORDER)?) {
             // A request that was confirmed has not come too late.
-            ways.retain(|way| *way != IN_ORDER);
+            modes.retain(|mode| *mode != IN_ORDER);
         }
-        let Some(mut anomaly) = self.anomaly_of_job(run, &ways, Verdict::AsIfInTurn)? else { return Ok(None) };
+        let Some(mut anomaly) = self.anomaly_of_job(run, &modes, Verdict::AsIfInTurn)? else { return Ok(None) };
         // The job has made its calls, and then left the state alone because of a request that may also come after it.
-        let differs_only = |way, in_calls: bool| {
-            let mismatch = anomaly.mismatches.iter().find(|it| it.way == way);
+        let differs_only = |mode, in_calls: bool| {
+            let mismatch = anomaly.mismatches.iter().find(|it| it.mode == mode);
             mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
         };
-        if differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true) {
+        if differs_only(IN_ORDER, false) && differs_only(SendMode::BeforeWork, true) {
             return Ok(None);
         }
         if anomaly.verdict == Verdict::AsIfInTurn && self.rests_on_doubtful_tables(&anomaly) {
@@ -171,17 +174,17 @@ impl Judge<'_> {
         Ok(Some(anomaly))
     }
 
-    /// The verdict, unless one of these runs explains the trial apart from noise and drift.
-    fn anomaly_of_job(&mut self, run: &ScriptRun, ways: &[Way], verdict: Verdict) -> Judgement {
-        if matches!(self.best_fit(run, ways)?, Fit::Explains(None)) {
+    /// Returns an anomaly with `verdict`, unless one of these baselines explains the trial apart from noise and drift with time.
+    fn anomaly_of_job(&mut self, run: &ScriptRun, modes: &[SendMode], verdict: Verdict) -> Judgement {
+        if matches!(self.best_fit(run, modes)?, Fit::Explains(None)) {
             return Ok(None);
         }
         // With another seed, a hold would miss its step. So only runs without one show noise.
-        let plain: &[Way] = if self.trial.tried.len() == 2 { &[IN_ORDER, LONG_BEFORE_JOB] } else { &[ONLY_FIRST] };
-        for &way in plain {
-            self.learn_values([&*self.baseline(way)?, &*(self.play)(Conditions::Varied, way, self.rest_us)?]);
+        let plain: &[SendMode] = if self.trial.tried.len() == 2 { &[IN_ORDER, LONG_BEFORE_JOB] } else { &[ONLY_FIRST] };
+        for &mode in plain {
+            self.learn_values([&*self.baseline(mode)?, &*(self.play)(Conditions::Varied, mode, self.rest_us)?]);
         }
-        let mut anomaly = match self.best_fit(run, ways)? {
+        let mut anomaly = match self.best_fit(run, modes)? {
             Fit::Explains(None) => return Ok(None),
             Fit::Explains(Some(warning)) => warning,
             Fit::Fails(mismatches) => Anomaly { verdict, mismatches },
@@ -192,7 +195,7 @@ impl Judge<'_> {
         Ok((!is_explained).then_some(anomaly))
     }
 
-    /// Takes what differs between two baselines for noise, but for their calls: peers may have met in one of them by chance.
+    /// Learns noise from two baselines. Skips their calls if the counts differ, since peers may have raced in one by chance.
     fn learn_values(&mut self, runs: [&ScriptRun; 2]) {
         let [one, other] = runs.map(|run| ScriptRun {
             responses: run.responses.clone(),
@@ -204,7 +207,7 @@ impl Judge<'_> {
     }
 }
 
-/// The words for a finding; none unless its trial is of a job.
+/// The phrases for a finding. `None` unless the trial is that of a job.
 pub(super) fn account(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Option<Account> {
     let job = trial.job.as_ref()?;
     let held = format!("was held before its {}", run.hit.as_ref().map_or("", |hit| &hit.access));
@@ -222,7 +225,7 @@ pub(super) fn account(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Ano
             "a scheduled job acts on what it has read, after a request has changed that. Repeat the condition in the job's \
              write (UPDATE … WHERE), or lock the rows when it reads them (SELECT … FOR UPDATE)",
         )
-    } else if anomaly.mismatches.iter().any(|mismatch| mismatch.way == ONLY_FIRST) {
+    } else if anomaly.mismatches.iter().any(|mismatch| mismatch.mode == ONLY_FIRST) {
         (
             "repeated a call that the request had made itself".to_owned(),
             "from the request alone",

@@ -1,4 +1,4 @@
-//! A baseline is no yardstick for its own failure. Its 5xx is no refusal that a trial must repeat, and is reported itself.
+//! Reports a 5xx that occurs in a baseline. Such a 5xx is not a refusal that a trial must reproduce, but a finding of its own.
 //!
 //! | a 5xx that | verdict |
 //! |---|---|
@@ -7,10 +7,10 @@
 //! | is a 500 of a read, and only after a change was confirmed twice | `no_error_in_turn` |
 //! | is any other | the warning `refuses_with_error` |
 //!
-//! All but the first must come again with another seed and clock.
+//! All but the first must recur with another seed and clock.
 //!
 //! A request that is sent ahead of its place in the test may name an object that does not exist yet. Its 5xx is not reported, unless
-//! it is a webhook whose effect this order loses. A 503 then only warns, since it asks the sender to come again.
+//! it is a webhook whose effect this order loses. A 503 then only warns, since it asks the sender to retry.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use super::{
     weight::Fit,
 };
 use crate::{
-    script::{AccessKind, Footprint, Part, RunResponse, ScriptRun, Way},
+    script::{AccessKind, AccessSet, Part, RunResponse, ScriptRun, SendMode},
     system::HostSpec,
     trials::compare::{Difference, Origin},
 };
@@ -34,18 +34,18 @@ use crate::{
 pub(super) const EARLY_WEBHOOK: &str = "Pattern: a webhook that comes early fails, and its effect is lost. \
                                         Let either event create the object, or store the event until it exists.";
 
-/// So many of a failed request's last steps are told.
+/// At most this many of a failed request's last steps are reported.
 const STEPS_MAX: usize = 6;
 
 /// A 5xx in a baseline.
 struct Failure {
-    way: Way,
+    mode: SendMode,
     baseline: Arc<ScriptRun>,
     response: RunResponse,
 }
 
 impl Judge<'_> {
-    /// The finding about a 5xx of a baseline, with that run, if it takes the place of the trial's own anomaly.
+    /// Returns the story of a baseline's 5xx, and that baseline, if this finding replaces the trial's own anomaly.
     pub(super) fn error_of_baseline(
         mut self,
         run: &ScriptRun,
@@ -60,7 +60,7 @@ impl Judge<'_> {
         let is_grave = anomaly.is_some_and(|it| severity_of(it.verdict, self.trial) != Severity::Warning);
         let failure = if is_spoiled || is_grave { spoiling } else { self.failure_in_turn(run)? };
         let Some(failure) = failure else { return Ok(None) };
-        let varied = (self.play)(Conditions::Varied, failure.way, self.rest_us)?;
+        let varied = (self.play)(Conditions::Varied, failure.mode, self.rest_us)?;
         let repeats = counterpart(&varied, &failure.response).is_some_and(is_server_error);
         self.rules.learn([&failure.baseline, &varied]);
         let effect = self.effect_of(&failure)?;
@@ -87,21 +87,21 @@ impl Judge<'_> {
         Ok((lasts && !only_lacks_calls(&mismatch)).then(|| Anomaly { verdict, mismatches: vec![mismatch] }))
     }
 
-    /// The failure without which a baseline of this anomaly might have explained the trial.
+    /// Finds the 5xx without which a baseline of this anomaly might have explained the trial.
     fn spoiling_failure(&self, run: &ScriptRun, anomaly: &Anomaly) -> Result<Option<Failure>, String> {
         let is_spared = |response: &RunResponse| counterpart(run, response).is_some_and(|own| own.answer.is_success());
         for mismatch in &anomaly.mismatches {
-            let Some(failure) = self.first_failure(mismatch.way, is_spared)? else { continue };
-            // What fails only without the tried request misses its object, so the trial has a part of the effect.
-            if matches!((mismatch.way, failure.response.part), (Way::Lost, Part::Look) | (Way::Omitted, _)) {
+            let Some(failure) = self.first_failure(mismatch.mode, is_spared)? else { continue };
+            // A request that fails only without the tried one misses its object. So the trial has a part of the effect.
+            if matches!((mismatch.mode, failure.response.part), (SendMode::Lost, Part::Look) | (SendMode::Omitted, _)) {
                 continue;
             }
             let mut is_spoiled = failure.accounts_for(mismatch);
-            // An order in which no racer fails is a yardstick.
+            // An order in which no racer fails is a valid baseline.
             if matches!(failure.response.part, Part::Tried(_)) && self.trial.tried.len() == 2 {
                 is_spoiled &= (0..2).all(|place| racer(run, place).is_some_and(|own| !own.answer.has_failed()));
-                for way in self.orders() {
-                    is_spoiled &= self.first_failure(way, |it| matches!(it.part, Part::Tried(_)))?.is_some();
+                for mode in self.orders() {
+                    is_spoiled &= self.first_failure(mode, |it| matches!(it.part, Part::Tried(_)))?.is_some();
                 }
             }
             if is_spoiled {
@@ -111,15 +111,15 @@ impl Judge<'_> {
         Ok(None)
     }
 
-    /// The first 5xx of the orders that the judgement of a race has needed anyway.
+    /// The first 5xx in the serial orders that were needed anyway to judge the race.
     fn failure_in_turn(&self, run: &ScriptRun) -> Result<Option<Failure>, String> {
         let (&[first, second], TrialKind::Timing | TrialKind::Hold) = (&self.trial.tried[..], self.trial.kind()) else {
             return Ok(None);
         };
         let has_error = (0..2).any(|place| racer(run, place).is_some_and(is_server_error));
-        for way in if has_error { self.orders() } else { vec![IN_ORDER] } {
-            let Some(failure) = self.first_failure(way, |_| true)? else { continue };
-            let (leader, is_ahead) = if way == IN_ORDER { (0, first > second) } else { (1, second > first) };
+        for mode in if has_error { self.orders() } else { vec![IN_ORDER] } {
+            let Some(failure) = self.first_failure(mode, |_| true)? else { continue };
+            let (leader, is_ahead) = if mode == IN_ORDER { (0, first > second) } else { (1, second > first) };
             if !is_ahead || failure.response.part != Part::Tried(leader) {
                 return Ok(Some(failure));
             }
@@ -127,20 +127,20 @@ impl Judge<'_> {
         Ok(None)
     }
 
-    fn first_failure(&self, way: Way, counts: impl Fn(&RunResponse) -> bool) -> Result<Option<Failure>, String> {
-        let baseline = self.baseline(way)?;
+    fn first_failure(&self, mode: SendMode, counts: impl Fn(&RunResponse) -> bool) -> Result<Option<Failure>, String> {
+        let baseline = self.baseline(mode)?;
         let response = baseline
             .responses
             .iter()
             .find(|it| it.part >= Part::Tried(0) && is_server_error(it) && counts(it))
             .cloned();
-        Ok(response.map(|response| Failure { way, baseline, response }))
+        Ok(response.map(|response| Failure { mode, baseline, response }))
     }
 
-    /// What a racer has changed in spite of its 500. Another 5xx is mostly chosen, and may come with a record of the failure.
+    /// What a racer has changed in spite of its 500. Any other 5xx is mostly deliberate, and may come with a record of the failure.
     fn effect_of(&self, Failure { baseline, response, .. }: &Failure) -> Result<Option<Difference>, String> {
         let without = match (response.answer.status, response.part, self.trial.tried.len()) {
-            (500, Part::Tried(0), 2) => Way::InTurn(&[1]),
+            (500, Part::Tried(0), 2) => SendMode::InTurn(&[1]),
             (500, Part::Tried(1), 2) => ONLY_FIRST,
             _ => return Ok(None),
         };
@@ -157,12 +157,12 @@ impl Judge<'_> {
             && counterpart(&*self.baseline(ONLY_FIRST)?, response).is_some_and(|once| once.answer.is_success()))
     }
 
-    /// It tells the baseline, since the trial's own run may show nothing wrong.
+    /// Builds the story from the baseline, since the trial's own run may show nothing wrong.
     fn story_of(&self, failure: &Failure, verdict: Verdict, effect: Option<&Difference>, steps: Vec<Line>) -> Story {
         let (trial, Failure { baseline, response, .. }) = (self.trial, failure);
         let route = trial.request(response.id).map_or(&trial.route, |request| &request.route);
         let severity = severity_of(verdict, trial);
-        // A violation is tried again by the route of its trial. A warning is said once, whichever trials have seen it.
+        // A violation is tried again under the route of its trial. A warning is reported once, whichever trials have seen it.
         let owner = if severity == Severity::Warning { route } else { &trial.route };
         let mut finding = Finding::new(verdict, severity, owner, trial.kind(), vec![vec![Location::of_status(route)]]);
         let outcome = format!("got {} in a calm run{}", response.answer.status, failure.occasion(trial));
@@ -187,10 +187,10 @@ impl Judge<'_> {
         Story { finding, steps: Vec::new(), differing: Vec::new() }
     }
 
-    fn last_steps(&self, Failure { way, response, .. }: &Failure, hosts: &[HostSpec]) -> Result<Vec<Line>, String> {
-        let traced = (self.play)(Conditions::Traced, *way, self.rest_us)?;
+    fn last_steps(&self, Failure { mode, response, .. }: &Failure, hosts: &[HostSpec]) -> Result<Vec<Line>, String> {
+        let traced = (self.play)(Conditions::Traced, *mode, self.rest_us)?;
         let mut lines = Vec::new();
-        for access in Footprint::of(&traced, response.part, response.id).accesses {
+        for access in AccessSet::of(&traced, response.part, response.id).accesses {
             let peer = access.link.and_then(|[_, peer]| hosts.get(peer));
             let place = peer.map(|host| format!(" at {}", host.name)).unwrap_or_default();
             if access.late_us.is_none() && access.kind != AccessKind::Control {
@@ -215,7 +215,7 @@ impl Failure {
         })
     }
 
-    /// What was sent before it, as in `, after POST /orders was sent twice in turn`.
+    /// Describes what was sent before the failure, as in `, after POST /orders was sent twice in turn`.
     fn occasion(&self, trial: &Trial) -> String {
         let earlier = self.baseline.responses.iter().take_while(|it| it.operation != self.response.operation);
         let is_tried =

@@ -1,11 +1,11 @@
 //! Differences in sessions only warn, since most frameworks let the last request of a user overwrite the whole session.
 //!
-//! `learn/session_stores.rs` says what a session is, and `weight` excuses its rows. Responses are excused here, in three cases:
+//! `learn/session_stores.rs` defines a session, and `weight` excuses its rows. This module excuses responses, in three cases:
 //!
 //! * The tried requests change nothing but their session.
-//! * A message is shown once: no difference is left if each page that gets a cookie is loaded once more.
-//! * A session's row differs, no other row or call does, and the responses that differ are made of compared rows alone. That excuses no
-//!   other status if both racers write one more table: a lost update there may hide in noise, as that of a salted password does.
+//! * A flash message is shown once: no difference is left if each page that is sent a cookie is loaded once more.
+//! * A session's row differs, no other row or call does, and the differing responses are built only from compared rows. That does not
+//!   excuse a different status if both racers write another table: a lost update there may hide in noise, as with a salted password.
 //!
 //! A request that fails is never excused, and neither is a race of two users, who have no session in common.
 
@@ -13,7 +13,7 @@ use dacapo_harness::plan::{Trial, TrialRequest};
 
 use super::{Anomaly, Conditions, Judge, Mismatch, weight::Fit};
 use crate::{
-    script::{Footprint, Move, Part, Resource, Role, Script, ScriptRun, Way},
+    script::{AccessSet, Move, Part, Resource, Role, Script, ScriptRun, SendMode},
     trials::compare::{Change, Difference, Origin},
 };
 
@@ -32,13 +32,13 @@ impl Judge<'_> {
                     && self.request_of(difference).is_some_and(|it| has_cookie(self.trial, it))
             };
             let Some(first) = mismatch.differences.first().filter(|first| is_of_user(first)) else { continue };
-            // Where sessions are rows, those must show it. The requests may also have changed something in memory.
+            // If sessions are stored in rows, those must differ. The requests may also have changed something in memory.
             let may_differ = self.trial.session_tables.is_empty()
-                || self.sessions_differ([run, &*self.baseline(mismatch.way)?], Part::Look);
+                || self.sessions_differ([run, &*self.baseline(mismatch.mode)?], Part::Look);
             // A page that empties the session may show a lost message beside a lost update.
             let is_shown_once = self.request_of(first).is_some_and(|page| page.changes_only_session);
             if tried().all(|request| request.changes_only_session) && may_differ && !is_shown_once
-                || mismatch.differences.iter().all(is_of_user) && self.fits_without_messages(mismatch.way)?
+                || mismatch.differences.iter().all(is_of_user) && self.fits_without_messages(mismatch.mode)?
             {
                 return Ok(Some(mismatch.clone()));
             }
@@ -46,28 +46,28 @@ impl Judge<'_> {
         Ok(None)
     }
 
-    /// Whether at most a session differs once its messages were shown.
-    fn fits_without_messages(&self, way: Way) -> Result<bool, String> {
-        let run = (self.play)(Conditions::ReloadedTrial, Way::AsTried, self.rest_us)?;
-        let baseline = (self.play)(Conditions::Reloaded, way, self.rest_us)?;
-        let Fit::Fails(Mismatch { differences, .. }) = self.fit(&run, &baseline, way) else { return Ok(true) };
+    /// Whether at most a session differs after its flash messages have been shown.
+    fn fits_without_messages(&self, mode: SendMode) -> Result<bool, String> {
+        let run = (self.play)(Conditions::ReloadedTrial, SendMode::AsTried, self.rest_us)?;
+        let baseline = (self.play)(Conditions::Reloaded, mode, self.rest_us)?;
+        let Fit::Fails(Mismatch { differences, .. }) = self.fit(&run, &baseline, mode) else { return Ok(true) };
         if !run.unread().is_empty() || !self.sessions_differ([&run, &baseline], differences[0].part.max(Part::Look)) {
             return Ok(false);
         }
-        let traced = (self.play)(Conditions::Traced, way, self.rest_us)?;
+        let traced = (self.play)(Conditions::Traced, mode, self.rest_us)?;
         if let [first, second] = self.trial.tried[..]
             && first != second
             && differences.iter().any(|difference| matches!(difference.change, Change::Status { .. }))
         {
-            let racers = [(0, first), (1, second)].map(|(nth, id)| Footprint::of(&traced, Part::Tried(nth), id));
+            let racers = [(0, first), (1, second)].map(|(nth, id)| AccessSet::of(&traced, Part::Tried(nth), id));
             if write_common_table(self.trial, &racers) {
                 return Ok(false);
             }
         }
         Ok(differences.iter().all(|difference| {
             let Some(request) = self.request_of(difference) else { return false };
-            let footprint = Footprint::of(&traced, difference.part, request.id);
-            footprint.reads().iter().all(|resource| matches!(resource, Resource::Table(_)))
+            let access_set = AccessSet::of(&traced, difference.part, request.id);
+            access_set.reads().iter().all(|resource| matches!(resource, Resource::Table(_)))
         }))
     }
 
@@ -101,7 +101,7 @@ pub(super) fn reloading(script: Script, trial: &Trial) -> Script {
 }
 
 /// Whether both write a table that holds no sessions.
-fn write_common_table(trial: &Trial, [one, other]: &[Footprint; 2]) -> bool {
+fn write_common_table(trial: &Trial, [one, other]: &[AccessSet; 2]) -> bool {
     let is_state = |it: &&Resource| matches!(it, Resource::Table(name) if !trial.session_tables.contains(name));
     one.writes().intersection(&other.writes()).any(is_state)
 }
@@ -110,7 +110,7 @@ fn has_cookie(trial: &Trial, request: &TrialRequest) -> bool {
     trial.keeps_cookies || request.headers.iter().any(|(name, _)| name == "cookie")
 }
 
-/// The texts in the rows of sessions. The comparison of rows takes a signed text for noise, so here it loses its time and signature.
+/// The texts in the rows of sessions, without times and signatures. The usual comparison of rows treats a signed text as noise.
 fn contents_of_sessions(trial: &Trial, run: &ScriptRun, part: Part) -> Vec<String> {
     let tables = run.readings.iter().filter(|reading| reading.part == part).flat_map(|reading| &reading.tables);
     let mut contents = Vec::new();
@@ -136,12 +136,12 @@ fn without_times(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Footprint, Resource, Trial, write_common_table};
+    use super::{AccessSet, Resource, Trial, write_common_table};
     use crate::script::{Access, AccessKind};
 
-    fn writing(tables: [&str; 2]) -> Footprint {
+    fn writing(tables: [&str; 2]) -> AccessSet {
         let writes = tables.iter().map(|name| Resource::Table((*name).to_owned())).collect();
-        Footprint { accesses: vec![Access { kind: AccessKind::Write, writes, ..Access::default() }] }
+        AccessSet { accesses: vec![Access { kind: AccessKind::Write, writes, ..Access::default() }] }
     }
 
     #[test]

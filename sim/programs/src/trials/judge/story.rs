@@ -1,4 +1,4 @@
-//! Makes the finding of an anomaly, with its words: the request, what was done to it, and what then differs from baselines.
+//! Turns an anomaly into a finding and its story: the request, what was done to it, and what then differs from baselines.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use dacapo_picture::detail::meaning::Differing;
 
 use super::{Anomaly, Severity, TrialKind, Verdict, reads, server_errors, severity_of};
 use crate::{
-    script::{HOURS_US, Hit, Part, Role, RunResponse, ScriptRun, Way, in_words, races_two_reads},
+    script::{HOURS_US, Hit, Part, Role, RunResponse, ScriptRun, SendMode, in_words, races_two_reads},
     trials::{
         choose::crashes,
         circumstances::{self, Account},
@@ -20,18 +20,18 @@ use crate::{
     },
 };
 
-/// So many differences are told of each baseline.
+/// At most this many differences are reported for each baseline.
 const DIFFERENCES_MAX: usize = 3;
 
 /// A finding, and where the search for its cause begins.
 pub(crate) struct Story {
     pub(crate) finding: Finding,
-    /// The records of the tried requests, of the fault, and of the reads that differ.
+    /// The trace steps of the tried requests, of the fault, and of the reads that differ.
     pub(crate) steps: Vec<u64>,
     pub(crate) differing: Vec<Differing>,
 }
 
-/// What was done to the first tried request: in short, and with bodies and statuses.
+/// What was done to the first tried request. `long` also has bodies and statuses.
 struct Intervention {
     short: String,
     long: String,
@@ -43,7 +43,7 @@ struct Excerpt<'a> {
     differences: Vec<&'a Difference>,
 }
 
-/// `given` are the secrets that the programs are given.
+/// Builds the story of an anomaly. `given` are the secrets that the programs are given.
 pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly, given: &BTreeSet<String>) -> Story {
     let (verdict, severity) = (anomaly.verdict, severity_of(anomaly.verdict, trial));
     let tried: Vec<&RunResponse> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
@@ -51,7 +51,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
     let account = account.or_else(|| super::scheduled::account(plan, trial, run, anomaly));
     let done = match (&tried[..], &account) {
         (_, Some(Account { done, .. })) => Intervention { short: done.clone(), long: format!("{done}.") },
-        _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
+        _ if verdict == Verdict::StepIsMissed => missed_aim(trial),
         (&[first, second], _) => done_to_pair(trial, run, [first, second]),
         _ => done_to_one(plan, trial, run),
     };
@@ -69,7 +69,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
     for Excerpt { condition, differences } in &excerpts {
         let condition = account.as_ref().map_or(*condition, |account| account.otherwise);
         let is_retried = run.of(Part::Retry).next().is_some();
-        // These use the parts of a trial for rounds of their own.
+        // Circumstances about hosts use the parts of a trial for their own rounds, so the usual phrases of time do not apply.
         let has_rounds = trial.circumstance().and_then(Circumstance::host).is_some();
         let when = |it: &Difference, is_retried| if has_rounds { "" } else { when(it, is_retried) };
         let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
@@ -82,7 +82,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
             operations.push(operation);
         }
     }
-    // A circumstance says itself why it has not come about.
+    // A circumstance gives its own reason why it did not happen.
     let is_explained = verdict == Verdict::StepIsMissed && trial.circumstance().and_then(Circumstance::host).is_some();
     summary.extend(is_explained.then(|| "the other trials still count".to_owned()));
     let (own_outcome, pattern) =
@@ -101,7 +101,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
         operations.iter().filter_map(|it| run.steps.get(it)).flatten().copied().chain(run.fault_step).collect();
     steps.sort_unstable();
     steps.dedup();
-    // The statements of two reads in step cannot be told apart, and would suggest a wrong cause.
+    // The statements of two simultaneous reads cannot be distinguished, and would suggest a wrong cause.
     if trial.kind() == TrialKind::Timing && pattern_of_pair(trial, anomaly).is_some() {
         steps.clear();
     }
@@ -129,7 +129,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
 }
 
 impl Story {
-    /// With only what was done.
+    /// Removes the outcome, and keeps only what was done.
     pub(super) fn without_outcome(mut self) -> Self {
         let Finding { summary, story, .. } = &mut self.finding;
         if let Some(outcome) = story.iter().find(|line| line.kind == LineKind::Difference) {
@@ -139,7 +139,7 @@ impl Story {
         self
     }
 
-    /// With how long the work was given, if that has fixed it, or if a job may be stuck.
+    /// Adds how long the trial has waited, if that wait has fixed the result, or if a job may be stuck.
     pub(super) fn after_wait(mut self, trial: &Trial, waited_us: u64) -> Self {
         let (finding, waited) = (&mut self.finding, in_words(waited_us));
         let has_job = trial.request(trial.tried[0]).is_some_and(|request| request.work_us > 0);
@@ -151,7 +151,7 @@ impl Story {
         self
     }
 
-    /// With how the run has ended, in the place of a difference.
+    /// Adds how the run ended, in place of a difference.
     pub(super) fn ending(mut self, how: &str) -> Self {
         self.finding.summary.push_str(how.lines().next().unwrap_or_default());
         self.finding.story.extend(how.lines().map(|text| LineKind::Difference.line(text)));
@@ -159,7 +159,7 @@ impl Story {
     }
 }
 
-/// A difference between the words that say when it shows, and which baseline has the expected value.
+/// The story line of a difference. `when` says when it shows, and `condition` which baseline has the expected value.
 pub(super) fn line_of(
     trial: &Trial,
     difference: &Difference,
@@ -185,8 +185,8 @@ fn mistake(trial: &Trial, verdict: Verdict) -> Option<&'static str> {
     }
 }
 
-/// Where the search for the cause begins. What differs after the first difference mostly follows from it, but calls are
-/// compared only at the end.
+/// The values from which the search for the cause begins. Later responses mostly follow from the first difference, so they are
+/// omitted. Calls are kept, since they are compared only at the end.
 fn differing(run: &ScriptRun, anomaly: &Anomaly) -> Vec<Differing> {
     let mut all = Vec::new();
     for differences in anomaly.mismatches.iter().map(|mismatch| &mismatch.differences) {
@@ -201,14 +201,14 @@ fn differing(run: &ScriptRun, anomaly: &Anomaly) -> Vec<Differing> {
     all
 }
 
-/// Whether a secret is a plain word, or names a table or a column. Any other is data wherever it shows, as a token is.
+/// Whether a secret is a plain word, or names a table or a column. Any other secret, such as a token, is data wherever it appears.
 fn may_be_name(secret: &str, run: &ScriptRun) -> bool {
     let mut tables = run.readings.iter().flat_map(|reading| &reading.tables);
     (!is_distinctive(secret) && secret.contains(char::is_alphabetic))
         || tables.any(|table| table.name == secret || table.columns.iter().any(|it| it.name == secret))
 }
 
-fn done_in_vain(trial: &Trial) -> Intervention {
+fn missed_aim(trial: &Trial) -> Intervention {
     let aim = trial.aim.as_ref().map(Aim::to_string).unwrap_or_default();
     let short = format!("was sent, but its aim ({aim}) was missed");
     Intervention { long: format!("{short}."), short }
@@ -233,7 +233,7 @@ fn done_to_pair(trial: &Trial, run: &ScriptRun, [first, second]: [&RunResponse; 
     Intervention { short: how(&second.line), long }
 }
 
-/// `between the first one's SELECT of seats and its UPDATE of seats`
+/// Describes where a hold was, such as `between the first one's SELECT of seats and its UPDATE of seats`.
 fn place_of_hold(hold: &Hold, Hit { access, previous, .. }: &Hit) -> String {
     let whose = if hold.is_in_background { "the background work's" } else { "the first one's" };
     match previous {
@@ -259,15 +259,15 @@ fn done_to_one(plan: &Plan, trial: &Trial, run: &ScriptRun) -> Intervention {
     Intervention { long: format!("{short}. It got {got}.{retry}"), short }
 }
 
-/// Of each baseline: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
+/// Picks for each baseline one difference each in responses, rows and calls, and then another of the first part that differs.
 fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -> Vec<Excerpt<'a>> {
     let mut excerpts: Vec<Excerpt<'_>> = Vec::new();
     let mut mismatches: Vec<_> = anomaly.mismatches.iter().collect();
-    // Only one order of two copies is told. The farther one also differs by whose cookies later requests carry.
+    // Only one order of two copies is reported. The more distant one also differs in whose cookies later requests carry.
     if let [first, second, ..] = mismatches[..]
         && trial.revision > 0
         && is_copy(trial)
-        && second.way == Way::InTurn(&[1, 0])
+        && second.mode == SendMode::InTurn(&[1, 0])
         && second.differences.len() < first.differences.len()
     {
         mismatches.swap(0, 1);
@@ -284,7 +284,7 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
         differences.sort_by_key(|it| !matches!(it.origin, Origin::Response { .. }));
         let next = all.iter().find(|it| it.part == differences[0].part && !differences.contains(it));
         differences.extend(next.filter(|_| differences.len() < DIFFERENCES_MAX));
-        let condition = condition(mismatch.way, trial);
+        let condition = condition(mismatch.mode, trial);
         if excerpts.iter().all(|other| other.differences != differences && other.condition != condition) {
             excerpts.push(Excerpt { condition, differences });
         }
@@ -298,8 +298,8 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
     excerpts
 }
 
-/// A row that is made twice brings those along that refer to it, so the table with the fewest references says most.
-/// None unless `first` is a duplicate.
+/// Picks the duplicate in the table with the fewest foreign keys, since a duplicate row also duplicates the rows that refer to it.
+/// `None` unless `first` is a duplicate.
 fn original_duplicate<'a>(run: &ScriptRun, first: &Difference, all: &'a [Difference]) -> Option<&'a Difference> {
     first.table_with_duplicate()?;
     let references = |difference: &Difference| {
@@ -310,7 +310,7 @@ fn original_duplicate<'a>(run: &ScriptRun, first: &Difference, all: &'a [Differe
     all.iter().filter(|it| it.part == first.part && references(it).is_some()).min_by_key(|it| references(it))
 }
 
-/// The mistakes that the responses of two requests show, and no step does.
+/// The pattern line for a mistake that shows in the responses of two requests, but in no step.
 fn pattern_of_pair(trial: &Trial, anomaly: &Anomaly) -> Option<&'static str> {
     let is_of_racer = matches!(anomaly.nearest()?.differences.first()?.part, Part::Tried(_));
     match anomaly.verdict {
@@ -320,7 +320,7 @@ fn pattern_of_pair(trial: &Trial, anomaly: &Anomaly) -> Option<&'static str> {
     }
 }
 
-/// What is wrong, for the verdicts that rest on no difference.
+/// Says what is wrong, for the verdicts that are not based on a difference.
 fn outcome(verdict: Verdict, run: &ScriptRun, tried: &[&RunResponse]) -> Option<String> {
     match verdict {
         Verdict::NoErrorInRace => {
@@ -350,21 +350,21 @@ const fn when(difference: &Difference, is_retried: bool) -> &'static str {
     }
 }
 
-fn condition(way: Way, trial: &Trial) -> &'static str {
-    match way {
-        Way::Lost | Way::Omitted => "if the request never arrives",
+fn condition(mode: SendMode, trial: &Trial) -> &'static str {
+    match mode {
+        SendMode::Lost | SendMode::Omitted => "if the request never arrives",
         _ if trial.kind() == TrialKind::Delay => "without the delay",
-        Way::AsTried | Way::Unanswered | Way::Control(_) => "if the request is carried out",
+        SendMode::AsTried | SendMode::Unanswered | SendMode::Control(_) => "if the request is carried out",
         _ if trial.tried.len() == 1 => "if the request is carried out",
-        Way::BeforeWork => "if the second comes before the background work",
-        Way::InTurn([]) => "if neither is sent",
-        Way::InTurn([_]) if is_copy(trial) => "if it is sent once",
-        Way::InTurn(_) if is_copy(trial) => "if they are sent in turn",
-        Way::InTurn([0]) => "if only the first is sent",
-        Way::InTurn([_]) => "if only the second is sent",
-        Way::InTurn(_) if trial.kind() == TrialKind::Swapped => "in the test's order",
-        Way::InTurn([0, _]) => "if they are sent in this order",
-        Way::InTurn(_) => "if they are sent in the other order",
+        SendMode::BeforeWork => "if the second comes before the background work",
+        SendMode::InTurn([]) => "if neither is sent",
+        SendMode::InTurn([_]) if is_copy(trial) => "if it is sent once",
+        SendMode::InTurn(_) if is_copy(trial) => "if they are sent in turn",
+        SendMode::InTurn([0]) => "if only the first is sent",
+        SendMode::InTurn([_]) => "if only the second is sent",
+        SendMode::InTurn(_) if trial.kind() == TrialKind::Swapped => "in the test's order",
+        SendMode::InTurn([0, _]) => "if they are sent in this order",
+        SendMode::InTurn(_) => "if they are sent in the other order",
     }
 }
 

@@ -60,16 +60,16 @@ impl ScriptRun {
 }
 
 /// `run` is the trial, also with the long rest.
-fn verdict(trial: &Trial, run: impl Fn() -> ScriptRun, baseline: impl Fn(Way) -> ScriptRun) -> Option<Verdict> {
+fn verdict(trial: &Trial, run: impl Fn() -> ScriptRun, baseline: impl Fn(SendMode) -> ScriptRun) -> Option<Verdict> {
     let is_of_trial = |conditions| matches!(conditions, Conditions::OfTrial | Conditions::ReloadedTrial);
-    let play = &|conditions, way, _| Ok(Arc::new(if is_of_trial(conditions) { run() } else { baseline(way) }));
+    let play = &|conditions, mode, _| Ok(Arc::new(if is_of_trial(conditions) { run() } else { baseline(mode) }));
     let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
     judge.decide(&run(), &TrialNoise::default()).unwrap().map(|anomaly| anomaly.verdict)
 }
 
 /// Each request that is sent takes a seat.
-fn counting(way: Way) -> ScriptRun {
-    let Way::InTurn(order) = way else { panic!("{way:?}") };
+fn counting(mode: SendMode) -> ScriptRun {
+    let SendMode::InTurn(order) = mode else { panic!("{mode:?}") };
     let answered = |run: ScriptRun, n: &usize| run.with_response(Part::Tried(*n), *n as u32 + 1, 200, "{}");
     order.iter().fold(showing(order.len()), answered)
 }
@@ -112,7 +112,7 @@ fn a_read_that_fails_without_its_object_excuses_no_half_of_that_object() {
     let lost = Arc::new(ScriptRun::default().with_response(Part::Look, 3, 500, "{}"));
     let play = &|_, _, _| Ok(Arc::clone(&lost));
     let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-    let mismatch = Mismatch { way: Way::Lost, differences: judge.rules.between(&half, &lost) };
+    let mismatch = Mismatch { mode: SendMode::Lost, differences: judge.rules.between(&half, &lost) };
     let anomaly = Anomaly::of(Verdict::AllOrNothing, mismatch);
     assert!(judge.error_of_baseline(&half, Some(&anomaly), &[]).unwrap().is_none());
 }
@@ -138,7 +138,7 @@ fn later_requests_may_carry_the_renewed_cookie_of_either_copy() {
         let run = showing(json!({ "message": message, "taken": taken }));
         run.with_response(Part::Tried(0), 2, 200, "{}").with_response(Part::Tried(1), 2, 200, "{}")
     };
-    let baseline = |way| page(if way == REVERSED { "exists" } else { "added" }, 1);
+    let baseline = |mode| page(if mode == REVERSED { "exists" } else { "added" }, 1);
     for message in ["added", "exists"] {
         assert_eq!(verdict(&trial, || page(message, 1), baseline), None);
         assert_eq!(verdict(&trial, || page(message, 2), baseline), Some(Verdict::AsIfInTurn));
@@ -201,7 +201,7 @@ fn a_host_has_started_if_it_takes_requests_and_only_the_crashed_route_is_silent(
 #[test]
 fn two_confirmations_are_a_finding_only_if_every_order_refuses_one() {
     let with_reversed = |statuses: [u16; 2]| {
-        let baseline = |way| showing(1).with_statuses(&if way == REVERSED { statuses } else { [200, 409] });
+        let baseline = |mode| showing(1).with_statuses(&if mode == REVERSED { statuses } else { [200, 409] });
         verdict(&trying(&[1, 2], None), || showing(1).with_statuses(&[200, 200]), baseline)
     };
     assert_eq!(with_reversed([409, 200]), Some(Verdict::OneIsRefused));
@@ -326,12 +326,12 @@ fn a_rival_may_stop_a_job_but_a_job_may_not_undo_its_rival() {
     let mut hold = Hold::of(step());
     (hold.is_in_background, hold.start_of_work) = (true, Some(step()));
     let if_rival_comes_first = |state: &'static str| {
-        let run = |way| match way {
+        let run = |mode| match mode {
             ONLY_FIRST => showing("labelled").with_statuses(&[200]),
-            Way::InTurn(_) => showing("returned").with_statuses(&[200, 200]),
+            SendMode::InTurn(_) => showing("returned").with_statuses(&[200, 200]),
             _ => showing(state).with_statuses(&[200, 200]),
         };
-        verdict(&trying(&[1, 2], Some(Aim::Hold(hold.clone()))), || run(Way::AsTried), run)
+        verdict(&trying(&[1, 2], Some(Aim::Hold(hold.clone()))), || run(SendMode::AsTried), run)
     };
     assert_eq!(if_rival_comes_first("cancelled"), None);
     assert_eq!(if_rival_comes_first("labelled"), Some(Verdict::AsIfInTurn));
@@ -366,10 +366,10 @@ fn each_violation_gets_its_own_long_rest_whatever_was_judged_before() {
     let (trial, trial_noise, repeats) = (&trying(&[1, 2], None), TrialNoise::default(), Cell::new(0));
     for (seed, seats, expected) in [(2, 1, 1), (3, 1, 2), (4, 0, 3)] {
         let run = || showing(seats).with_statuses(&[200, 200]);
-        let play = &|conditions, way, _| {
+        let play = &|conditions, mode, _| {
             let is_repeat = conditions == Conditions::OfTrial;
             repeats.set(repeats.get() + u32::from(is_repeat));
-            Ok(Arc::new(if is_repeat { run() } else { counting(way) }))
+            Ok(Arc::new(if is_repeat { run() } else { counting(mode) }))
         };
         let judge =
             Judge { play, plan: &Plan { seed, ..blank("") }, trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
@@ -463,7 +463,7 @@ fn events_fail_every_campaign_only_if_an_outcome_is_missing() {
         ScriptRun { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..counting(IN_ORDER) }
     };
     // An earlier request has released something.
-    let baseline = |way| logged(if way == Way::InTurn(&[]) { [0, 0, 1] } else { [1, 1, 1] });
+    let baseline = |mode| logged(if mode == SendMode::InTurn(&[]) { [0, 0, 1] } else { [1, 1, 1] });
     for (counts, expected) in [
         ([2, 0, 1], Verdict::AsIfInTurn),
         ([2, 0, 2], Verdict::NoRowDiffers),

@@ -1,12 +1,12 @@
 //! Circumstances and scheduled jobs must not decide a campaign that is not strict. So if such a trial cannot be run to its end, or
-//! cannot be compared, it is named as not tested. A strict campaign is inconclusive, unless the trial could only have warned.
+//! cannot be compared, it is reported as not tested. A strict campaign is inconclusive, unless the trial could only have warned.
 
 use dacapo_core::finding::{Finding, Severity, Verdict};
 use dacapo_harness::{plan::Trial, secrets::masked};
 
 use super::{severity_of, story::Story};
 
-/// The warning for a trial that has no verdict for this reason. None if the campaign needs its verdict.
+/// The warning for a trial that has no verdict, for the reason `why`. `None` if the campaign needs its verdict.
 pub(crate) fn unfinished(trial: &Trial, why: &str) -> Option<Story> {
     let (property, what) = match (trial.circumstance(), &trial.job) {
         (Some(circumstance), _) => (circumstance.property(), format!("what happens if {circumstance}")),

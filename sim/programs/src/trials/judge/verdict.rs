@@ -6,7 +6,7 @@ use dacapo_harness::plan::{Circumstance, Trial};
 
 use crate::script::{HostRole, ScriptRun};
 
-/// A name and its sentence.
+/// The name of a property, and the sentence that states it.
 type Words = (&'static str, &'static str);
 
 const PROPERTIES: [Verdict; 22] = [
@@ -34,11 +34,11 @@ const PROPERTIES: [Verdict; 22] = [
     Verdict::JobIsResumed,
 ];
 
-/// What trials judge: names and sentences.
+/// The properties that trials judge, each as its name and its sentence.
 #[doc(hidden)]
 pub const ALL_TRIAL_PROPERTIES: &[Words] = &first_properties::<{ PROPERTIES.len() }>();
 
-/// The first five of those. Their number is part of a released type.
+/// The first five of `ALL_TRIAL_PROPERTIES`. The length is part of a released type.
 #[doc(hidden)]
 pub const TRIAL_PROPERTIES: [Words; 5] = first_properties();
 
@@ -74,7 +74,7 @@ pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterato
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
     let has_events = run.readings.iter().flat_map(|it| &it.tables).any(|it| Trial::event_type_in(&it.name).is_some());
     let judged = judged.chain((has_events || !trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
-    // A crash also finds the harm of a restart, and so must be able to call it fixed.
+    // A crash can also find the harm of a restart, so it must be able to report that as fixed.
     let is_crash = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
     let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);
     let judged = judged.chain((is_crash && has_restarted).then_some(V::RestartIsHarmless));

@@ -1,10 +1,10 @@
-//! Which differences count, and which only warn.
+//! Decides which differences count as violations, and which only warn.
 //!
-//! * Rows differ in *bookkeeping* if no request reads their table before its response, or if refused requests change it too.
-//!   Such a table stays state if more routes exist only to write it than write it when they refuse. It is also state
-//!   in the race of such a refusal, unless several other routes write it, as they do that of a rate limiter.
-//! * A table is *doubtful* if neither traffic nor counters tell whether a request reads it. It is judged as state, but a violation
-//!   that rests on such tables alone fails only a strict campaign. The log's tables are doubtful too; `detours` has the exception.
+//! * A table is *bookkeeping* if no request reads it before its response, or if refused requests change it too. Such a table
+//!   stays state if more routes exist only to write it than write it when they refuse. It is also state in the race of such a
+//!   refusal, unless several other routes write it, as with a rate limiter.
+//! * A table is *doubtful* if neither traffic nor counters show whether a request reads it. It is judged as state, but a violation
+//!   based only on such tables fails only a strict campaign. The log's tables are doubtful too; `detours` has the exception.
 //! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
 //! * A call is *in doubt* if a fault kept its outcome from the caller. No caller can make it exactly once without a key. A 503
 //!   leaves no doubt.
@@ -15,7 +15,7 @@ use dacapo_harness::plan::Trial;
 
 use super::{Anomaly, Judge, Mismatch, TrialKind, Verdict};
 use crate::{
-    script::{Part, Resource, ScriptRun, Way},
+    script::{Part, Resource, ScriptRun, SendMode},
     trials::{
         compare::{CallExcess, Difference, Origin},
         learn::{Step, TestModel},
@@ -24,19 +24,19 @@ use crate::{
 
 /// How well a baseline, or the best of several, explains a trial.
 pub(in crate::trials) enum Fit<M = Mismatch> {
-    /// Wholly, or but for this warning.
+    /// The baseline explains the trial completely, or apart from this warning.
     Explains(Option<Anomaly>),
-    /// With only the differences that count.
+    /// The baseline does not explain the trial. Holds only the differences that count.
     Fails(M),
 }
 
 impl TestModel {
-    /// The tables that are no bookkeeping in a trial. What only a tried webhook reads is its list of deliveries.
+    /// The tables that are state, not bookkeeping, in a trial. A table that only a tried webhook reads is its list of deliveries.
     pub(in crate::trials) fn state_tables(&self, trial: &Trial) -> BTreeSet<String> {
         self.tables_read(trial, true)
     }
 
-    /// Those of them that no request is known to read.
+    /// The state tables that no request is known for certain to read.
     pub(in crate::trials) fn doubtful_tables(&self, trial: &Trial) -> BTreeSet<String> {
         &self.tables_read(trial, true) - &self.tables_read(trial, false)
     }
@@ -46,7 +46,7 @@ impl TestModel {
         let mut read: BTreeSet<&Resource> = self.read_elsewhere.iter().collect();
         read.extend(self.possibly_read_elsewhere.iter().filter(|_| or_possibly));
         for step in self.steps.iter().filter(|step| !is_of_webhook || step.route != trial.route) {
-            let before_response = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
+            let before_response = step.access_set.accesses.iter().filter(|access| access.late_us.is_none());
             for access in before_response {
                 read.extend(&access.reads);
                 read.extend(access.unseen.reads.iter().filter(|_| or_possibly));
@@ -62,29 +62,30 @@ impl TestModel {
     }
 
     /// Whether a form gets 200 where its route otherwise redirects and writes more, as a login with a wrong password does.
-    /// An empty response shows no form: it confirms the change to a script.
+    /// An empty response is not a form: it confirms the change to a script.
     fn shows_form_again(&self, step: &Step) -> bool {
         let mut redirected = self.steps.iter().filter(|it| matches!(it.status, 302 | 303) && it.route == step.route);
         step.status == 200
             && step.has_body
             && step.route.starts_with("POST ")
             && redirected.any(|other| {
-                let [own, others] = [step, other].map(|it| it.footprint.writes());
+                let [own, others] = [step, other].map(|it| it.access_set.writes());
                 own.len() < others.len() && own.is_subset(&others)
             })
     }
 
-    /// Whether a trial tries a refusal that writes this, and at most one other route does, as to reset a counter.
+    /// Whether the trial tries a refusal that writes `resource`, and at most one other route writes it, as to reset a counter.
     fn is_kept_by_refusal(&self, trial: &Trial, resource: &Resource) -> bool {
         if !trial.tries_refusal || !self.effects(trial.tried[0]).contains(resource) {
             return false;
         }
-        let writers = self.steps.iter().filter(|step| step.footprint.writes().contains(resource));
+        let writers = self.steps.iter().filter(|step| step.access_set.writes().contains(resource));
         writers.map(|step| &step.route).collect::<BTreeSet<_>>().len() <= 2
     }
 
+    /// Whether `resource` is bookkeeping: at least as many routes write it when they refuse as exist only to write it.
     fn is_written_on_the_side(&self, resource: &Resource, refusals: &[&Step]) -> bool {
-        let writers = refusals.iter().filter(|step| step.footprint.writes().contains(resource));
+        let writers = refusals.iter().filter(|step| step.access_set.writes().contains(resource));
         let refusing: BTreeSet<&String> = writers.map(|step| &step.route).collect();
         if refusing.is_empty() {
             return false;
@@ -101,10 +102,14 @@ impl TestModel {
 
 impl Judge<'_> {
     /// Compares a run with baselines until one explains it wholly.
-    pub(in crate::trials) fn best_fit(&self, run: &ScriptRun, ways: &[Way]) -> Result<Fit<Vec<Mismatch>>, String> {
+    pub(in crate::trials) fn best_fit(
+        &self,
+        run: &ScriptRun,
+        modes: &[SendMode],
+    ) -> Result<Fit<Vec<Mismatch>>, String> {
         let (mut warning, mut mismatches) = (None, Vec::new());
-        for way in ways {
-            match self.fit(run, &*self.baseline(*way)?, *way) {
+        for mode in modes {
+            match self.fit(run, &*self.baseline(*mode)?, *mode) {
                 Fit::Explains(None) => return Ok(Fit::Explains(None)),
                 Fit::Explains(anomaly) => warning = warning.or(anomaly),
                 Fit::Fails(mismatch) => mismatches.push(mismatch),
@@ -113,12 +118,12 @@ impl Judge<'_> {
         Ok(if warning.is_some() { Fit::Explains(warning) } else { Fit::Fails(mismatches) })
     }
 
-    pub(in crate::trials) fn fit(&self, run: &ScriptRun, baseline: &ScriptRun, way: Way) -> Fit {
+    pub(in crate::trials) fn fit(&self, run: &ScriptRun, baseline: &ScriptRun, mode: SendMode) -> Fit {
         let all = self.rules.between(run, baseline);
         let repaired = self.repaired_tables(run, baseline, &all);
         let with_excuse = |excuse: Option<Verdict>| {
             let differences: Vec<_> = all.iter().filter(|it| self.excuse(it, &repaired) == excuse).cloned().collect();
-            (!differences.is_empty()).then_some(Mismatch { way, differences })
+            (!differences.is_empty()).then_some(Mismatch { mode, differences })
         };
         if let Some(mismatch) = with_excuse(None) {
             return Fit::Fails(mismatch);
@@ -131,16 +136,16 @@ impl Judge<'_> {
         )
     }
 
-    /// A trial has one verdict. That its state is fixed in the end matters less than a second charge on the way there.
+    /// Prefers a repeated call as the one verdict of a trial. A second charge matters more than a state that is repaired in the end.
     pub(super) fn unless_it_hides_a_repeated_call(&self, run: &ScriptRun, anomaly: Anomaly) -> Result<Anomaly, String> {
         if !matches!(anomaly.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
             return Ok(anomaly);
         }
-        for &Mismatch { way, .. } in &anomaly.mismatches {
-            let mut differences = self.rules.between(run, &*self.baseline(way)?);
+        for &Mismatch { mode, .. } in &anomaly.mismatches {
+            let mut differences = self.rules.between(run, &*self.baseline(mode)?);
             differences.retain(|it| excess_of(it) == Some(CallExcess::RepeatInDoubt));
             if !differences.is_empty() {
-                return Ok(Anomaly { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { way, differences }] });
+                return Ok(Anomaly { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { mode, differences }] });
             }
         }
         Ok(anomaly)
@@ -158,7 +163,7 @@ impl Judge<'_> {
         !mismatch.differences.is_empty() && mismatch.differences.iter().all(is_doubtful)
     }
 
-    /// The warning that a difference is, unless it counts.
+    /// The warning to which a difference is reduced. `None` if the difference counts.
     fn excuse(&self, difference: &Difference, repaired: &BTreeSet<&str>) -> Option<Verdict> {
         match (table_of(difference), excess_of(difference)) {
             (Some(table), _) if self.trial.session_tables.contains(table) => Some(Verdict::SessionDiffers),
@@ -196,7 +201,7 @@ pub(in crate::trials) const fn is_of_response(difference: &Difference) -> bool {
     matches!(difference.origin, Origin::Response { .. })
 }
 
-/// None unless it is about a call.
+/// How the calls differ. `None` unless the difference is about a call.
 pub(in crate::trials) const fn excess_of(difference: &Difference) -> Option<CallExcess> {
     if let Origin::Call { excess, .. } = difference.origin { Some(excess) } else { None }
 }

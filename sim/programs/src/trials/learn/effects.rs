@@ -1,15 +1,15 @@
-//! Which requests change something, which only read, and which were refused. The footprint decides, whatever the method.
+//! Decides which requests change something, which only read, and which were refused. The access set decides, whatever the method.
 //!
-//! * Housekeeping is no effect: a log that nobody reads, or what the reads of several routes write, such as a session.
-//!   A table is none if a route that only reads it shows something else without those writes.
+//! * *Housekeeping* is not an effect: a log that nobody reads, or what the reads of several routes write, such as a session.
+//!   A table is not housekeeping if a route that only reads it shows something else without those writes.
 //! * A request that changes rows of state before its response is never a read.
-//! * A seeming read with another effect is a change if it shows nothing, or if others fare otherwise without it. So one that fills a
-//!   cache stays a read. So does one that shows what the test has written, although it may count its views.
-//! * A POST that shows data from a store and writes none is a read if nobody fares otherwise without it.
-//! * A 2xx is a refusal only if it has no effect, and another structure than the responses of its route that have one.
+//! * An apparent read with another effect is a change if it shows nothing, or if other requests end differently without it. So one
+//!   that fills a cache stays a read. So does one that shows what the test has written, although it may count its views.
+//! * A POST that shows data from a store and writes none is a read if no request ends differently without it.
+//! * A 2xx is a refusal only if it has no effect, and its structure differs from those responses of its route that have one.
 //!
-//! State in memory leaves no footprint. There the hints of [`routes::is_read`](super::routes::is_read) and [`Answer::is_good`]
-//! decide. A route that the user names is always a read.
+//! State in memory is in no access set. There the hints of [`routes::is_read`](super::routes::is_read) and [`Answer::is_good`]
+//! decide. A route that the user names as a read is always one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ impl TestModel {
     pub(super) fn find_housekeeping(&self) -> BTreeSet<Resource> {
         let mut all: BTreeMap<&Resource, Users<'_>> = BTreeMap::new();
         for (step, request) in self.steps.iter().zip(&self.whole.requests) {
-            for access in &step.footprint.accesses {
+            for access in &step.access_set.accesses {
                 let is_of_read = request.is_read && access.late_us <= Some(PROMPT_US);
                 for resource in access.reads.union(&access.writes) {
                     let users = all.entry(resource).or_default();
@@ -51,7 +51,7 @@ impl TestModel {
         }
         all.retain(|resource, users| match (resource, users.routes_of_writing_reads.len()) {
             (Resource::Provider(_) | Resource::Opaque(_), _) | (_, 0) => false,
-            // The whole suite has shown otherwise.
+            // The recording has shown that a request changes this table.
             (Resource::Table(name), _) if self.steps.iter().any(|step| step.written.contains(name)) => false,
             (_, 1) => !users.is_read && matches!(resource, Resource::File(_)),
             _ => 4 * users.writing_reads.len() >= 3 * users.reads.len(),
@@ -59,26 +59,26 @@ impl TestModel {
         all.into_keys().cloned().collect()
     }
 
-    /// Takes one run for each table of the housekeeping that some route only reads.
+    /// Checks each housekeeping table that some route only reads, by one run without the reads that write it.
     fn confirm_housekeeping(&mut self, replay: &Replay<'_>) {
         let sources: BTreeSet<u32> =
             self.whole.requests.iter().flat_map(TrialRequest::pieces).filter_map(Piece::source).collect();
         for table in self.routines.keys().cloned().collect::<Vec<_>>() {
             let reads = self.ids().filter(|id| self.request(*id).is_read);
             let (mut writers, mut readers): (BTreeSet<u32>, BTreeSet<u32>) =
-                reads.partition(|id| self.step(*id).footprint.writes().contains(&table));
+                reads.partition(|id| self.step(*id).access_set.writes().contains(&table));
             let writing_routes: BTreeSet<&String> = writers.iter().map(|id| &self.step(*id).route).collect();
             readers.retain(|id| {
                 let step = self.step(*id);
-                step.footprint.reads().contains(&table) && !writing_routes.contains(&step.route)
+                step.access_set.reads().contains(&table) && !writing_routes.contains(&step.route)
             });
-            // Others need what such a page hands out, such as the token of a form.
+            // Keep sending a page whose values other requests need, such as the token of a form.
             writers.retain(|id| !sources.contains(id) && !self.step(*id).is_named_read);
-            // A page that takes a message out of a session is missed for that alone.
+            // Keep a page that may take a flash message out of a session: omitting it would change others for that reason alone.
             let has_cookie =
                 |id| self.whole.keeps_cookies || self.request(id).headers.iter().any(|it| it.0 == "cookie");
             writers.retain(|id| !(has_cookie(*id) && replay.run.answer_to(*id).is_some_and(Answer::is_page)));
-            // Nor does it tell of this table if a request with another effect is missed.
+            // Keep a request that has another effect too: omitting it would prove nothing about this table.
             writers.retain(|id| self.effects(*id).is_empty());
             if !readers.is_empty()
                 && !writers.is_empty()
@@ -91,7 +91,7 @@ impl TestModel {
         }
     }
 
-    /// Corrects what method and words have suggested. That takes one run if a footprint contradicts them.
+    /// Corrects the guess that was based on method and path. That takes one run if an access set contradicts the guess.
     pub(super) fn find_effects(&mut self, replay: &Replay<'_>) -> Result<(), String> {
         self.confirm_housekeeping(replay);
         let (doubtful, mut victims) = (self.doubtful(&replay.run), Vec::new());
@@ -103,7 +103,7 @@ impl TestModel {
         Ok(())
     }
 
-    /// The requests of which only a run without them can tell whether they change something.
+    /// The requests for which only a run without them can show whether they change something.
     pub(super) fn doubtful(&self, replay: &ScriptRun) -> BTreeSet<u32> {
         let pieces = self.whole.requests.iter().flat_map(TrialRequest::pieces);
         let sources: BTreeSet<u32> = pieces.filter_map(Piece::source).collect();
@@ -122,7 +122,7 @@ impl TestModel {
         doubtful
     }
 
-    /// `victims` have fared otherwise in a run without the `doubtful` requests.
+    /// Classifies each request as a read or not. `victims` have ended differently in a run without the `doubtful` requests.
     pub(crate) fn classify(&mut self, replay: &ScriptRun, doubtful: &BTreeSet<u32>, victims: &[u32]) {
         let (mut changing, mut reading) = (BTreeSet::new(), BTreeSet::new());
         for response in &replay.responses {
@@ -147,10 +147,10 @@ impl TestModel {
         self.find_refusals(replay);
     }
 
-    /// What a request changes for good, as far as that can be seen.
+    /// The resources that a request changes lastingly, as far as that is visible.
     pub(crate) fn effects(&self, id: u32) -> BTreeSet<&Resource> {
-        let footprint = &self.step(id).footprint;
-        let (mut writes, reads) = (footprint.writes(), footprint.reads());
+        let access_set = &self.step(id).access_set;
+        let (mut writes, reads) = (access_set.writes(), access_set.reads());
         // Each message in an unknown protocol counts as a read and a write, which says nothing.
         writes
             .retain(|it| !(self.housekeeping.contains(it) || matches!(it, Resource::Opaque(_)) && reads.contains(it)));
@@ -175,10 +175,10 @@ impl TestModel {
         }
     }
 
-    /// Whether a seeming read has an effect, other than to keep in a key or a file what it has read from tables.
+    /// Whether an apparent read has an effect, other than caching in a key or a file what it has read from tables.
     fn is_writing_read(&self, id: u32) -> bool {
         let (step, effects) = (self.step(id), self.effects(id));
-        let fills_cache = step.footprint.reads().iter().any(|it| matches!(it, Resource::Table(_)))
+        let fills_cache = step.access_set.reads().iter().any(|it| matches!(it, Resource::Table(_)))
             && effects.iter().all(|it| matches!(it, Resource::Key(_) | Resource::File(_)));
         self.request(id).is_read && !step.is_named_read && step.status < 400 && !effects.is_empty() && !fills_cache
     }
@@ -186,7 +186,7 @@ impl TestModel {
     /// Whether a request that the user has not named as a read writes one of these tables before a good response.
     fn changes_rows(&self, id: u32, tables: &BTreeSet<String>) -> bool {
         let (step, effects) = (self.step(id), self.effects(id));
-        let prompt = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
+        let prompt = step.access_set.accesses.iter().filter(|access| access.late_us.is_none());
         let mut written = prompt.flat_map(|access| &access.writes).filter(|resource| effects.contains(resource));
         !step.is_named_read
             && step.status < 400
@@ -194,27 +194,27 @@ impl TestModel {
     }
 
     fn is_reading_post(&self, id: u32, answer: &Answer) -> bool {
-        let footprint = &self.step(id).footprint;
-        // A bare acknowledgement is that of a change, and a form that is shown again has refused one.
+        let access_set = &self.step(id).access_set;
+        // A bare acknowledgement confirms a change, and a form that is shown again refuses one.
         let has_data =
             answer.body.contains(|sign: char| sign == '[' || sign.is_numeric()) || self.shows_written(id, answer);
         let shows = answer.status == 200 && answer.has_content() && has_data && !answer.is_page();
-        let housekeeping = self.housekeeping_in(footprint);
-        let only_reads = !footprint.reads().is_empty()
-            && footprint.accesses.iter().all(|access| access.writes.is_subset(&housekeeping));
+        let housekeeping = self.housekeeping_in(access_set);
+        let only_reads = !access_set.reads().is_empty()
+            && access_set.accesses.iter().all(|access| access.writes.is_subset(&housekeeping));
         self.request(id).method == "POST" && shows && only_reads
     }
 
-    /// Whether a response has a text that an earlier change has sent, and its own request has not.
+    /// Whether a response contains a text that an earlier change has sent, and its own request has not.
     fn shows_written(&self, id: u32, answer: &Answer) -> bool {
         let earlier = self.steps[..id as usize - 1].iter().filter(|step| step.changes);
         earlier.flat_map(|step| step.names.difference(&self.step(id).names)).any(|name| answer.body.contains(name))
     }
 
-    /// Whether the victim may have fared otherwise for lack of this request.
+    /// Whether `victim` may have ended differently because request `id` was omitted.
     fn may_miss(&self, victim: u32, id: u32) -> bool {
-        let (effects, footprint) = (self.effects(id), &self.step(victim).footprint);
-        let is_used = !effects.is_disjoint(&footprint.reads()) || !effects.is_disjoint(&footprint.writes());
-        victim > id && self.scene(id).contains(&victim) && (effects.is_empty() || is_used)
+        let (effects, access_set) = (self.effects(id), &self.step(victim).access_set);
+        let is_used = !effects.is_disjoint(&access_set.reads()) || !effects.is_disjoint(&access_set.writes());
+        victim > id && self.test_case(id).contains(&victim) && (effects.is_empty() || is_used)
     }
 }

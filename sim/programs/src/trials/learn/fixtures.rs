@@ -1,8 +1,8 @@
-//! Tells the ids that a test copies from those of fixtures, which it has written out.
+//! Distinguishes the ids that a test copies from responses (*flows*) from the hard-coded ids of fixtures.
 //!
-//! A sequence issues the same small numbers under every seed, so a replay alone confirms no such flow. It is believed if it names
-//! the kind of object that its source has made, as `/orders/1` after `POST /orders`. Otherwise the test is replayed without the
-//! source: an id that is still found there is that of a fixture.
+//! A sequence issues the same small numbers under every seed, so a replay alone confirms no such flow. A flow is trusted if it
+//! names the kind of object that its source has created, as `/orders/1` after `POST /orders`. Otherwise the test is replayed
+//! without the source: an id that still exists there belongs to a fixture.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,26 +20,26 @@ use crate::script::{
     places::{COOKIE, LONG, Places},
 };
 
-/// The most runs, each without one route.
+/// At most this many runs are made, each without one route.
 const RUNS_MAX: usize = 3;
 
 /// A flow that may be a coincidence.
 pub(crate) struct Doubt {
     source: u32,
     pub(super) user: u32,
-    /// Its place among the pieces of its user.
+    /// The flow's index among the pieces of `user`, the request that sends the value.
     piece: usize,
     /// The name of its field, or the segment before it.
     slot: String,
 }
 
 impl TestModel {
-    /// Makes text of the ids that turn out to be those of fixtures.
+    /// Replaces by fixed text the flows that turn out to be ids of fixtures.
     pub(super) fn find_fixtures(&mut self, replay: &Replay<'_>, recorded: &[Answer]) {
         for (nth, (route, doubts)) in self.doubts(recorded).into_iter().enumerate() {
             let first = doubts.iter().map(|doubt| doubt.source).min().unwrap_or_default();
             let last = doubts.iter().map(|doubt| doubt.user).max().unwrap_or_default();
-            // A later request of the route would be given the id instead.
+            // Omit the route's later requests too, since one of them would be given the id instead.
             let omitted: BTreeSet<u32> = (first..=last).filter(|id| self.step(*id).route == route).collect();
             let script = in_order((1..=last).filter(|id| !omitted.contains(id)));
             let Some(Ok(run)) = (nth < RUNS_MAX).then(|| replay.play(&self.whole, script)) else {
@@ -48,7 +48,7 @@ impl TestModel {
             };
             let mut failed = omitted;
             for (id, deviation) in replay.deviations(&run) {
-                // Of a read, other content only shows that the source is missing from some list.
+                // For a read, different content only shows that the source is missing from some list.
                 if deviation == Deviation::Outcome
                     || run.answer_to(id).is_some_and(|answer| answer.outline() != replay.answer(id).outline())
                 {
@@ -86,7 +86,7 @@ impl TestModel {
         all
     }
 
-    /// Whether a flow stands where the kind of object is meant that its source has made.
+    /// Whether a flow is used in a place that means the kind of object which its source has created.
     fn names_its_source(&self, user: &TrialRequest, slot: &Slot, source: u32, place: &str) -> bool {
         let kind = slot.kind();
         let last_word = self.step(source).route.trim_end_matches(['/', ')']).rsplit(['/', '(']).next();
@@ -96,7 +96,7 @@ impl TestModel {
         user.is_signed || names_id(place) && (is_of_route || is_of_table || is_kind_of(&kind, place))
     }
 
-    /// Without a sign-up all requests fail, whichever ids they have. Then a read has to show what the source has sent.
+    /// Whether the flow is real. Without a sign-up all requests fail, whatever their ids, so a read must show what the source sent.
     fn is_confirmed(&self, doubt: &Doubt, failed: &BTreeSet<u32>, usual: &Answer) -> bool {
         let user = self.request(doubt.user);
         if credentials(user).any(|log_in| failed.contains(&log_in)) {

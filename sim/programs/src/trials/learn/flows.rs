@@ -1,6 +1,6 @@
-//! Finds where requests repeat what the application has said first: ids, tokens, cookies.
+//! Finds *flows*: values such as ids, tokens and cookies that a request copies from an earlier response, its *source*.
 //!
-//! A recording only suggests flows. [`drop_unconfirmed`] and the module `fixtures` take back those that replays do not confirm.
+//! A recording only suggests flows. [`drop_unconfirmed`] and the module `fixtures` remove those that replays do not confirm.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,8 +13,8 @@ use crate::{
     script::{
         Answer, ScriptRun,
         places::{self, CODE_MIN, COOKIE, LONG, Places, decoded},
-        request::{self, encoded, ends_like_id, is_hint, plain},
-        words::is_of_word,
+        request::{self, encoded, ends_like_id, is_id_name, plain},
+        words::is_word_char,
     },
     trials::record::{BODY_BYTES_MAX, Exchange},
 };
@@ -32,34 +32,34 @@ const OWN_HEADERS: [&str; 9] = [
     "te",
 ];
 
-/// With these, a read would show nothing.
+/// Headers of conditional requests. A read that kept them would get no body.
 const CONDITIONS: [&str; 2] = ["if-none-match", "if-modified-since"];
 
-/// Nothing flows into these.
+/// Headers whose values are never flows.
 const FIXED_HEADERS: [&str; 6] = ["host", "origin", "referer", "user-agent", "accept", "content-type"];
 
-/// A cookie that every answer renews names so many of them, and the first.
+/// A cookie that every response renews lists at most this many sources, which always include the first.
 const RENEWALS_MAX: usize = 40;
 
-/// A body that is no text is searched for values in runs of text of at least this length.
+/// A binary body is searched for values only in runs of text of at least this length.
 const TEXT_BYTES_MIN: usize = 32;
 
-/// The values that the answers so far have offered.
+/// The values that the responses so far have offered.
 #[derive(Default)]
 struct Offers<'a> {
     exchanges: &'a [Exchange],
     reads: &'a [bool],
-    /// The last word of each request's route, up to the present one.
+    /// The last word of each request's route, up to the current request.
     routes: Vec<String>,
-    /// Each value with the requests that have issued it, the latest first, and its place; their lengths by their first bytes.
+    /// Each long value with its sources, the latest first, and its place. `lengths` indexes their lengths by their first bytes.
     long: BTreeMap<String, (Vec<u32>, String)>,
     lengths: BTreeMap<Vec<u8>, BTreeSet<usize>>,
     short: BTreeMap<String, Vec<(u32, String)>>,
-    /// By name and value: the requests that have set and renewed it, the latest first.
+    /// For each cookie's name and value: the requests that have set and renewed it, the latest first.
     cookies: BTreeMap<(String, String), Vec<u32>>,
 }
 
-/// The requests of a recording, numbered from 1, with flows in the place of such values.
+/// The requests of a recording, numbered from 1, with flows in place of the copied values.
 pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialRequest> {
     let mut offers = Offers { exchanges, reads, ..Offers::default() };
     let one = |(id, (exchange, is_read)): (u32, (&Exchange, &bool))| {
@@ -67,13 +67,13 @@ pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialReque
         let Message { method, target, headers, body, .. } = unpacked.as_ref().unwrap_or(&exchange.request);
         offers.routes.push(routes::last_word(&exchange.request).to_lowercase());
         let mut request = TrialRequest::new(id, exchange.service.clone(), exchange.port, method.clone());
-        (request.path, request.body, request.is_read) = (offers.pieces(target), offers.of_body(body), *is_read);
+        (request.path, request.body, request.is_read) = (offers.pieces(target), offers.body_pieces(body), *is_read);
         request.spellings.clone_from(&exchange.request.spellings);
         for (name, value) in headers {
             let pieces = match name.as_str() {
                 name if OWN_HEADERS.contains(&name) || *is_read && CONDITIONS.contains(&name) => continue,
                 name if FIXED_HEADERS.contains(&name) => vec![Piece::Text(value.clone())],
-                "cookie" => offers.of_cookies(value),
+                "cookie" => offers.cookie_pieces(value),
                 _ => offers.pieces(value),
             };
             request.headers.push((name.clone(), pieces));
@@ -84,8 +84,8 @@ pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialReque
     (1..).zip(exchanges.iter().zip(reads)).map(one).collect()
 }
 
-/// Makes text of the flows that a run with another seed shows to be constants or coincidences, such as a word that some list has
-/// had first. Returns whether that run has sent a wrong value for one of them.
+/// Replaces by fixed text the flows that a run with another seed shows to be constants or coincidences, such as a word that some
+/// list happened to show first. Returns whether that run has sent a wrong value for one of them.
 pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer], other: &ScriptRun) -> bool {
     let reads: BTreeSet<u32> = requests.iter().filter(|it| it.is_read).map(|it| it.id).collect();
     let (mut values, mut was_misled) = (Values::of(other), false);
@@ -97,12 +97,12 @@ pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer
             let Some(answer) = other.answer_to(source).filter(|it| it.repeats(&recorded[source as usize - 1])) else {
                 continue;
             };
-            let (is_made, is_long, has_digit) =
+            let (is_write, is_long, has_digit) =
                 (!reads.contains(&source), or.len() >= LONG, or.contains(char::is_numeric));
             // A sequence issues the same value under each seed, and another after a crash.
             let may_change = match place.split('.').next() {
-                Some("body" | "text") => is_made && (is_long || names_id(place) || slot.is_segment && has_digit),
-                Some("location" | "header") => has_digit && (is_made || is_long),
+                Some("body" | "text") => is_write && (is_long || names_id(place) || slot.is_segment && has_digit),
+                Some("location" | "header") => has_digit && (is_write || is_long),
                 _ => is_long || place.contains(COOKIE),
             };
             let value = values.at(from, place);
@@ -117,7 +117,7 @@ pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer
     was_misled
 }
 
-/// Lets the values of this baseline stand in where an answer is missing.
+/// Stores this baseline's values in the flows, as fallbacks for when a source's response is missing.
 pub(crate) fn take_fallbacks(requests: &mut [TrialRequest], baseline: &ScriptRun) {
     let mut values = Values::of(baseline);
     for piece in requests.iter_mut().flat_map(TrialRequest::pieces_mut) {
@@ -129,7 +129,7 @@ pub(crate) fn take_fallbacks(requests: &mut [TrialRequest], baseline: &ScriptRun
     }
 }
 
-/// Whether the name of this place suggests the id of what its request has made.
+/// Whether the name of this place suggests the id of the object that its request has created.
 pub(super) fn names_id(place: &str) -> bool {
     place == "body" || place == "body.result" || ends_like_id(last_name(place)) && is_shallow(place)
 }
@@ -155,13 +155,13 @@ fn last_name(place: &str) -> &str {
 
 /// Where a value stands in a request.
 pub(crate) struct Slot {
-    /// That of its field, or the segment before it.
+    /// The name of its field, or the path segment before it.
     pub(crate) name: String,
     is_segment: bool,
 }
 
 impl Slot {
-    /// One for each piece.
+    /// Returns one slot for each piece of the request.
     pub(super) fn of_pieces(request: &TrialRequest) -> Vec<Self> {
         let (headers, mut slots) = (request.headers.iter().map(|(_, value)| value), Vec::new());
         for pieces in [&request.path].into_iter().chain(headers).chain([&request.body]) {
@@ -174,19 +174,19 @@ impl Slot {
         slots
     }
 
-    /// The kind of object that it takes.
+    /// The kind of object that the slot's name refers to.
     pub(crate) fn kind(&self) -> String {
         kind_in(&self.name)
     }
 
     fn after(text: &str) -> Self {
         let name = text.trim_end_matches("eq.").trim_end_matches(['"', '\\', ':', ' ', '=', '[', '/']);
-        let name = name.rsplit(|letter| !is_of_word(letter)).next().unwrap_or_default();
+        let name = name.rsplit(|letter| !is_word_char(letter)).next().unwrap_or_default();
         Self { name: name.to_owned(), is_segment: text.ends_with('/') && text.starts_with('/') }
     }
 }
 
-/// The places of a run's answers, read on demand.
+/// The values in a run's responses, parsed on demand and cached by request.
 struct Values<'a>(&'a ScriptRun, BTreeMap<u32, Places>);
 
 impl<'a> Values<'a> {
@@ -205,11 +205,11 @@ impl Offers<'_> {
     fn add(&mut self, request: &TrialRequest, answer: &Answer) {
         for (place, value) in places::of(answer) {
             if let Some(name) = place.strip_prefix(COOKIE) {
-                let former = request.pieces().find_map(|piece| match piece {
+                let previous = request.pieces().find_map(|piece| match piece {
                     Piece::Flow { from, place: sent, .. } if *sent == place => Some(&from[..]),
                     _ => None,
                 });
-                let mut from = [&[request.id], former.unwrap_or_default()].concat();
+                let mut from = [&[request.id], previous.unwrap_or_default()].concat();
                 if from.len() > RENEWALS_MAX {
                     // The last two are the first page and the log-in.
                     from.remove(RENEWALS_MAX - 2);
@@ -225,7 +225,7 @@ impl Offers<'_> {
         }
     }
 
-    /// Tokens that are made of the current second are equal in a recording, and differ in a replay. The latest one counts.
+    /// Tokens derived from the current second are equal in a recording, but differ in a replay. So the latest source counts.
     fn add_long(&mut self, request: &TrialRequest, place: String, value: String) {
         let is_echo =
             request.is_read || request::path(&self.exchanges[request.id as usize - 1].request).contains(&value);
@@ -243,16 +243,16 @@ impl Offers<'_> {
         }
     }
 
-    /// A compressed request is sent as it is, unless a value flows into its body.
+    /// Decompresses a request if a value flows into its body. Otherwise returns `None`, and the request is sent as it is.
     fn unpacked(&self, request: &Message) -> Option<Message> {
         request.header("content-encoding")?;
         let mut unpacked = request.clone();
         unpacked.decompress(BODY_BYTES_MAX);
-        let has_flow = self.of_body(&unpacked.body).iter().any(|piece| piece.source().is_some());
+        let has_flow = self.body_pieces(&unpacked.body).iter().any(|piece| piece.source().is_some());
         (has_flow && !unpacked.is_too_large()).then_some(unpacked)
     }
 
-    fn of_cookies(&self, header: &str) -> Vec<Piece> {
+    fn cookie_pieces(&self, header: &str) -> Vec<Piece> {
         let mut pieces = Vec::new();
         for (n, pair) in header.split(';').enumerate() {
             let (name, value) = pair.trim_start().split_once('=').unwrap_or((pair, ""));
@@ -273,7 +273,7 @@ impl Offers<'_> {
         pieces
     }
 
-    fn of_body(&self, body: &[u8]) -> Vec<Piece> {
+    fn body_pieces(&self, body: &[u8]) -> Vec<Piece> {
         let (mut pieces, mut bytes) = (Vec::new(), Vec::new());
         let packed =
             |bytes: Vec<u8>| (!bytes.is_empty()).then(|| Piece::Bytes { base64: BASE64_STANDARD.encode(bytes) });
@@ -289,6 +289,7 @@ impl Offers<'_> {
         pieces
     }
 
+    /// Splits a text into literal pieces and flows.
     fn pieces(&self, text: &str) -> Vec<Piece> {
         let (mut pieces, mut taken) = (Vec::new(), 0);
         let literal = |text: &str| (!text.is_empty()).then(|| Piece::Text(text.to_owned()));
@@ -306,13 +307,13 @@ impl Offers<'_> {
         pieces
     }
 
-    /// The longest value with which `rest` begins, and its length there.
+    /// The flow of the longest offered value with which `rest` begins, and its length in `rest`.
     fn long_at(&self, before: &str, rest: &str) -> Option<(usize, Piece)> {
         let flow = |value: &str, (from, place): &(Vec<u32>, String), is_encoded| {
             let flow = Piece::Flow { from: from.clone(), place: place.clone(), is_encoded, or: value.to_owned() };
             (!self.was_sent(value, *from.last()?)).then_some(flow)
         };
-        // The value of another run may need the percent signs that this one could do without.
+        // Another run's value may need percent-encoding, even if this one does not.
         let is_field = before.ends_with('=');
         if is_field || before.ends_with('/') {
             let field = rest.split(['&', '/', '?', '=']).next()?;
@@ -335,12 +336,12 @@ impl Offers<'_> {
         fitting.find_map(|(value, source)| Some((value.len(), flow(value, source, false)?)))
     }
 
-    /// The id or code with which `rest` begins, and its length.
+    /// The flow of the short id or code with which `rest` begins, and its length.
     fn short_at(&self, before: &str, rest: &str) -> Option<(usize, Piece)> {
         if !before.is_empty() && !before.ends_with(['/', '"', ':', ' ', '=', '[', '.', '\n']) {
             return None;
         }
-        let value = rest.split(|letter| !is_of_word(letter)).next().filter(|value| !value.is_empty())?;
+        let value = rest.split(|letter| !is_word_char(letter)).next().filter(|value| !value.is_empty())?;
         let offers = self.short.get(value).filter(|_| !rest[value.len()..].starts_with("\":"))?;
         let as_code = || offers.first().filter(|(from, _)| value.len() >= CODE_MIN && !self.was_sent(value, *from));
         let (from, place) = self.as_id(value, &Slot::after(before), offers).or_else(as_code)?;
@@ -353,26 +354,26 @@ impl Offers<'_> {
         let (kind, mut best) = (slot.kind(), None);
         for offer @ (from, place) in offers {
             let route = &self.routes[*from as usize - 1];
-            // `milestone: 1` means what `POST /milestones` has made, and `rating: 1` in another `POST /ratings` does not.
+            // `milestone: 1` means what `POST /milestones` has created, but `rating: 1` in another `POST /ratings` is not an id.
             let names_route = route.ends_with('s') && kind_in(route) == kind && Some(route) != self.routes.last();
-            let takes_ids = slot.is_segment || is_hint(&slot.name) || slot.name == "parent" || names_route;
+            let takes_ids = slot.is_segment || is_id_name(&slot.name) || slot.name == "parent" || names_route;
             let is_named = !kind.is_empty() && kind_in(route).contains(&kind);
-            // `/issues/1` may be any field of what `POST /issues` has made.
+            // The id in `/issues/1` may come from any field of the response to `POST /issues`.
             let is_address = slot.is_segment && is_named && place.starts_with("body.") && is_shallow(place);
-            if takes_ids && (names_id(place) || is_address) && self.has_made(*from, place, slot, value) {
+            if takes_ids && (names_id(place) || is_address) && self.has_created(*from, place, slot, value) {
                 let rank =
-                    (is_named, names_id(place), *from, is_hint(last_name(place)), std::cmp::Reverse(place.len()));
+                    (is_named, names_id(place), *from, is_id_name(last_name(place)), std::cmp::Reverse(place.len()));
                 best = best.max(Some((rank, offer)));
             }
         }
         let (_, offer @ (source, place)) = best?;
-        // Without a name to go by, a count that happens to be equal would be as likely.
+        // If the field's name does not suggest an id, the value must be unique in the response. It might be a count.
         let equal = offers.iter().filter(|(from, place)| from == source && place.starts_with("body."));
         (names_id(place) || equal.count() == 1).then_some(offer)
     }
 
-    /// A response that only repeats an id of its request has not made it.
-    fn has_made(&self, from: u32, place: &str, slot: &Slot, value: &str) -> bool {
+    /// Whether request `from` has created the id. A response that only echoes an id of its request has not.
+    fn has_created(&self, from: u32, place: &str, slot: &Slot, value: &str) -> bool {
         let request = &self.exchanges[from as usize - 1].request;
         request.method == "POST"
             && !self.reads[from as usize - 1]
@@ -380,7 +381,7 @@ impl Offers<'_> {
             && !request::fields(request).iter().any(|(own, it)| it == value && place.ends_with(own))
     }
 
-    /// Whether the test has chosen a value itself: some request up to this one has it.
+    /// Whether the test has chosen a value itself: some request up to `through` contains it.
     fn was_sent(&self, value: &str, through: u32) -> bool {
         let spellings = [value.to_owned(), encoded(value)];
         self.exchanges[..through as usize].iter().any(|Exchange { request, .. }| {

@@ -1,4 +1,4 @@
-//! Whether a request of the test fares as usual. Learning has to ask that before it knows what is noise; no verdict rests on it.
+//! A rough check of whether a request gets its usual response. Learning needs that before noise is known. No verdict depends on it.
 
 use std::collections::BTreeMap;
 

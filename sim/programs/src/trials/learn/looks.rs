@@ -1,10 +1,10 @@
-//! The runs that learn noise, and which of Dacapo's own reads would change what the test sees.
+//! Performs the runs that learn noise, and finds which of Dacapo's own reads would change what the test sees.
 //!
-//! They send the whole test with a warm-up before each tried request, and a look after it. If a request of the test then fares
-//! otherwise, the reads that may have caused it are restricted, and the run is repeated to see whether that helps:
+//! These runs send the whole test, with a warm-up read before each tried request and follow-up reads (a *look*) after it. If a request
+//! of the test then ends differently, the suspect reads are restricted, and the run is repeated to see whether that helps:
 //!
 //! * A read that changes the content of a response, as by filling a cache, is sent only where the test sends it next anyway.
-//! * A read that makes a request fail, as by using up a link, is part of no look.
+//! * A read that makes a request fail, as by using up a link, is never a follow-up read.
 //!
 //! Neither is used to warm up. What a read changes in any case, such as a count of views, is noise.
 
@@ -23,19 +23,19 @@ use crate::{
     trials::compare::Rules,
 };
 
-/// The reads of a look while learning.
+/// The most follow-up reads after one request while learning.
 pub(crate) const LOOK_MAX: usize = 8;
 
-/// So often the run is repeated with fewer reads.
+/// The run is repeated with fewer reads at most this many times.
 const REPEATS_MAX: usize = 2;
 
-/// A limit of the rate counts all requests, so no single read is to blame.
+/// A rate limit counts all requests, so no single read is to blame for this status.
 const TOO_MANY_REQUESTS: u16 = 429;
 
 impl TestModel {
-    /// Takes out of a trial what would make its baselines differ from the test.
+    /// Removes from a trial whatever would make its baselines differ from the test.
     pub(crate) fn keep_true(&self, trial: &mut Trial) {
-        trial.look.retain(|read| trial.tried.iter().any(|tried| self.may_look(*read, *tried)));
+        trial.look.retain(|read| trial.tried.iter().any(|tried| self.may_follow(*read, *tried)));
         drop_unsignable(trial);
     }
 
@@ -59,19 +59,19 @@ impl TestModel {
         Ok((rules, once))
     }
 
-    /// Returns the run that looks twice, with the restrictions that have helped.
+    /// Restricts the disturbing reads where that helps. Returns the run that sends each follow-up read twice.
     fn restrict_reads(&mut self, replay: &Replay<'_>) -> Result<ScriptRun, String> {
         let mut run = self.play_with_looks(replay, 1)?;
         for _ in 0..REPEATS_MAX {
-            let (victims, former) = (replay.deviations(&run), self.intrusions.clone());
+            let (victims, previous) = (replay.deviations(&run), self.intrusions.clone());
             self.intrusions.extend(self.suspects(&victims, &run));
-            if self.intrusions == former {
+            if self.intrusions == previous {
                 break;
             }
             let restricted = self.play_with_looks(replay, 1)?;
             let left = replay.deviations(&restricted);
             if victims.iter().all(|victim| left.contains(victim)) {
-                self.intrusions = former;
+                self.intrusions = previous;
                 break;
             }
             run = restricted;
@@ -82,14 +82,14 @@ impl TestModel {
         Ok(run)
     }
 
-    /// The routes of the reads that may have disturbed these requests. After the first failure, all else may follow from that.
+    /// The routes of the reads that may have disturbed `victims`. Stops at the first failure, since all else may follow from it.
     fn suspects(&self, victims: &[(u32, Deviation)], run: &ScriptRun) -> BTreeMap<String, Deviation> {
         let mut suspects = BTreeMap::new();
         for &(victim, deviation) in victims {
             if run.answer_to(victim).is_some_and(|answer| answer.status == TOO_MANY_REQUESTS) {
                 break;
             }
-            let (request, used) = (self.request(victim), self.step(victim).footprint.reads());
+            let (request, used) = (self.request(victim), self.step(victim).access_set.reads());
             let is_failure = deviation == Deviation::Outcome;
             for read in self.whole.requests.iter().filter(|it| it.is_read) {
                 let is_source = is_failure && request.body.iter().any(|it| Piece::source(it) == Some(read.id));
@@ -110,7 +110,7 @@ impl TestModel {
         suspects
     }
 
-    fn may_look(&self, read: u32, tried: u32) -> bool {
+    fn may_follow(&self, read: u32, tried: u32) -> bool {
         match self.intrusions.get(&self.step(read).route) {
             None => true,
             Some(Deviation::Content) => read > tried && (tried + 1..read).all(|id| !self.step(id).changes),
@@ -118,14 +118,14 @@ impl TestModel {
         }
     }
 
-    /// Plays the whole test in a variation. The second one looks twice.
+    /// Plays the whole test in variation `nth` (0 or 1). Variation 1 sends each follow-up read twice.
     fn play_with_looks(&self, replay: &Replay<'_>, nth: usize) -> Result<ScriptRun, String> {
-        // Any further request might draw the random numbers that are signed later.
+        // An extra request before this point might draw the random numbers that are signed later.
         let first = last_signed_source(&self.whole).unwrap_or_default();
         let (mut moves, mut tried) = (Vec::new(), None);
         for id in self.ids() {
             if id > first && self.targets.contains(&id) {
-                let mut reads = self.look(id, &|done| done < id, &[], LOOK_MAX).into_iter();
+                let mut reads = self.follow_ups(id, &|done| done < id, &[], LOOK_MAX).into_iter();
                 let warm_up = reads.find(|read| !self.intrusions.contains_key(&self.step(*read).route));
                 moves.extend(warm_up.map(|read| Move::Send(Part::Unheard, read)));
                 tried = Some(id);
@@ -135,8 +135,8 @@ impl TestModel {
             if let Some(tried) =
                 tried.take_if(|_| self.whole.request(id + 1).is_none_or(|next| !next.is_read || next.fixture.is_some()))
             {
-                let mut reads = self.look(tried, &|done| done <= tried, &[], LOOK_MAX);
-                reads.retain(|read| self.may_look(*read, tried));
+                let mut reads = self.follow_ups(tried, &|done| done <= tried, &[], LOOK_MAX);
+                reads.retain(|read| self.may_follow(*read, tried));
                 moves.push(Move::Rest(if id == tried { self.request(id).work_us } else { 0 }));
                 for part in [Part::Unheard, Part::Look].into_iter().skip(1 - nth) {
                     moves.push(Move::Rest(2 * SETTLE_US));

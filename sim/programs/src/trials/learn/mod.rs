@@ -1,11 +1,11 @@
-//! What baselines of a whole recording show. Three runs are always made, and each further one only on some evidence.
+//! Builds the `TestModel` of a recording by replaying it. Three runs are always made, and each further one only on some evidence.
 //!
 //! | step | finds | further runs if |
 //! |---|---|---|
-//! | `replay` | that the test can be repeated, and its footprints | a request fares otherwise than recorded |
+//! | `replay` | that the test can be repeated, and its access sets | a request fares otherwise than recorded |
 //! | `settling` | how long background work goes on | some comes late |
 //! | `stores` | the tables behind views, functions and TLS | a statement is not understood |
-//! | `effects` | what changes, reads, or was refused | a footprint contradicts the method |
+//! | `effects` | what changes, reads, or was refused | an access set contradicts the method |
 //! | `fixtures` | ids that only seem to flow | an id does not name its source |
 //! | `looks` | noise, and reads that disturb | the test notices Dacapo's reads |
 //! | `session_stores` | the tables, keys and files that hold sessions | never |
@@ -19,12 +19,12 @@ mod looks;
 pub(super) mod replay;
 pub(super) mod routes;
 mod routine;
-pub(super) mod scenes;
 mod session_stores;
 mod sessions;
 mod settling;
 pub(super) mod stores;
 mod summary;
+pub(super) mod test_cases;
 pub(super) mod variation;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,66 +44,66 @@ use super::{
 use crate::{
     observe::protocols::secrets::masked,
     script::{
-        Answer, Footprint, HostReport, Part, RequestFrames, Resource, SETTLE_US, ScriptRun, places::decoded, request,
+        AccessSet, Answer, HostReport, Part, RequestFrames, Resource, SETTLE_US, ScriptRun, places::decoded, request,
     },
 };
 
 /// The seed of all trials and their baselines, unless requests are signed.
 pub(super) const SEED: u64 = 1;
 
-/// The grain and the limit of recorded pauses.
+/// Recorded pauses are rounded to this grain, and capped at the limit below.
 const PAUSE_GRAIN_US: u64 = 100_000;
 const PAUSE_MAX_US: u64 = 600_000_000;
 
 /// A recording, ready for trials.
 #[derive(Default)]
 pub(super) struct TestModel {
-    /// All requests, and the noise.
+    /// A trial with all requests of the test, and the learned noise.
     pub(super) whole: Trial,
     pub(super) steps: Vec<Step>,
-    /// The requests that are tried: one of each route and footprint.
+    /// The requests that are tried: one for each route and access set.
     pub(super) targets: Vec<u32>,
-    /// What the hosts are in a replay of the whole test.
+    /// The reports of the hosts in a replay of the whole test.
     pub(super) hosts: Vec<HostReport>,
     /// The bus, if the programs run on one.
     pub(super) bus: Option<ServiceName>,
-    /// What was on the stacks of each request in that replay.
+    /// The stack frames of each request in that replay.
     pub(super) frames: Vec<RequestFrames>,
-    /// The services that stand in for the outside.
+    /// The services that mock external ones.
     pub(super) providers: BTreeSet<ServiceName>,
-    /// What requests write whatever they ask for, such as an access log.
+    /// The resources that requests write whatever they ask for, such as an access log.
     pub(super) housekeeping: BTreeSet<Resource>,
     pub(super) routines: BTreeMap<Resource, routine::Routine>,
-    /// What the reads of a suite use that are not among the steps.
+    /// The resources that are used by those reads of a suite which are not among `steps`.
     pub(super) read_elsewhere: BTreeSet<Resource>,
     pub(super) possibly_read_elsewhere: BTreeSet<Resource>,
-    /// The routes of the reads that disturb the test if they are sent more often, and how they do.
+    /// The routes of the reads that disturb the test if they are sent more often, each with how it does so.
     pub(super) intrusions: BTreeMap<String, Deviation>,
-    /// For the summary: items by their labels, and whole lines on what comparisons leave out.
+    /// For the summary: labelled items, and (`left_out`) whole lines on what comparisons leave out.
     pub(super) remarks: BTreeSet<(&'static str, String)>,
     pub(super) left_out: Vec<(&'static str, String)>,
 }
 
-/// What is known of a request.
+/// What is known about one request of the recording.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are separate facts")]
 pub(super) struct Step {
-    /// Its place in the whole recording, and those of the later reads of its poll.
+    /// Its index in the whole recording. If it polls, `polls` has the indices of its later repetitions.
     pub(super) number: usize,
     pub(super) polls: Vec<usize>,
     pub(super) route: String,
     /// The user has named it as a read.
     pub(super) is_named_read: bool,
-    /// It is no read, and is confirmed.
+    /// It is a *change*: it is not a read, and it is confirmed.
     pub(super) changes: bool,
     /// It would change something, and was refused in the test.
     pub(super) is_refused: bool,
-    /// Waiting for its late work changes what the test sees, as when a reservation expires.
+    /// Waiting for its background work changes what the test sees, as when a reservation expires.
     pub(super) must_not_wait: bool,
-    /// In the recording, and in a replay.
+    /// Its status in the recording (`recorded`), and in a replay (`status`).
     pub(super) recorded: u16,
     pub(super) status: u16,
-    /// Whether its answer in the replay has found something.
+    /// Whether its response in the replay has found something.
     pub(super) has_content: bool,
     /// Whether its response in the recording has a body.
     pub(super) has_body: bool,
@@ -116,8 +116,8 @@ pub(super) struct Step {
     /// The tables that a hook has seen it change in the recording.
     pub(super) written: BTreeSet<String>,
     pub(super) resized: Resizes,
-    /// In the replay of the whole test.
-    pub(super) footprint: Footprint,
+    /// Its access set in the replay of the whole test.
+    pub(super) access_set: AccessSet,
 }
 
 impl Step {
@@ -144,8 +144,8 @@ impl Step {
         }
     }
 
-    /// Whether the request has fared as in the replay of the whole test, or better: as in the recording. A limit of the rate may
-    /// refuse in the whole what it allows in a part.
+    /// Whether `answer` matches the replay of the whole test, or else has the recorded status. A rate limit may refuse a request in
+    /// the whole test that it allows in a part.
     pub(super) fn is_like(&self, answer: &Answer) -> bool {
         if answer.status == self.status {
             answer.has_content() || !self.has_content
@@ -176,10 +176,10 @@ impl TestModel {
         let mut replay = Replay::of(&mut model.whole, &recorded, runs, blank).map_err(failed)?;
         blank.clone_from(&replay.blank);
         model.take_replay(&replay, &recorded)?;
-        model.settle(&mut replay).map_err(failed)?;
+        model.learn_waits(&mut replay).map_err(failed)?;
         model.frames = std::mem::take(&mut replay.run.frames);
         flows::take_fallbacks(&mut model.whole.requests, &replay.run);
-        model.ask_stores(&mut replay);
+        model.probe_stores(&mut replay);
         model.find_effects(&replay).map_err(failed)?;
         model.find_fixtures(&replay, &recorded);
         model.choose_targets(&runs.hosts);
@@ -194,7 +194,7 @@ impl TestModel {
         Ok(model)
     }
 
-    /// Also returns the exchanges that are left.
+    /// Builds the model with each poll collapsed into a wait. Also returns the exchanges that remain.
     pub(super) fn with_polls_as_waits(all: Vec<Exchange>, named: &[String]) -> Result<(Self, Vec<Exchange>), String> {
         let reads = seeming_reads(&all, &routes::of(&all), named);
         let (exchanges, waits): (Vec<Exchange>, Vec<u64>) = polls::as_waits(all, &reads).into_iter().unzip();
@@ -228,7 +228,7 @@ impl TestModel {
             request.pause_us =
                 ((waited_us + PAUSE_GRAIN_US / 2) / PAUSE_GRAIN_US * PAUSE_GRAIN_US).clamp(least_us, PAUSE_MAX_US);
         }
-        scenes::attach(&mut whole, exchanges);
+        test_cases::attach(&mut whole, exchanges);
         let mut steps = Vec::new();
         for ((exchange, route), is_read) in pairs().zip(reads) {
             let is_named_read = is_named(exchange, route, named);
@@ -257,16 +257,16 @@ impl TestModel {
         &mut self.whole.requests[id as usize - 1]
     }
 
-    pub(super) fn take_footprints(&mut self, replay: &ScriptRun) {
+    pub(super) fn take_access_sets(&mut self, replay: &ScriptRun) {
         for (id, step) in (1..).zip(&mut self.steps) {
-            step.footprint = Footprint::of(replay, Part::Before, id);
+            step.access_set = AccessSet::of(replay, Part::Before, id);
         }
         self.hosts.clone_from(&replay.hosts);
         self.housekeeping = self.find_housekeeping();
         self.routines = self.find_routines();
     }
 
-    /// Requests that fare otherwise than in the recording are left out. If all changes do, there is nothing to try.
+    /// Leaves out the requests whose replay ends differently from the recording. Fails if that leaves no change to try.
     fn take_replay(&mut self, replay: &Replay<'_>, recorded: &[Answer]) -> Result<(), String> {
         let (is_har, secrets) = (replay.runs.test.har().is_some(), replay.runs.secrets(&replay.blank, &self.whole));
         let replay = &replay.run;
@@ -310,12 +310,12 @@ impl TestModel {
         for unloaded in replay.unloaded.values() {
             self.remark("note", format!("a fixture is not whole: {}", unloaded.why));
         }
-        self.take_footprints(replay);
+        self.take_access_sets(replay);
         Ok(())
     }
 }
 
-/// Which requests only read, as far as can be told without a run.
+/// For each request, whether it seems to only read, as far as can be known without a run.
 fn seeming_reads(exchanges: &[Exchange], routes: &[String], named: &[String]) -> Vec<bool> {
     let is_read = |it: &Exchange, route| routes::is_read(it, route) && it.context.written().is_empty();
     exchanges.iter().zip(routes).map(|(it, route)| is_read(it, route) || is_named(it, route, named)).collect()

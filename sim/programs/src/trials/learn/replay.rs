@@ -1,6 +1,6 @@
 //! The first baseline replay of a recording. All later runs of learning are measured against it.
 //!
-//! It has another seed than the recording, which shows whether all values are found anew. A request that fails then, and succeeds
+//! It uses a different seed from the recording, to check that all values are found anew. A request that fails then, but succeeds
 //! under the recording's seed, is *signed*: the test has computed a part of it from a response. All trials then keep that seed.
 
 use std::collections::BTreeSet;
@@ -21,8 +21,9 @@ use crate::{
 
 pub(crate) struct Replay<'a> {
     pub(crate) runs: &'a Runs,
+    /// The plan from which the other runs are derived.
     pub(crate) blank: Plan,
-    /// It is traced, and has one response for each request.
+    /// The replay's run. It is traced, and has one response for each request.
     pub(crate) run: ScriptRun,
     usual: Vec<UsualResponse>,
 }
@@ -34,14 +35,14 @@ impl<'a> Replay<'a> {
         if flows::drop_unconfirmed(&mut whole.requests, recorded, &replay.run) {
             replay = Self::strictest(whole, recorded, runs, blank)?;
         }
-        let misfits = replay.misfits(recorded);
+        let misfits = replay.mismatches(recorded);
         if misfits.iter().all(|id| !recorded[*id as usize - 1].is_success()) {
             return Ok(replay);
         }
         let mut signed = whole.clone();
         signed.seed = RECORDING_SEED;
         let Ok(other) = Self::with(&signed, recorded, runs, blank.clone()) else { return Ok(replay) };
-        let left = other.misfits(recorded);
+        let left = other.mismatches(recorded);
         if left.len() >= misfits.len() {
             return Ok(replay);
         }
@@ -56,12 +57,12 @@ impl<'a> Replay<'a> {
         &self.run.responses[id as usize - 1].answer
     }
 
-    /// Makes another baseline.
+    /// Runs another baseline.
     pub(crate) fn play(&self, whole: &Trial, script: Script) -> Result<ScriptRun, String> {
         self.runs.replay(&self.blank, whole, script, Vec::new())
     }
 
-    /// The test's own requests that fare otherwise in this run, in their order.
+    /// The test's own requests that end differently in `run`, in order.
     pub(super) fn deviations(&self, run: &ScriptRun) -> Vec<(u32, Deviation)> {
         let own = run.of(Part::Before);
         own.filter_map(|it| Some((it.id, self.usual[it.id as usize - 1].deviation(&it.answer)?))).collect()
@@ -74,12 +75,12 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Folders that appear by themselves would hide what a crash has left undone. So trials do without them, if the test can.
+    /// Replays without automatically created folders, which would hide what a crash has left undone. `None` if the test needs them.
     fn with_strict_folders(whole: &Trial, recorded: &[Answer], runs: &'a Runs, blank: &Plan) -> Option<Self> {
         let (mut strict, mut details) = (blank.clone(), blank.details());
         details.strict_folders = true;
         strict.set_details(&details);
-        Self::with(whole, recorded, runs, strict).ok().filter(|replay| replay.misfits(recorded).is_empty())
+        Self::with(whole, recorded, runs, strict).ok().filter(|replay| replay.mismatches(recorded).is_empty())
     }
 
     fn with(whole: &Trial, recorded: &[Answer], runs: &'a Runs, blank: Plan) -> Result<Self, String> {
@@ -92,7 +93,7 @@ impl<'a> Replay<'a> {
         Ok(Self { runs, blank, run, usual })
     }
 
-    fn misfits(&self, recorded: &[Answer]) -> BTreeSet<u32> {
+    fn mismatches(&self, recorded: &[Answer]) -> BTreeSet<u32> {
         (1..).zip(recorded).filter(|(id, recorded)| !self.answer(*id).repeats(recorded)).map(|(id, _)| id).collect()
     }
 }
@@ -109,7 +110,7 @@ pub(super) fn watched(whole: &Trial) -> Script {
     script
 }
 
-/// Leaves out what follows the tried requests and is signed over a value that they may change. Nobody could sign it anew.
+/// Drops the later requests that are signed over a value which the tried requests may change. Nobody could sign them again.
 pub(super) fn drop_unsignable(trial: &mut Trial) {
     let is_unsignable = |request: &&TrialRequest| {
         let sources: Vec<u32> = request.pieces().filter_map(Piece::source).collect();

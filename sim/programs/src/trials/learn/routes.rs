@@ -1,4 +1,4 @@
-//! The route of each request, and whether it only reads.
+//! Derives the route of each request, and guesses whether it only reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +14,14 @@ use crate::{
 
 pub(crate) const READING_METHODS: [&str; 7] = ["GET", "HEAD", "OPTIONS", "PROPFIND", "REPORT", "QUERY", "SEARCH"];
 
-/// A GET with one of these in its route changes something, and must not be part of a look.
+/// A GET with one of these in its route changes something, and must not be a follow-up read. The first five mean a logout.
 const CHANGING_WORDS: [&str; 9] =
     ["logout", "signout", "log-out", "sign-out", "sign_out", "exit", "delete", "remove", "toggle"];
 
-/// From so many different last segments of a PUT or DELETE on, those are taken for names that the test has chosen.
+/// If a PUT or DELETE has at least this many different last segments, they are taken for names that the test has chosen.
 const NAMES_MIN: usize = 5;
 
-/// A segment with more runs of digits is a drawn token.
+/// A segment with more runs of digits than this is a random token.
 const NUMBERS_OF_WORD_MAX: usize = 2;
 
 /// The routes of a recording's requests, such as `POST /orders/{id}/pay` or `POST /graphql (addOrder)`.
@@ -33,12 +33,12 @@ pub(crate) fn of(exchanges: &[Exchange]) -> Vec<String> {
         for (n, segment) in path(request).split('/').enumerate().skip(1) {
             let digits = segment.matches(char::is_numeric).count();
             let is_version = segment.strip_prefix('v').is_some_and(|rest| rest.parse::<f32>().is_ok());
-            let is_made = is_token(segment) || digits > 0 && !is_version && (n > 1 || digits == segment.len());
+            let is_id = is_token(segment) || digits > 0 && !is_version && (n > 1 || digits == segment.len());
             // A user may be called `admin`, and `/admin` stays what it was.
             let is_value = !segment.is_empty()
                 && values.contains(&decoded(segment))
                 && !known.contains(&format!("{pattern}/{segment}"));
-            pattern.extend(["/", if is_made || is_value { "{id}" } else { segment }]);
+            pattern.extend(["/", if is_id || is_value { "{id}" } else { segment }]);
             known.insert(pattern.clone());
         }
         if let Some(declared) = context.client.as_ref().and_then(|it| declared(&it.route, path(request))) {
@@ -72,7 +72,7 @@ pub(crate) fn of(exchanges: &[Exchange]) -> Vec<String> {
     routes
 }
 
-/// The segments of a path that its route shows as `{id}`, apart from numbers and drawn tokens. Each may name a handler.
+/// The segments of a path that its route shows as `{id}`, apart from numbers and random tokens. Each may name a handler.
 pub(crate) fn hidden_words(request: &Message, route: &str) -> Vec<String> {
     let hidden = path(request).split('/').zip(route.split('/')).filter(|(_, shown)| shown.starts_with("{id}"));
     let is_word = |word: &String| {
@@ -83,10 +83,10 @@ pub(crate) fn hidden_words(request: &Message, route: &str) -> Vec<String> {
     hidden.map(|(segment, _)| decoded(segment)).filter(is_word).collect()
 }
 
-/// Whether a request only reads, as far as its words say. That is a hint, which its footprint may correct.
+/// Whether a request only reads, judged by its method and words. That is a guess, which its access set may correct.
 pub(crate) fn is_read(Exchange { request, answer, .. }: &Exchange, route: &str) -> bool {
     if READING_METHODS.contains(&request.method.as_str()) {
-        // A page that only asks whether to delete is answered with 200.
+        // A logout always changes something. With the other words, a 200 may be a page that only asks for confirmation.
         let changes = |word: &str| {
             CHANGING_WORDS.iter().position(|it| *it == word).is_some_and(|n| n < 5 || answer.status != 200)
         };
@@ -105,19 +105,19 @@ pub(crate) fn is_named(pattern: &str, request: &Message, route: &str) -> bool {
         || fits(&format!("{} {}", request.method, path(request)))
 }
 
-/// The procedure that it calls, or else the end of its path.
+/// The name of the procedure that a request calls, or else the last segment of its path.
 pub(crate) fn last_word(request: &Message) -> String {
     let segment = || path(request).trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned();
     procedure(request).map_or_else(segment, |(name, _)| name)
 }
 
-/// A body without the number by which JSON-RPC pairs it with its answer.
+/// A body without the id by which JSON-RPC pairs it with its response.
 pub(crate) fn without_envelope(body: String) -> String {
     let call = serde_json::from_str::<serde_json::Value>(&body).ok().filter(|call| call.get("jsonrpc").is_some());
     call.map_or(body, |call| format!("{}{}", call["method"], call["params"]))
 }
 
-/// A path with `{id}` where a framework's pattern has a parameter. None if their segments do not pair up, as with a wildcard.
+/// The path with `{id}` where a framework's pattern has a parameter. `None` if their segments do not pair up, as with a wildcard.
 fn declared(pattern: &str, path: &str) -> Option<String> {
     let mut depth = 0;
     // A regular expression may have slashes within its brackets.

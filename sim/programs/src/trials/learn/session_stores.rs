@@ -1,8 +1,8 @@
-//! Where the application keeps its sessions. No name decides that: a session is what a cookie's value addresses.
+//! Finds where the application stores its sessions. Names do not decide that: a session is what a cookie's value addresses.
 //!
-//! * A value that a path or a query has too is the id of an object, such as the current team, and addresses no session.
-//! * A key or a file is one if its name has that value.
-//! * A table is one if that value is its primary key, or if it stands beside nothing but ids, times and one encoded text.
+//! * A value that also appears in a path or a query is the id of an object, such as the current team, and addresses no session.
+//! * A key or a file is a session if its name contains the cookie's value.
+//! * A table holds sessions if that value is its primary key, or if its row otherwise has only ids, times and one encoded text.
 //!   A table with a quantity, or to which another refers, holds objects of the application, such as wallets or users.
 //!   So does one with a column for a text that the test has entered, such as a name or an address.
 
@@ -14,24 +14,24 @@ use super::TestModel;
 use crate::script::{
     Column, Resource, Role, ScriptRun, Table,
     places::decoded,
-    request::{fields, is_hint, plain, without_flows},
+    request::{fields, is_id_name, plain, without_flows},
 };
 
-/// A shorter word of a cookie is a setting or a name, and no secret.
+/// A shorter word in a cookie is a setting or a name, not a secret.
 const TOKEN_BYTES_MIN: usize = 12;
 
-/// A text of so many bytes without a blank is encoded data.
+/// A text of at least this many bytes without a space is encoded data.
 const ENCODED_BYTES_MIN: usize = 40;
 
-/// A larger number counts the time since 1970.
+/// A larger number is a Unix timestamp.
 const QUANTITY_MAX: f64 = 1e9;
 
-/// The long words of the cookies of a test, by the names of those.
+/// The long words in the cookies of a test, by cookie name.
 #[derive(Default)]
 struct Tokens(BTreeMap<String, BTreeSet<String>>);
 
 impl TestModel {
-    /// `replay` has given the footprints, and `run` has read the tables.
+    /// `replay` is the run that gave the access sets, and `run` one that has read the tables.
     pub(super) fn find_session_stores(&mut self, replay: &ScriptRun, run: &ScriptRun) {
         let mut tokens = Tokens::default();
         let sent = self.whole.requests.iter().flat_map(|request| &request.headers);
@@ -77,7 +77,7 @@ impl Tokens {
         self.0.entry(name.trim().to_owned()).or_default().extend(tokens);
     }
 
-    /// Forgets the cookies of which a path has a word, with their values in all runs.
+    /// Forgets each cookie that has a word in `path`, with its values from all runs.
     fn drop_cookies_in(&mut self, path: &str) {
         self.0.retain(|_, tokens| !tokens.iter().any(|token| path.contains(token)));
     }
@@ -110,7 +110,7 @@ impl Tokens {
         let Some(address) = row.iter().position(has_token) else { return false };
         let mut contents = Vec::new();
         for (position, (column, value)) in columns.iter().zip(row).enumerate() {
-            if position == address || column.role != Role::Plain || is_hint(&column.name) {
+            if position == address || column.role != Role::Plain || is_id_name(&column.name) {
                 continue;
             }
             match value.as_f64().or_else(|| value.as_str()?.parse().ok()) {

@@ -1,8 +1,8 @@
-//! Sessions that a restart loses. After a kill, all reads would be refused, and show nothing; so trials log in again.
+//! Handles sessions that a restart loses. After a kill, all reads would be refused and show nothing, so trials log in again.
 //!
-//! A log-in is a request that hands out credentials, or that sends a password in an older session. One whose repetition changes
-//! what reads show, such as a sign-up, is not repeated. If no session comes back without it, log-ins are repeated only in runs
-//! with a restart.
+//! A login is a request that hands out credentials, or that sends a password in an existing session. One whose repetition changes
+//! what reads show, such as a sign-up, is not repeated. If the session cannot be restored without it, logins are repeated only in
+//! runs with a restart.
 
 use std::collections::BTreeSet;
 
@@ -83,11 +83,11 @@ impl TestModel {
 
     /// The routes of the log-ins whose repetition after this change alters what reads show.
     fn intrusive_routes(&self, replay: &Replay<'_>, log_ins: &BTreeSet<u32>, id: u32) -> BTreeSet<String> {
-        let mut reads = self.look(id, &|done| done <= id, &[], LOOK_MAX);
+        let mut reads = self.follow_ups(id, &|done| done <= id, &[], LOOK_MAX);
         reads.retain(|read| !log_ins.contains(read));
         let look: Vec<Move> = reads.iter().map(|read| Move::Send(Part::Look, *read)).collect();
         let (mut script, mut repeated) = (in_order(1..=id), Vec::new());
-        // Two looks show what differs anyway.
+        // Send the reads twice, to learn what differs anyway.
         for _ in 0..2 {
             script.0.push(Move::Rest(REST_US + self.request(id).work_us));
             script.0.extend_from_slice(&look);
@@ -121,7 +121,7 @@ impl TestModel {
     }
 }
 
-/// The requests that have first handed out the tokens and cookies of this one.
+/// The requests that first issued the tokens and cookies which `request` sends.
 pub(crate) fn credentials(request: &TrialRequest) -> impl Iterator<Item = u32> {
     request.headers.iter().filter(|(name, _)| is_secret(name)).flat_map(|(_, value)| value).filter_map(Piece::source)
 }

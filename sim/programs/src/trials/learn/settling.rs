@@ -1,8 +1,8 @@
-//! For how long the background work of each request goes on, so that the next one can wait for it.
+//! Measures how long the background work of each request lasts, so that the next request can wait for it.
 //!
-//! * A late access may come long after other requests. It belongs to the change with which it moves when all changes are delayed.
-//! * If it moves with none, a worker polls for it. It then belongs to the changes that have written what it uses.
-//! * Nobody waits for work if the test would then see something else, as when a reservation or a token expires.
+//! * A late access may come long after other requests. It belongs to the change with which it shifts when all changes are delayed.
+//! * If it shifts with none, a worker polls for it. It then belongs to the changes that have written what it uses.
+//! * Work is not waited for if the test would then see something else, as when a reservation or a token expires.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,10 +14,10 @@ use super::{
 };
 use crate::script::{Access, AccessKind, LONG_REST_US, ScriptRun, wait_us};
 
-/// An access so soon after a response is that request's own.
+/// An access within this time after a response belongs to that request.
 pub(super) const PROMPT_US: u64 = 50_000;
 
-/// By how much each change is delayed, and how exactly its work has to follow.
+/// By how much each change is delayed, and how exactly its work has to shift with it.
 const DELAY_US: u64 = 83_000;
 const TOLERANCE_US: u64 = 8_000;
 
@@ -28,8 +28,8 @@ const CHECKS_MAX: usize = 3;
 const WAITS_MAX_US: u64 = 1_200_000_000;
 
 impl TestModel {
-    /// Sets `work_us` of all changes. That takes runs only if some work is late.
-    pub(super) fn settle(&mut self, replay: &mut Replay<'_>) -> Result<(), String> {
+    /// Sets `work_us` of all changes. That takes extra runs only if some work is late.
+    pub(super) fn learn_waits(&mut self, replay: &mut Replay<'_>) -> Result<(), String> {
         let mut work = if self.late_accesses(&replay.run).any(|(_, access)| access.late_us > Some(PROMPT_US)) {
             let mut delayed = self.whole.clone();
             for request in delayed.requests.iter_mut().filter(|request| !request.is_read) {
@@ -38,7 +38,7 @@ impl TestModel {
             self.work_of_changes(&replay.run, &replay.play(&delayed, watched(&delayed))?)
         } else {
             let changes = self.whole.requests.iter().filter(|request| !request.is_read);
-            changes.map(|it| (it.id, self.step(it.id).footprint.work_us().min(PROMPT_US))).collect()
+            changes.map(|it| (it.id, self.step(it.id).access_set.work_us().min(PROMPT_US))).collect()
         };
         for check in 0..=CHECKS_MAX {
             let settled = self.with_work(&work);
@@ -62,19 +62,19 @@ impl TestModel {
             self.do_not_wait(if expiring.is_empty() { &longer } else { &expiring }, &mut work);
         }
         self.whole = self.with_work(&work);
-        self.take_settled_footprints(&replay.run);
+        self.take_settled_access_sets(&replay.run);
         Ok(())
     }
 
-    /// What comes later than a request's own work is that of another.
-    pub(super) fn take_settled_footprints(&mut self, replay: &ScriptRun) {
-        self.take_footprints(replay);
+    /// Takes the access sets from a replay. Accesses after the end of a request's own work belong to another request, and are dropped.
+    pub(super) fn take_settled_access_sets(&mut self, replay: &ScriptRun) {
+        self.take_access_sets(replay);
         for (step, request) in self.steps.iter_mut().zip(&self.whole.requests) {
-            step.footprint.accesses.retain(|access| access.late_us <= Some(request.work_us + PROMPT_US));
+            step.access_set.accesses.retain(|access| access.late_us <= Some(request.work_us + PROMPT_US));
         }
     }
 
-    /// How long the work of each change lasts, by a replay and by one with delayed changes.
+    /// Computes how long the work of each change lasts, from a replay and from one with delayed changes.
     pub(super) fn work_of_changes(&self, run: &ScriptRun, delayed: &ScriptRun) -> BTreeMap<u32, u64> {
         let mut delayed_times: BTreeMap<&str, VecDeque<u64>> = BTreeMap::new();
         for (at_us, access) in self.late_accesses(delayed) {
@@ -94,7 +94,7 @@ impl TestModel {
                 work.insert(*id, *age_us);
                 continue;
             }
-            // A transaction of SQLite counts as a read of all tables, which points to no queue.
+            // An SQLite transaction counts as a read of all tables, so it does not identify a queue.
             let is_specific = !access.writes.is_empty() || access.reads.len() == 1;
             for (id, age_us) in changes {
                 if is_specific && age_us < since_previous_us && self.feeds(id, access) {
@@ -103,7 +103,7 @@ impl TestModel {
                 }
             }
         }
-        // In another run, the worker may have just gone to sleep.
+        // Double the wait, since in another run the worker may have just gone to sleep.
         for id in queued {
             let work_us = work.entry(id).or_default();
             *work_us = (2 * queued_us).clamp(*work_us, LONG_REST_US);
@@ -121,7 +121,7 @@ impl TestModel {
         run.accesses.iter().filter(is_work).filter_map(|it| Some((answered_us(run, it.request.1)? + it.late_us?, it)))
     }
 
-    /// The changes that were answered within the long rest before this time, each with how long before.
+    /// The changes whose responses came within the long rest before `at_us`, each with its age at that time.
     fn changes_before(&self, run: &ScriptRun, at_us: u64) -> Vec<(u32, u64)> {
         let changes = self.whole.requests.iter().filter(|request| !request.is_read);
         let ages = changes.filter_map(|it| Some((it.id, at_us.checked_sub(answered_us(run, it.id)?)?)));
@@ -130,7 +130,7 @@ impl TestModel {
 
     /// Whether a request has, before its response, written something that this access uses.
     fn feeds(&self, id: u32, access: &Access) -> bool {
-        let own = self.step(id).footprint.accesses.iter().filter(|own| own.late_us.is_none());
+        let own = self.step(id).access_set.accesses.iter().filter(|own| own.late_us.is_none());
         let mut written = own.flat_map(|own| own.writes.difference(&self.housekeeping));
         written.any(|resource| access.reads.contains(resource) || access.writes.contains(resource))
     }
@@ -150,11 +150,11 @@ impl TestModel {
         longer.map(|(own, _)| own.id).collect()
     }
 
-    /// Of these requests, those with the route of the last one whose effect the victim uses.
+    /// Finds the last of `waited_for` whose effect `victim` uses, and returns all of them that have its route.
     fn expiring_before(&self, victim: u32, waited_for: &[u32]) -> Vec<u32> {
         let is_used = |id: u32| {
             self.request(victim).pieces().filter_map(Piece::source).any(|source| source == id)
-                || self.step(victim).footprint.accesses.iter().any(|access| self.feeds(id, access))
+                || self.step(victim).access_set.accesses.iter().any(|access| self.feeds(id, access))
         };
         let Some(last) = waited_for.iter().rfind(|id| **id < victim && is_used(**id)) else { return Vec::new() };
         waited_for.iter().copied().filter(|id| self.step(*id).route == self.step(*last).route).collect()

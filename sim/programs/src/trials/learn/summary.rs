@@ -1,4 +1,4 @@
-//! What was learned from a test, in a few lines for people.
+//! Summarises what was learned from a test, in a few lines for the user.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ impl TestModel {
         differing.take(CONTRASTS_MAX).flat_map(|step| ["\n", &step.route, &step.contrast]).collect()
     }
 
-    /// Labels and lines.
+    /// The lines of the summary, each with its label.
     pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
         let requests = &self.whole.requests;
         let all = count(requests.len() as u64, "request", "requests");
@@ -73,7 +73,7 @@ impl TestModel {
         self.remarks.insert((label, item));
     }
 
-    /// Says what trials compare besides responses, by a run that has read the tables.
+    /// Adds remarks on what trials compare besides responses. `run` must have read the tables.
     pub(super) fn remark_on_evidence(&mut self, run: &ScriptRun, ignored: &[String]) {
         let state = self.state_tables(&self.whole);
         let doubtful = self.doubtful_tables(&self.whole);
@@ -117,7 +117,7 @@ impl TestModel {
                 format!("{route} gets {} s for its background work", request.work_us.div_ceil(1_000_000)),
             ));
         }
-        for resource in step.footprint.writes().into_iter().filter(|it| !self.housekeeping.contains(it)) {
+        for resource in step.access_set.writes().into_iter().filter(|it| !self.housekeeping.contains(it)) {
             match resource {
                 Resource::Key(_) => remarks.push(("stores", "Redis".to_owned())),
                 Resource::File(_) => remarks.push(("stores", "files".to_owned())),

@@ -1,9 +1,9 @@
-//! A *scene* is a request with a fixture, and all that follow it up to the next fixture. A test without fixtures is one scene.
+//! A *test case* is a request with a fixture, and all that follow it up to the next fixture. A test without fixtures is one case.
 //!
-//! * A trial stays within its scene: its rival, its look and its later requests come from there.
-//! * The rows have the values of the recording, so no value flows into a later scene. A scene that *borrows* is the exception: it
-//!   takes those that its rows do not have, such as a session in memory.
-//! * A run with fixtures branches from the started system, and loads the fixture of each scene that it enters.
+//! * A trial stays within its test case: its rival, its follow-up reads and its later requests come from there.
+//! * The rows have the values of the recording, so no value flows into a later case. The exception is a case that *borrows*: it
+//!   takes the values that its rows lack, such as a session in memory.
+//! * A run with fixtures branches from the started system, and loads the fixture of each case that it enters.
 
 #[cfg(test)]
 #[cfg(all(target_os = "linux", not(elsewhere)))]
@@ -24,7 +24,7 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct TablePool<'a> {
     keys: BTreeMap<*const TableRows, u32>,
-    /// The key of each is its position.
+    /// The key of each table is its index here.
     pub(crate) tables: Vec<&'a TableRows>,
 }
 
@@ -42,8 +42,8 @@ impl<'a> TablePool<'a> {
 }
 
 impl TestModel {
-    /// The ids of the scene that has this request.
-    pub(crate) fn scene(&self, id: u32) -> RangeInclusive<u32> {
+    /// The ids of the requests in the test case that contains request `id`.
+    pub(crate) fn test_case(&self, id: u32) -> RangeInclusive<u32> {
         let (last, begins) = (self.steps.len() as u32, |id: &u32| self.request(*id).fixture.is_some());
         if self.whole.tables.is_empty() {
             return 1..=last;
@@ -52,18 +52,18 @@ impl TestModel {
     }
 }
 
-/// Gives the requests of a recording their fixtures, and ends the flows between scenes.
+/// Gives the requests of a recording their fixtures, and cuts the flows between test cases.
 pub(super) fn attach(whole: &mut Trial, exchanges: &[Exchange]) {
-    let (mut pool, mut scene) = (TablePool::default(), None);
+    let (mut pool, mut test_case) = (TablePool::default(), None);
     for (request, Exchange { context, .. }) in whole.requests.iter_mut().zip(exchanges) {
         if let Some(rows) = &context.fixture {
             let tables = pool.keys_of(rows.iter().filter(|table| !context.borrows || allows_borrowing(table)));
-            // A clock that is set back would make a borrowed token one of the future.
+            // If the clock were set back, a borrowed token would seem to come from the future.
             request.fixture = Some(Fixture::new(context.time_us.filter(|_| !context.borrows), tables));
             request.pause_us = SETTLE_US;
-            scene = Some((request.id, rows, context.borrows));
+            test_case = Some((request.id, rows, context.borrows));
         }
-        let Some((first, rows, borrows)) = scene else { continue };
+        let Some((first, rows, borrows)) = test_case else { continue };
         for piece in request.pieces_mut() {
             let Piece::Flow { from, or, .. } = piece else { continue };
             if from.iter().any(|id| *id >= first) {

@@ -6,7 +6,7 @@ use dacapo_harness::plan::Piece;
 use super::*;
 use crate::{
     observe::protocols::http::Message,
-    script::{Access, AccessKind, Move, REST_US, RunResponse, Script, Way, places::Places, request::filled},
+    script::{Access, AccessKind, Move, REST_US, RunResponse, Script, SendMode, places::Places, request::filled},
     trials::record::{Context, static_files},
 };
 
@@ -83,7 +83,7 @@ fn last_request(model: &TestModel, run: &ScriptRun) -> String {
 }
 
 #[test]
-fn footprints_tell_changes_reads_and_refusals_whatever_their_methods_and_words() {
+fn access_sets_tell_changes_reads_and_refusals_whatever_their_methods_and_words() {
     let exchanges = recording(&[
         r#"POST /seats -> 200 {"seat":"a","errors":["no mail"]}"#,
         r#"POST /seats -> 200 {"seat":null}"#,
@@ -105,7 +105,7 @@ fn footprints_tell_changes_reads_and_refusals_whatever_their_methods_and_words()
     ];
     accesses.extend((1..=8).map(|id| (id, "w sessions")));
     let (mut model, run) = (model(&exchanges), replay(&exchanges, &accesses));
-    model.take_footprints(&run);
+    model.take_access_sets(&run);
     let doubtful = model.doubtful(&run);
     assert_eq!(doubtful, [3, 4, 6].into());
     model.classify(&run, &doubtful, &[5]);
@@ -122,7 +122,7 @@ fn a_request_that_changes_rows_of_state_is_no_read_also_if_reads_note_their_visi
     let mut accesses = vec![(2, "r views"), (2, "w views"), (3, "w users")];
     accesses.extend((1..=4).flat_map(|id| [(id, "r users"), (id, "w users")]));
     let (mut model, run) = (model(&exchanges), replay(&exchanges, &accesses));
-    model.take_footprints(&run);
+    model.take_access_sets(&run);
     let doubtful = model.doubtful(&run);
     model.classify(&run, &doubtful, &[]);
     assert_eq!(model.ids().filter(|id| model.step(*id).changes).collect::<Vec<_>>(), [2, 3]);
@@ -139,7 +139,7 @@ fn late_work_belongs_to_the_change_with_which_it_moves_or_else_to_the_one_that_h
     }
     (delayed.accesses[1].late_us, delayed.accesses[2].late_us) = (Some(700_000), Some(5_800_000));
     let mut model = model(&exchanges);
-    model.take_footprints(&run);
+    model.take_access_sets(&run);
     assert_eq!(model.work_of_changes(&run, &delayed), [(1, 8 * SECOND_US), (2, 4 * SECOND_US)].into());
 }
 
@@ -155,7 +155,7 @@ fn a_poll_is_a_wait_also_in_a_trial_without_it() {
     assert_eq!((trial.requests.len(), trial.requests[2].pieces().find_map(Piece::source)), (3, Some(2)));
     (trial.before, trial.tried) = (vec![1], vec![3]);
     trial.tidy();
-    let script = Script::of(&trial, Way::AsTried, REST_US);
+    let script = Script::of(&trial, SendMode::AsTried, REST_US);
     let rest = script.0.iter().find(|it| matches!(it, Move::Rest(_)));
     assert!(matches!(rest, Some(Move::Rest(3_250_000))), "{script:?}");
 }
@@ -248,7 +248,7 @@ fn a_key_whose_expiry_reads_renew_is_state_for_those_who_change_its_value() {
     for (access, verb) in run.accesses.iter_mut().zip(["SET", "SET", "EXPIRE"]) {
         (access.verb, access.writes) = (verb.to_owned(), [Resource::Key("basket:7".to_owned())].into());
     }
-    model.take_footprints(&run);
-    let is_own = [1, 2, 3].map(|id| model.housekeeping_in(&model.step(id).footprint).is_empty());
+    model.take_access_sets(&run);
+    let is_own = [1, 2, 3].map(|id| model.housekeeping_in(&model.step(id).access_set).is_empty());
     assert_eq!(is_own, [true, true, false]);
 }

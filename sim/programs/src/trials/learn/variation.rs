@@ -1,4 +1,4 @@
-//! Baselines that differ in all that is no evidence: random numbers, the clock, and the time that passes between requests.
+//! Varies a baseline in all that must not matter: random numbers, the clock, and the time between requests. That reveals noise.
 
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use crate::{
 /// How far the clocks are ahead. Minutes, seconds and their fractions all differ, and no token of the usual five minutes expires.
 const AHEAD_US: [i64; 2] = [127_654_321, 61_234_567];
 
-/// What is added to a rest. It changes an age in whole seconds.
+/// The time that each variation adds to a rest. It is enough to change an age in whole seconds.
 const LONGER_REST_US: [u64; 2] = [1_137_000, 2_291_000];
 
-/// What is added to a pause of the test. There may be thousands.
+/// The time that each variation adds to a pause of the test. It is short, since there may be thousands of pauses.
 const LONGER_PAUSE_US: [u64; 2] = [3_000, 7_000];
 
 impl Runs {
@@ -63,7 +63,7 @@ pub(super) fn last_signed_source(trial: &Trial) -> Option<u32> {
     signed.map(|it| it.pieces().filter_map(Piece::source).max().unwrap_or(it.id.saturating_sub(1))).max()
 }
 
-/// With signed requests, programs get other random numbers only once all that is signed has been issued.
+/// If requests are signed, reseeds the programs' random numbers only after all signed values have been issued.
 pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script {
     if let Some(last) = last_signed_source(trial) {
         let source = script.0.iter().rposition(|it| matches!(it, Move::Send(Part::Before, id) if *id <= last));
@@ -72,7 +72,7 @@ pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script 
     script
 }
 
-/// The script of two racers in turn that comes to its look so much sooner. They keep the least pause that a baseline may have.
+/// Shortens a script of two serial racers, so that its follow-up reads come `by_us` sooner. The least pause of a baseline remains.
 pub(crate) fn hurried(mut script: Script, by_us: u64) -> Script {
     let second = script.0.iter().rposition(|it| matches!(it, Move::Send(Part::Tried(_), _))).unwrap_or_default();
     if let [Move::Rest(between @ REST_US), _, Move::Rest(after), ..] = &mut script.0[second.saturating_sub(1)..] {
@@ -86,13 +86,13 @@ fn vary_rests(moves: &mut [Move], trial: &Trial, nth: usize) {
     for at in 0..moves.len() {
         let (earlier, later) = moves.split_at_mut(at);
         match (earlier.last(), later) {
-            // Racers have no time between them, so one variation has as little as a baseline may have.
+            // Racers have no time between them, so one variation uses the least pause that a baseline may have.
             (Some(Move::Send(Part::Tried(_), first)), [Move::Rest(us), Move::Send(Part::Tried(_), _), ..])
                 if nth == 0 && *us == REST_US =>
             {
                 *us = trial.request(first + 1).map_or(0, |next| next.pause_us).max(SETTLE_US) + LONGER_PAUSE_US[nth];
             }
-            // Its second half follows.
+            // This is the first half of a rest. Only the second half is lengthened.
             (_, [Move::Rest(_), Move::Reach(Stage::Idle), ..]) => {}
             (_, [Move::Rest(us), ..]) => *us += LONGER_REST_US[nth],
             (_, [Move::UnlessConfirmed(retry), ..]) => vary_rests(retry, trial, nth),
@@ -104,14 +104,14 @@ fn vary_rests(moves: &mut [Move], trial: &Trial, nth: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{script::Way, trials::compare::tests::trial};
+    use crate::{script::SendMode, trials::compare::tests::trial};
 
     #[test]
     fn a_hurried_baseline_can_look_when_its_race_does_and_still_pauses_between_the_racers() {
         let mut race = trial(&["POST /a", "POST /b"]);
         race.tried = vec![1, 2];
         let rests = |by_us| -> Vec<u64> {
-            let moves = hurried(Script::of(&race, Way::InTurn(&[1, 0]), REST_US), by_us).0;
+            let moves = hurried(Script::of(&race, SendMode::InTurn(&[1, 0]), REST_US), by_us).0;
             moves.iter().filter_map(|it| if let Move::Rest(us @ 1..) = it { Some(*us) } else { None }).collect()
         };
         assert_eq!(rests(1_000), [REST_US - 1_000, REST_US]);

@@ -1,7 +1,7 @@
-//! What to do about a test that has passed and of which nothing was recorded.
+//! Advises the user when a test has passed, but none of its requests were recorded.
 //!
-//! The advice is for the language of the runner that its command names. If a script hides the runner, it is for the languages
-//! whose manifests lie in the test's directory.
+//! The advice is for the language of the runner that the test's command names. If a script hides the runner, it is for the
+//! languages whose manifests are in the test's directory.
 
 use std::path::Path;
 
@@ -62,7 +62,7 @@ pub(super) fn on_nothing_recorded(command: &str, directory: &Path) -> String {
     languages.iter().map(|language| language.advice).chain([FOR_ALL]).collect::<Vec<_>>().join("\n")
 }
 
-/// `python` of `/usr/bin/python3.12`.
+/// The name of a program without its path and version: `python` for `/usr/bin/python3.12`.
 fn program_name(word: &str) -> &str {
     word.rsplit('/').next().unwrap_or(word).trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.')
 }

@@ -13,7 +13,7 @@ use super::stores::StoreUse;
 /// The tables that a test has at one time. Equal tables share their memory.
 pub(crate) type Rows = Vec<Arc<TableRows>>;
 
-/// Tables by their names. That tells an insert, an update and a delete apart where no statement is seen.
+/// The tables whose row count has changed, by name. That distinguishes insert, update and delete where no statement is seen.
 pub(crate) type Resizes = BTreeMap<String, Resize>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,11 +23,11 @@ pub(crate) enum Resize {
     Shrunk,
 }
 
-/// It is the default for a request of a test that speaks only HTTP. A saved recording has it under `_context`.
+/// The context of a request. It is the default if the test only uses HTTP. A saved recording has it under `_context`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Context {
-    /// Its place in the whole recording, from 0, and those of the later reads of its poll.
+    /// Its index in the whole recording, from 0. If it polls, `polls` has the indices of its later repetitions.
     #[serde(skip)]
     pub(crate) number: usize,
     #[serde(skip)]
@@ -38,12 +38,12 @@ pub(crate) struct Context {
     /// The rows before it, unless they are what the previous request of its case has left.
     #[serde(skip)]
     pub(crate) fixture: Option<Rows>,
-    /// Its scene takes values from earlier ones, as [`scenes`](crate::trials::learn::scenes) describes.
+    /// Its test case takes values from earlier ones, as [`test_cases`](crate::trials::learn::test_cases) describes.
     #[serde(skip)]
     pub(crate) borrows: bool,
     /// The test's wall clock, in microseconds since 1970.
     pub(crate) time_us: Option<u64>,
-    /// Only if the test has served it itself, with a test client or a server of its own.
+    /// Set only if the test has served the request itself, with a test client or a server of its own.
     pub(crate) client: Option<InProcess>,
     #[serde(skip)]
     pub(crate) unproven: Option<UnprovenServer>,
@@ -66,9 +66,9 @@ pub(crate) struct UnprovenServer {
 pub(crate) struct InProcess {
     /// The framework's pattern for its path, if that is known.
     pub(crate) route: String,
-    /// The tables that it has changed, in small letters and without their schemas.
+    /// The tables that the request has changed, in lower case and without their schemas.
     pub(crate) written: BTreeSet<String>,
-    /// Those of them that have another number of rows afterwards.
+    /// The changed tables that have a different number of rows afterwards.
     pub(crate) resized: Resizes,
     pub(crate) mocks: Vec<String>,
     /// The settings that its case overrides.
@@ -80,7 +80,7 @@ pub(crate) struct InProcess {
 }
 
 impl InProcess {
-    /// The lower this is, the likelier the real service repeats the request.
+    /// A sort key. The lower it is, the likelier the real service responds to the request as the test did.
     pub(crate) const fn obstacles(&self) -> (bool, usize) {
         (self.forced_authentication, self.mocks.len() + self.settings.len())
     }

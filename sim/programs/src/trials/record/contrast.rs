@@ -1,6 +1,6 @@
-//! Shows a request that does not repeat: both responses where they differ, and what the services have printed meanwhile.
+//! Describes a request whose replay differs: both responses where they differ, and what the services printed meanwhile.
 //!
-//! Texts are masked before they are cut, so that no half of a secret stays.
+//! Texts are masked before they are cut, so that no part of a secret remains.
 
 use std::collections::BTreeSet;
 
@@ -12,18 +12,18 @@ use crate::{
     script::{Answer, output::OutputLine, request::secrets_of},
 };
 
-/// Of routes that differ alike, so many are shown.
+/// At most this many routes are shown whose replays differ.
 pub(crate) const CONTRASTS_MAX: usize = 3;
 
 const LINE_CHARS_MAX: usize = 240;
 
-/// So many secrets of a response are masked wherever they come. The others are masked by the names of their fields.
+/// At most this many secrets of a response are masked wherever they appear. The others are masked by the names of their fields.
 const ISSUED_MAX: usize = 200;
 
-/// So much of the common beginning of two long bodies is shown before their difference.
+/// This many characters of the common prefix of two long bodies are shown before their difference.
 const CONTEXT_CHARS: usize = 40;
 
-/// The lines, each after a line break.
+/// The lines of the description, each preceded by a line break.
 pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[OutputLine], secrets: &BTreeSet<String>) -> String {
     let mut secrets = secrets.clone();
     secrets.extend([recorded, served].into_iter().flat_map(issued_in));
@@ -41,14 +41,14 @@ pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[OutputLine], 
     lines.iter().flat_map(|line| ["\n  ".to_owned(), clipped(line.trim_end(), LINE_CHARS_MAX)]).collect()
 }
 
-/// What a person reads of a body, in one line.
+/// The text of a body as a person sees it, in one line.
 pub(super) fn visible_text(answer: &Answer) -> String {
     let is_page = answer.body.trim_start().starts_with('<');
     let text = if is_page { without_tags(&answer.body) } else { answer.body.clone() };
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The tokens and cookies of a response. Links and logs repeat them under no name.
+/// The tokens and cookies of a response. Links and logs may repeat them without a field name.
 fn issued_in(answer: &Answer) -> BTreeSet<String> {
     let mut all: BTreeSet<String> = find(&answer.body).into_iter().map(|range| answer.body[range].to_owned()).collect();
     all.extend(answer.location().into_iter().flat_map(in_path));
@@ -67,7 +67,7 @@ fn head(answer: &Answer) -> String {
     }
 }
 
-/// Two objects lose the members in which they agree, unless those are all.
+/// Both bodies as text. Two JSON objects that differ lose the members in which they agree.
 fn bodies(recorded: &Answer, served: &Answer) -> [String; 2] {
     match (recorded.json(), served.json()) {
         (Some(Value::Object(one)), Some(Value::Object(other))) if one != other => {

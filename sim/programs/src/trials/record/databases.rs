@@ -1,10 +1,10 @@
-//! Gives a request in the test's process the rows of its own databases, among all that Dacapo has dumped.
+//! Finds which of the dumped databases belong to a request that is served in the test's process, and gives it their rows.
 //!
-//! Many suites make a database for each case or worker. Two databases are *copies* if one has all tables of the other. A schema
-//! that only one has does not count, since runners keep their books there. A request gets one of all copies, which is chosen
-//! at its response by the fields of [`Evidence`]. If two have the same evidence, the request is in doubt.
+//! Many suites create a database for each case or worker. Two databases are *copies* if one has all tables of the other. A schema
+//! that only one has does not count, since runners keep their own records there. Of a set of copies, a request gets one, which is
+//! chosen at its response by the fields of [`Evidence`]. If two have the same evidence, the request is in doubt.
 //!
-//! A file of SQLite that only other processes use, and no request, belongs to a tool such as cargo. It is in no fixture.
+//! An SQLite file that only other processes use, and no request, belongs to a tool such as cargo. It is in no fixture.
 
 use std::{
     cmp::Reverse,
@@ -18,24 +18,24 @@ use super::{Rows, hooks::Versions};
 use crate::{
     observe::protocols::http::Message,
     tables::copying::{DatabaseName, SQLITE, TableName, activity::Actor},
-    trials::learn::scenes::has_value,
+    trials::learn::test_cases::has_value,
 };
 
-/// A request gets its rows from so many databases that were used last.
+/// Only this many most recently used databases are candidates for a request.
 const CANDIDATES_MAX: usize = 64;
 
-/// So many words of an exchange are looked for in rows. A shorter word may be there by chance.
+/// At most this many words of an exchange are searched for in rows. A word below the minimum length may match by chance.
 const WORDS_MAX: usize = 64;
 const WORD_BYTES_MIN: usize = 8;
 
-/// A point in the order of dumps and requests. No two requests begin at the same one.
+/// A logical time that orders dumps and requests. No two requests begin at the same tick.
 pub(super) type Tick = u64;
 
 #[derive(Debug, Default)]
 pub(super) struct Databases {
     all: Vec<Database>,
-    places: BTreeMap<DatabaseName, usize>,
-    /// The places of the candidates. The one that was used last is the first.
+    indices: BTreeMap<DatabaseName, usize>,
+    /// The indices of the candidates, the most recently used first.
     recent: Vec<usize>,
     now: Tick,
 }
@@ -43,7 +43,7 @@ pub(super) struct Databases {
 #[derive(Debug, Default)]
 struct Database {
     kind: String,
-    /// That of the first database with these tables, so that equal tables of all cases are kept once.
+    /// The name of the first database with these tables, so that equal tables of all cases are stored once.
     shown_name: String,
     tables: BTreeMap<TableName, Arc<TableRows>>,
     /// Its rows from each tick on.
@@ -61,11 +61,11 @@ pub(super) struct Origin {
     pub(super) actor: Actor,
     pub(super) worker: String,
     pub(super) case: Option<usize>,
-    /// Another request waits, so this one may go to a mock while other cases use their databases.
+    /// Another request is in flight, so this one may go to a mock while other cases use their databases.
     pub(super) is_nested: bool,
 }
 
-/// The rows around a request.
+/// The rows before and after a request.
 #[derive(Debug, Default)]
 pub(super) struct RowsAround {
     pub(super) before: Rows,
@@ -76,7 +76,7 @@ pub(super) struct RowsAround {
     pub(super) is_in_doubt: bool,
 }
 
-/// What speaks for a database. An earlier field outweighs all later ones.
+/// The evidence that a database belongs to a request. An earlier field outweighs all later ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Evidence {
     is_used_meanwhile: bool,
@@ -101,7 +101,7 @@ impl Databases {
         self.now
     }
 
-    /// Takes the tables that have changed since the last dump.
+    /// Records the tables that have changed since the last dump.
     pub(super) fn take_dump(&mut self, tables: Vec<TableRows>, versions: &mut Versions) {
         let mut by_database: BTreeMap<DatabaseName, BTreeMap<TableName, TableRows>> = BTreeMap::new();
         for table in tables {
@@ -109,8 +109,8 @@ impl Databases {
             by_database.entry(name).or_default().insert((table.schema.clone(), table.table.clone()), table);
         }
         for (name, tables) in by_database {
-            let (place, now) = (self.place_of(name, &tables), self.tick());
-            let database = &mut self.all[place];
+            let (index, now) = (self.index_of(name, &tables), self.tick());
+            let database = &mut self.all[index];
             for (name, mut table) in tables {
                 table.database.clone_from(&database.shown_name);
                 database.tables.insert(name, versions.share(table));
@@ -119,20 +119,20 @@ impl Databases {
         }
     }
 
-    /// A database without tables is not known, and is passed over.
+    /// Records that `users` have used a database. A database without tables is not known, and is skipped.
     pub(super) fn take_use(&mut self, name: &DatabaseName, users: BTreeSet<Actor>) {
-        let Some(&place) = self.places.get(name) else { return };
-        self.all[place].used_at = self.tick();
-        self.all[place].users.extend(users);
-        self.recent.retain(|other| *other != place);
-        self.recent.insert(0, place);
+        let Some(&index) = self.indices.get(name) else { return };
+        self.all[index].used_at = self.tick();
+        self.all[index].users.extend(users);
+        self.recent.retain(|other| *other != index);
+        self.recent.insert(0, index);
         self.recent.truncate(CANDIDATES_MAX);
     }
 
-    /// The first rows of this database were there before all requests.
+    /// Treats the first rows of this database as if they had existed before all requests.
     pub(super) fn backdate(&mut self, name: &DatabaseName) {
-        if let Some(&place) = self.places.get(name) {
-            self.all[place].history[0].0 = 0;
+        if let Some(&index) = self.indices.get(name) {
+            self.all[index].history[0].0 = 0;
         }
     }
 
@@ -140,16 +140,16 @@ impl Databases {
     pub(super) fn around(&mut self, origin: &Origin, exchange: [&Message; 2]) -> RowsAround {
         let mut around = RowsAround::default();
         let mut chosen: Vec<(usize, Evidence)> = Vec::new();
-        for (place, evidence) in self.ranked(origin, exchange) {
-            match chosen.iter().find(|(other, _)| self.all[*other].is_copy_of(&self.all[place])) {
+        for (index, evidence) in self.ranked(origin, exchange) {
+            match chosen.iter().find(|(other, _)| self.all[*other].is_copy_of(&self.all[index])) {
                 Some((_, best)) => around.is_in_doubt |= evidence.is_used_meanwhile && evidence == *best,
-                None => chosen.push((place, evidence)),
+                None => chosen.push((index, evidence)),
             }
         }
-        chosen.sort_by_key(|(place, _)| (&self.all[*place].kind, &self.all[*place].shown_name));
+        chosen.sort_by_key(|(index, _)| (&self.all[*index].kind, &self.all[*index].shown_name));
         let now = self.tick();
-        for (place, evidence) in chosen {
-            let database = &mut self.all[place];
+        for (index, evidence) in chosen {
+            let database = &mut self.all[index];
             around.before.extend_from_slice(database.rows_at(origin.since));
             around.after.extend_from_slice(database.rows_at(now));
             around.is_used |= evidence.is_used_meanwhile;
@@ -163,29 +163,29 @@ impl Databases {
         around
     }
 
-    /// The places of the candidates, the likeliest first.
+    /// The indices of the candidates with their evidence, the likeliest first.
     fn ranked(&self, origin: &Origin, exchange: [&Message; 2]) -> Vec<(usize, Evidence)> {
-        let used = self.recent.iter().filter(|place| self.all[**place].used_at > origin.since);
+        let used = self.recent.iter().filter(|index| self.all[**index].used_at > origin.since);
         let words = if used.count() > 1 { words_of(exchange) } else { BTreeSet::new() };
         let mut ranked = Vec::new();
-        for &place in &self.recent {
-            let database = &self.all[place];
+        for &index in &self.recent {
+            let database = &self.all[index];
             let evidence = database.evidence(origin, &words);
             let is_of_application = evidence.is_used_meanwhile || evidence.is_of_process || database.served.is_some();
             if is_of_application || database.kind != SQLITE {
-                ranked.push((place, evidence));
+                ranked.push((index, evidence));
             }
         }
-        // In doubt, no change may be missed. And the application of an earlier case may still poll its older database.
-        ranked.sort_by_key(|&(place, evidence)| {
-            let has_changed = self.all[place].has_changed_since(origin.since);
-            Reverse((evidence, has_changed, evidence.is_used_meanwhile.then_some(place)))
+        // On a tie, prefer a changed database, so that no change is missed. Then the newest: an earlier case may still poll an older one.
+        ranked.sort_by_key(|&(index, evidence)| {
+            let has_changed = self.all[index].has_changed_since(origin.since);
+            Reverse((evidence, has_changed, evidence.is_used_meanwhile.then_some(index)))
         });
         ranked
     }
 
-    fn place_of(&mut self, name: DatabaseName, tables: &BTreeMap<TableName, TableRows>) -> usize {
-        *self.places.entry(name).or_insert_with_key(|name| {
+    fn index_of(&mut self, name: DatabaseName, tables: &BTreeMap<TableName, TableRows>) -> usize {
+        *self.indices.entry(name).or_insert_with_key(|name| {
             let first = self.all.iter().find(|it| it.kind == name.kind && it.tables.keys().eq(tables.keys()));
             let shown_name = first.map_or(&name.name, |it| &it.shown_name).clone();
             self.all.push(Database { kind: name.kind.clone(), shown_name, ..Database::default() });

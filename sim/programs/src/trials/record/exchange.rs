@@ -1,4 +1,4 @@
-//! A request with its answer.
+//! An *exchange* is a request with its response. Also has the size limits of a recording.
 
 use dacapo_core::ServiceName;
 
@@ -10,21 +10,21 @@ pub(crate) const REQUESTS_MAX: usize = 5_000;
 pub(crate) const BODY_BYTES_MAX: usize = 8 << 20;
 pub(crate) const BYTES_MAX: usize = 256 << 20;
 
-/// One of a recording. The body of its response is not compressed.
+/// A recorded request with its response, whose body is not compressed.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Exchange {
     pub(crate) service: ServiceName,
     pub(crate) port: u16,
     pub(crate) request: Message,
     pub(crate) answer: Message,
-    /// Since the recording began.
+    /// The times of the request and of the response, since the recording began.
     pub(crate) sent_us: u64,
     pub(crate) answered_us: u64,
     pub(crate) context: Context,
 }
 
 impl Exchange {
-    /// One that the test has served itself. Its service is found later.
+    /// Creates an exchange that the test has served itself. Its service is found later.
     pub(super) fn in_process(
         [request, answer]: [Message; 2],
         [sent_us, answered_us]: [u64; 2],
@@ -42,7 +42,7 @@ impl Message {
     }
 }
 
-/// Refuses a recording that has grown to so many requests and bytes.
+/// Fails if a recording with this many requests and bytes exceeds a limit.
 pub(crate) fn check_size(requests: usize, bytes: usize) -> Result<(), String> {
     let limit = if requests > REQUESTS_MAX {
         format!("more than {REQUESTS_MAX} requests")

@@ -23,29 +23,29 @@ use crate::{
     observe::protocols::http::Message,
     script::{request::encoded, split_url},
     system::HostSpec,
-    trials::learn::scenes::TablePool,
+    trials::learn::test_cases::TablePool,
 };
 
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
-/// A person pauses to read and to type, and not because the application needs the time.
+/// The limit of a pause in a browser's recording. A person pauses to read and to type, not because the application needs the time.
 const PAUSE_MAX_US: u64 = 2_000_000;
 
-/// Playwright makes a folder for each case. So many levels of folders are searched.
+/// At most this many levels of folders are searched. Playwright creates a folder for each test case.
 const DEPTH_MAX: usize = 4;
 
-/// What one file has, or several.
+/// The contents of one HAR file, or of several.
 #[derive(Default)]
 struct Archive {
     exchanges: Vec<Exchange>,
     began_us: u64,
     other_sites: BTreeSet<String>,
-    /// The requests for static files, and those without a response.
+    /// The number of requests for static files, and of those without a response.
     left_out: u64,
     omitted: OmittedRequests,
 }
 
-/// Entries stay text until their turn, since a tree of the whole file takes ten times its size.
+/// Entries stay unparsed until they are needed, since a tree of the whole file takes ten times its size.
 #[derive(Deserialize)]
 struct File<'a> {
     #[serde(borrow)]
@@ -60,7 +60,7 @@ struct Log<'a> {
     tables: Option<&'a RawValue>,
 }
 
-/// The exchanges with these hosts, and notes about the others.
+/// Reads a HAR file or a folder of them. Returns the exchanges with `hosts`, and remarks about the others.
 pub(crate) fn read(path: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Remarks), String> {
     let read = if path.is_dir() { read_folder(path, hosts) } else { text_of(path).and_then(|it| parse(&it, hosts)) };
     read.map_err(|why| format!("cannot use {}: {why}", path.display()))
@@ -90,7 +90,7 @@ pub(crate) fn files_in(folder: &Path) -> BTreeSet<PathBuf> {
     files
 }
 
-/// Each file is a case. They follow each other in the order in which they began, also if they overlapped.
+/// Each file is a test case. The cases are put one after the other in the order in which they began, even if they overlapped.
 fn read_folder(folder: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Remarks), String> {
     let (mut archives, mut requests, mut bytes) = (Vec::new(), 0, 0);
     for file in files_in(folder) {
@@ -146,12 +146,12 @@ fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
     let (mut requests, mut bytes, mut sent_us, mut has_cases) = (0, 0, 0, false);
     for (number, text) in (1..).zip(log.entries) {
         let entry: Value = serde_json::from_str(text.get()).unwrap_or_default();
-        // An entry without a time stays behind the one before it.
+        // An entry without a time gets that of the previous one.
         sent_us = time_us(text_at(&entry["startedDateTime"])).unwrap_or(sent_us);
         has_cases |= !entry["_context"].is_null();
         let exchange = archive.read(number, &entry, sent_us, &tables, hosts);
         let Some(exchange) = exchange.map_err(|why| format!("its entry {number} {why}"))? else { continue };
-        // Of a test client's requests, only a selection counts.
+        // Requests of a test client do not count towards the limit here, since only a selection of them is used.
         if exchange.context.client.is_none() {
             (requests, bytes) = (requests + 1, bytes + exchange.request.body.len() + exchange.answer.body.len());
         }
@@ -173,7 +173,7 @@ fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
     Ok(archive)
 }
 
-/// The request and the response of an entry, without their first lines.
+/// The request and the response of an entry, without method, target and status. `is_ours` says that Dacapo wrote the entry.
 fn messages_of(entry: &Value, is_ours: bool) -> Result<[Message; 2], Cause<'static>> {
     let mut request = message(&entry["request"], "postData").map_err(Cause::Damaged)?;
     request.keep_spellings(pairs(&entry["request"]["headers"]).map(|(name, _)| name));
@@ -188,7 +188,7 @@ fn messages_of(entry: &Value, is_ours: bool) -> Result<[Message; 2], Cause<'stat
 }
 
 impl Archive {
-    /// The exchange of an entry, with its true times. None if it is left out, which is then counted.
+    /// The exchange of an entry, with its original times. `None` if it is left out, which is then counted.
     fn read(
         &mut self,
         number: usize,
@@ -380,7 +380,7 @@ fn message(part: &Value, field: &str) -> Result<Message, &'static str> {
 
 fn is_static(method: &str, path: &str, entry: &Value) -> bool {
     let kind = text_at(&entry["response"]["content"]["mimeType"]);
-    // The answer of a stream never ends.
+    // The response of an event stream never ends.
     method == "OPTIONS" || method == "GET" && (looks_static(path, kind) || kind.contains("event-stream"))
 }
 
@@ -392,7 +392,7 @@ fn service_of(site: &str, hosts: &[HostSpec]) -> Option<(ServiceName, u16)> {
         let is_named = |host: &&HostSpec| host.network_names().any(|own| own == name);
         return Some((servers.find(is_named)?.service.clone(), port));
     }
-    let published = servers.clone().find_map(|host| Some((host.service.clone(), host.published_as(port)?)));
+    let published = servers.clone().find_map(|host| Some((host.service.clone(), host.port_behind(port)?)));
     let is_alone = |host: &HostSpec| host.published.is_empty() && servers.clone().all(|it| it.service == host.service);
     published
         .or_else(|| Some((servers.clone().find(|it| it.port == Some(port) || is_alone(it))?.service.clone(), port)))

@@ -1,17 +1,17 @@
-//! The end of a test's output, for an error.
+//! Keeps the last lines of a test's output, for an error message.
 //!
-//! Rust, Node and Java print a failure's message before its stack, which is often longer than all that is shown. So a
-//! stack keeps only its first lines, and a mark stands for the others.
+//! Rust, Node and Java print a failure's message before its stack trace, which is often longer than all that is shown. So only
+//! the first lines of a trace are kept, and an ellipsis replaces the others.
 
 use std::{collections::VecDeque, fmt};
 
-/// So many lines are shown.
+/// At most this many lines are shown.
 const LINES_MAX: usize = 30;
 
-/// So many lines of one stack are among them.
+/// At most this many lines of one stack trace are shown.
 const STACK_LINES_MAX: usize = 6;
 
-/// It is displayed as a quotation, with a line break before each line.
+/// The last lines of an output. They are displayed as a quotation, with a line break before each line.
 #[derive(Debug, Default)]
 pub(super) struct LastLines {
     lines: VecDeque<String>,
@@ -40,7 +40,7 @@ impl fmt::Display for LastLines {
     }
 }
 
-/// Whether a line is indented, and goes on like `12: name` or `at place`.
+/// Whether a line is a stack frame: it is indented, and continues like `12: name` or `at place`.
 fn is_frame(line: &str) -> bool {
     let text = line.trim_start();
     let is_numbered = text.split_once(": ").is_some_and(|(number, _)| number.parse::<u16>().is_ok());

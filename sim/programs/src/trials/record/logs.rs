@@ -11,15 +11,15 @@ use crate::{
     script::request::{self, secrets_of},
 };
 
-/// So many of the latest lines are kept, each up to so many characters.
+/// The most lines that are retained, and the most characters of each.
 const KEPT_MAX: usize = 10_000;
 const KEPT_CHARS_MAX: usize = 4_000;
 
-/// So much is shown. Lines are cut to it after they were masked, so that no half of a secret stays.
+/// The most lines that are shown, and the most characters of each. Lines are cut after masking, so no part of a secret remains.
 const SHOWN_MAX: usize = 30;
 const SHOWN_CHARS_MAX: usize = 300;
 
-/// So many different lines of each service are shown if no request points at one.
+/// At most this many distinct lines of each service are shown, if no failed request points at one service.
 const LAST_OF_SERVICE_MAX: usize = 8;
 
 /// Some servers log an error only after their response.

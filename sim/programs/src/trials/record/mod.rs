@@ -1,7 +1,7 @@
-//! The requests of a test with their responses: from the simulated network (`recording`), from test clients (`hooks`) or from a
-//! file (`har`). `static_files` and `polls` are left out, and `cases` chooses what is kept of a large suite.
+//! Records the requests of a test with their responses: from the simulated network (`recording`), from test clients (`hooks`) or
+//! from a file (`har`). `static_files` and `polls` drop requests, and `cases` chooses what is kept of a large suite.
 //! `own_servers` records the servers that a test runs itself. `serial` and `databases` give each request its own rows.
-//! `omitted` counts all that is not recorded, and `stores` follows what the test keeps outside of SQL.
+//! `omitted` counts all that is not recorded, and `stores` tracks what the test stores outside of SQL.
 
 mod advice;
 pub(super) mod cases;

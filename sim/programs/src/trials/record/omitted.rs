@@ -1,4 +1,4 @@
-//! What a test has sent that is no part of its recording.
+//! Counts the requests that a test has sent, but that are not part of its recording.
 //!
 //! Such a request is never replayed, so only its method says whether it may change something. If it may, a campaign has a gap.
 
@@ -9,13 +9,13 @@ use dacapo_harness::tested::ledger::{Claim, Reason, State, Weight};
 use super::BODY_BYTES_MAX;
 use crate::{script::places::is_token, trials::learn::routes::READING_METHODS};
 
-/// So many different names are kept. Further requests are only counted.
+/// At most this many distinct names are stored. Further requests are only counted.
 const NAMES_MAX: usize = 1_000;
 
-/// What a recording says besides its exchanges.
+/// What a recording reports besides its exchanges.
 #[derive(Debug, Default)]
 pub(crate) struct Remarks {
-    /// Lines for people.
+    /// Lines to print.
     pub(crate) notes: Vec<String>,
     pub(crate) omitted: OmittedRequests,
 }
@@ -79,7 +79,7 @@ impl OmittedRequests {
             .map(|((name, reason), count)| Claim { count: *count, ..Claim::new(name, State::LeftOut(reason.clone())) })
     }
 
-    /// Names one that may change something, with its reason.
+    /// Names one omitted request that may change something, with its reason.
     pub(crate) fn first_gap(&self) -> Option<String> {
         let (name, reason) = self.0.keys().find(|(_, reason)| reason.weight == Weight::Gap)?;
         Some(format!("{name} is left out, since {}", reason.why))

@@ -1,5 +1,5 @@
-//! A read that a test repeats until something is done is a wait. That wait belongs to the change before it, so that it stays in a
-//! trial which lacks the read.
+//! Turns a *poll*, a read that a test repeats until something is done, into a wait. The wait belongs to the change before the poll,
+//! so that it remains in a trial which lacks the read.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -9,13 +9,13 @@ use crate::{
     trials::learn::{gist::Gist, routes},
 };
 
-/// The time between two reads of a poll. After a longer one, the test rather waits for something to expire.
+/// The time between two reads of a poll. With a longer gap, the test is more likely waiting for something to expire.
 const INTERVAL_US: RangeInclusive<u64> = 5_000..=10_000_000;
 
-/// From so many equal reads on, they are a poll also without any pause.
+/// At least this many equal reads are a poll, even without any pause.
 const HASTY_READS_MIN: usize = 4;
 
-/// Keeps one of the reads that follow each other in a poll. Each exchange comes with how long the test polls after its response.
+/// Merges the consecutive reads of each poll into one. Each exchange comes with how long the test polls after its response.
 pub(crate) fn as_waits(exchanges: Vec<Exchange>, reads: &[bool]) -> Vec<(Exchange, u64)> {
     let waits = waits_us(&exchanges, reads);
     let mut groups: Vec<Vec<(Exchange, u64)>> = Vec::new();
@@ -43,7 +43,7 @@ fn waits_us(exchanges: &[Exchange], reads: &[bool]) -> Vec<u64> {
         if !reads[at] {
             last_change = Some(at);
         } else if let Some(change) = last_change {
-            repeated.entry((change, question(exchange))).or_default().push(exchange);
+            repeated.entry((change, key_of(exchange))).or_default().push(exchange);
         }
     }
     let mut waits = vec![0; exchanges.len()];
@@ -61,19 +61,19 @@ fn is_poll(reads: &[&Exchange]) -> bool {
     reads.len() >= HASTY_READS_MIN || INTERVAL_US.contains(&second.sent_us.saturating_sub(first.answered_us))
 }
 
-fn question(Exchange { service, request, .. }: &Exchange) -> (&str, &str, &str, String) {
+fn key_of(Exchange { service, request, .. }: &Exchange) -> (&str, &str, &str, String) {
     let body = routes::without_envelope(String::from_utf8_lossy(&request.body).into_owned());
     (service.as_str(), &request.method, &request.target, body)
 }
 
-/// Whether the same client asks the same again, with the cookies that the earlier response has renewed.
+/// Whether the same client sends the same request again, with the cookies that the earlier response has renewed.
 fn repeats(later: &Exchange, earlier: &Exchange) -> bool {
     let mut jar = cookies(earlier);
     let renewed = earlier.answer.headers.iter().filter(|(name, _)| name == "set-cookie");
     jar.extend(renewed.filter_map(|(_, cookie)| cookie.split(';').next()?.split_once('=')));
     let [own, others] = [later, earlier]
         .map(|it| it.request.headers.iter().filter(|(name, _)| name != "cookie" && name != "content-length"));
-    later.context.fixture.is_none() && question(later) == question(earlier) && cookies(later) == jar && own.eq(others)
+    later.context.fixture.is_none() && key_of(later) == key_of(earlier) && cookies(later) == jar && own.eq(others)
 }
 
 fn cookies(exchange: &Exchange) -> BTreeMap<&str, &str> {

@@ -1,4 +1,4 @@
-//! What a connection of a test carries, if that is not HTTP/1.
+//! Classifies a test's connection that does not carry HTTP/1, and explains why it is not recorded.
 
 use dacapo_harness::tested::ledger::{Reason, Weight};
 
@@ -22,29 +22,29 @@ impl Protocol {
         }
     }
 
-    /// Whether the caller asks for something. The frames that only close a WebSocket or keep it open do not.
-    pub(super) fn asks(self, packet: &Packet) -> bool {
+    /// Whether a packet is a request of the client. The frames that only close a WebSocket or keep it open are not.
+    pub(super) fn is_request(self, packet: &Packet) -> bool {
         let is_control = |first: &u8| self == Self::Upgraded && (0x88..=0x8a).contains(first);
         packet.way == 0 && packet.bytes.first().is_some_and(|first| !is_control(first))
     }
 
-    /// Counts a connection as one request. It is a gap unless it may be one to a store.
-    pub(super) fn omit(self, whom: &str, may_be_to_store: bool, omitted: &mut OmittedRequests) {
+    /// Counts a connection as one omitted request. It is a gap, unless it may go to a store or its protocol is unknown.
+    pub(super) fn omit(self, peer: &str, may_be_to_store: bool, omitted: &mut OmittedRequests) {
         let weight = if may_be_to_store || self == Self::Unknown { Weight::Named } else { Weight::Gap };
-        omitted.add_named(format!("a connection to {whom}"), Reason::new(weight, self.note(whom)), 1);
+        omitted.add_named(format!("a connection to {peer}"), Reason::new(weight, self.note(peer)), 1);
     }
 
-    pub(super) fn note(self, whom: &str) -> String {
+    pub(super) fn note(self, peer: &str) -> String {
         match self {
             Self::Tls => {
-                format!("the test speaks TLS to {whom}, which cannot be read; let it use http:// and a plain port")
+                format!("the test speaks TLS to {peer}, which cannot be read; let it use http:// and a plain port")
             }
-            Self::Http2 => format!("the test speaks HTTP/2 to {whom}, which is not recorded; let it use HTTP/1.1"),
+            Self::Http2 => format!("the test speaks HTTP/2 to {peer}, which is not recorded; let it use HTTP/1.1"),
             Self::Upgraded => {
-                format!("what the test and {whom} send after an upgrade, as over a WebSocket, is not recorded")
+                format!("what the test and {peer} send after an upgrade, as over a WebSocket, is not recorded")
             }
             Self::Unknown => format!(
-                "the test also talks to {whom} directly, not by HTTP. Trials repeat only what it stores in \
+                "the test also talks to {peer} directly, not by HTTP. Trials repeat only what it stores in \
                  PostgreSQL, MySQL, MariaDB, SQLite or Redis, and no jobs. Put other data into a `prepare` step"
             ),
         }

@@ -29,24 +29,24 @@ use crate::{
     trials::{Test, progress::Progress},
 };
 
-/// So many static files do not count as requests.
+/// Up to this many static files do not count towards the limit of requests.
 const STATIC_FILES_MAX: usize = 50_000;
 
 /// What is known of a test while it runs.
 #[derive(Debug, Default)]
 pub(crate) struct Recording {
-    /// In the order of the requests. One without an answer has the status 0.
+    /// The exchanges in the order of their requests. One without a response has the status 0.
     exchanges: Vec<Exchange>,
     connections: BTreeMap<u64, Connection>,
-    /// What else the test speaks, and to whom.
+    /// The other protocols that the test uses, each with the peer's service and port.
     others: BTreeSet<(Protocol, String)>,
-    /// The places of the exchanges that are left out as static files. Only their statuses are kept.
+    /// The indices of the exchanges that are left out as static files. Only their statuses are kept.
     static_files: BTreeSet<usize>,
     cases: Cases,
     own_servers: OwnServers,
     stores: OtherStores,
-    /// For each exchange, the place of its case.
-    case_places: Vec<Option<usize>>,
+    /// For each exchange, the index of its test case.
+    case_indices: Vec<Option<usize>>,
     /// Whether the test has changed a database since its last request.
     has_new_rows: bool,
     /// The wall clock at the time 0 of the exchanges.
@@ -61,11 +61,11 @@ pub(crate) struct Recording {
 #[derive(Debug)]
 struct Connection {
     parser: Parser,
-    /// The places of its exchanges that wait for an answer.
+    /// The indices of its exchanges that wait for a response.
     open: VecDeque<usize>,
-    /// What it is unless it is HTTP/1.
+    /// Its protocol, if it turns out not to be HTTP/1.
     protocol: Protocol,
-    /// The service and port to which the test has sent something else than HTTP/1, unless that is a provider.
+    /// The service and port to which the test has sent something other than HTTP/1, unless that is a provider.
     unread_at: Option<String>,
 }
 
@@ -82,14 +82,14 @@ pub(crate) fn host(test: &Test, others: &[HostSpec]) -> HostSpec {
     let mut host = Program { spec }.hosts().next().expect("it has one instance");
     if authority::is_needed(others) {
         host.program.variables.retain(|(name, _)| !authority::VARIABLES.contains(&name.as_str()));
-        authority::furnish(&mut host);
+        authority::install_certificates(&mut host);
     }
-    hooks::furnish(&mut host.program);
+    hooks::install(&mut host.program);
     host
 }
 
 impl Recording {
-    /// Takes what the supervisor tells. It is an error if the test passes a limit.
+    /// Processes a line from the supervisor. Fails if the test exceeds a limit.
     pub(crate) fn take(&mut self, line: Line, hosts: &[HostSpec], progress: &Progress) -> Result<(), String> {
         self.stores.take(&line, hosts, self.cases.waiting().next().is_some() || self.own_servers.is_serving());
         match line {
@@ -107,12 +107,12 @@ impl Recording {
             Line::Activity(Activity::Opens(name)) => self.cases.databases.backdate(&name),
             Line::Hook(at_us, event) => {
                 if let Some((method, target)) = self.cases.take(at_us, &event) {
-                    self.own_servers.cede(&method, &target);
+                    self.own_servers.hand_over(&method, &target);
                 }
                 progress.set_recorded(self.progress());
             }
             Line::Rows(changed) => {
-                // The dump for a request from outside is told even if no table is news.
+                // The dump for a request from outside is reported even if no table has changed, so `changed` may be empty.
                 self.has_new_rows |= changed.iter().all(|table| !table.service.is_empty());
                 self.cases.take_dump(changed);
             }
@@ -150,35 +150,35 @@ impl Recording {
             if message.is_too_large() {
                 message.body = Vec::new();
             }
-            if let Some(&place) = connection.open.front().filter(|_| packet.way == 1)
-                && static_files::is_left_out(&self.exchanges[place].request, &message, &self.exchanges[..place])
+            if let Some(&index) = connection.open.front().filter(|_| packet.way == 1)
+                && static_files::is_left_out(&self.exchanges[index].request, &message, &self.exchanges[..index])
             {
                 message = Message { status: message.status, ..Message::default() };
-                self.static_files.insert(place);
+                self.static_files.insert(index);
             }
             self.bytes += message.body.len();
             check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes)?;
             if packet.way == 0 {
                 message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
-                self.own_servers.cede_to_service(&message);
+                self.own_servers.hand_to_service(&message);
                 connection.open.push_back(self.exchanges.len());
                 let (service, request, answer) = (service.clone(), message, Message::default());
                 let mut context = Context::default();
                 if std::mem::take(&mut self.has_new_rows) {
                     context.fixture = self.cases.rows_of_services();
                 }
-                self.case_places.push(self.cases.running());
+                self.case_indices.push(self.cases.running());
                 let (sent_us, answered_us) = (at_us, at_us);
                 self.exchanges.push(Exchange { service, port, request, answer, sent_us, answered_us, context });
             } else if message.status == 101 {
                 connection.protocol = Protocol::Upgraded;
-            } else if let Some(place) = connection.open.pop_front() {
-                (self.exchanges[place].answer, self.exchanges[place].answered_us) = (message, at_us);
+            } else if let Some(index) = connection.open.pop_front() {
+                (self.exchanges[index].answer, self.exchanges[index].answered_us) = (message, at_us);
             }
         }
         if connection.parser.is_foreign() {
             self.others.insert((connection.protocol, format!("{service}:{port}")));
-            if connection.protocol.asks(packet) && listener.network.public_names.is_empty() {
+            if connection.protocol.is_request(packet) && listener.network.public_names.is_empty() {
                 connection.unread_at = Some(format!("{service}:{port}"));
             }
         }
@@ -197,7 +197,7 @@ impl Recording {
         self.lines.push(line);
     }
 
-    /// What helps to see why the test has failed.
+    /// Builds the text that helps the user to see why the test has failed.
     pub(crate) fn advice(&self, hosts: &[HostSpec]) -> String {
         let advice = match self.others.first() {
             Some((protocol @ (Protocol::Tls | Protocol::Http2), whom)) => protocol.note(whom),
@@ -229,8 +229,8 @@ impl Recording {
         format!("{}\n{cause}{advice}", self.lines)
     }
 
-    /// Adds what the services have printed to the error of a run that has ended before its test, between the fact and the
-    /// advice. An error of several lines quotes its program already.
+    /// Inserts the services' output into the error of a run that ended before its test did, between the fact and the advice.
+    /// An error of several lines already quotes its program.
     pub(crate) fn with_logs(&self, error: String) -> String {
         let Some(logs) = self.logs.last_lines(&self.exchanges) else { return error };
         if error.contains('\n') {
@@ -244,7 +244,7 @@ impl Recording {
 
     /// The exchanges of a test that has passed, and notes about what else it did.
     pub(crate) fn finish(mut self, test: &Test) -> Result<(Vec<Exchange>, Remarks), String> {
-        for (exchange, case) in self.exchanges.iter_mut().zip(&self.case_places) {
+        for (exchange, case) in self.exchanges.iter_mut().zip(&self.case_indices) {
             if let Some(case) = case {
                 self.cases.assign(*case, &mut exchange.context);
             }
@@ -254,7 +254,7 @@ impl Recording {
         let mut omitted = self.own_servers.finish(&mut self.cases);
         omitted.extend(self.cases.take_omitted());
         let (of_hooks, mut notes) = self.cases.finish();
-        let of_cases = notes.len();
+        let case_notes = notes.len();
         let has_application =
             of_hooks.iter().any(|it| it.context.unproven.is_none() || !it.context.written().is_empty());
         for (protocol, whom) in &self.others {
@@ -282,11 +282,11 @@ impl Recording {
         }
         let logs = self.logs.last_lines(&self.exchanges).map(|logs| logs + "\n").unwrap_or_default();
         let (mut kept, mut fixture) = (Vec::new(), None);
-        for (place, mut exchange) in self.exchanges.into_iter().enumerate() {
+        for (index, mut exchange) in self.exchanges.into_iter().enumerate() {
             // A request that is left out passes its fixture on.
             fixture = exchange.context.fixture.take().or(fixture);
             let Exchange { request, answer, .. } = &exchange;
-            if self.static_files.contains(&place) {
+            if self.static_files.contains(&index) {
                 omitted.add(&request.method, &request.target, Cause::StaticFile);
             } else if are_early_reads && has_application {
                 omitted.add(&request.method, &request.target, Cause::EarlyRead);
@@ -317,6 +317,6 @@ impl Recording {
             format!("the test has passed, but has sent no request of HTTP/1 that got a response. {output}"),
             logs + &why,
         ];
-        Err([&lines[..], &notes[..of_cases], omitted.first_gap().as_slice()].concat().join("\n"))
+        Err([&lines[..], &notes[..case_notes], omitted.first_gap().as_slice()].concat().join("\n"))
     }
 }

@@ -1,4 +1,4 @@
-//! Asks test runners to run one case at a time, and to answer nothing from a cache of results.
+//! Configures test runners to run one case at a time, and not to use cached results.
 //!
 //! These are only defaults. A variable that the user has set stays, and the user's own flags of Go come last, where they win.
 
@@ -22,18 +22,18 @@ const DEFAULTS: [(&str, &str); 5] = [
 const GO_FLAGS: &str = "-count=1 -p=1 -parallel=1 -vet=off";
 
 /// Sets the variables of a test's program.
-pub(crate) fn ask(program: &mut ProgramSpec) {
+pub(crate) fn configure(program: &mut ProgramSpec) {
     for (name, value) in DEFAULTS {
         set_default(program, name, value);
     }
-    // Go reads its file only for a variable that is empty.
+    // Go reads its file of settings only if the variable is empty, so copy the stored flags.
     if let Some(stored) = stored_go_flags(program) {
         set_default(program, "GOFLAGS", &stored);
     }
     prepend(program, "GOFLAGS", GO_FLAGS, ' ');
 }
 
-/// Whether a line of output refuses our flags. Some Makefiles pass `$(GOFLAGS)` to `go build` as arguments.
+/// Whether a line of output rejects the added flags. Some Makefiles pass `$(GOFLAGS)` to `go build` as arguments.
 pub(super) fn is_refusal(line: &str) -> bool {
     line.ends_with("flag provided but not defined: -count")
 }
@@ -77,7 +77,7 @@ mod tests {
     fn asked(variables: &[(&str, &str)], name: &str) -> String {
         let mut program = ProgramSpec::new(ServiceName::of("test"), 1, CodeSpec::Command(Vec::new()));
         program.variables = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        ask(&mut program);
+        configure(&mut program);
         variable(&program, name).unwrap_or_default().to_owned()
     }
 

@@ -6,18 +6,18 @@ use crate::{
 };
 
 /// Options that change nothing here.
-const PASSED_OVER: [&str; 9] =
+const IGNORED_OPTIONS: [&str; 9] =
     ["--rm", "--build", "--no-deps", "--no-TTY", "--remove-orphans", "-T", "-i", "-t", "-it"];
 
 const USAGE: &str = "no container engine runs in a simulation, so a test can use Compose only as `docker compose run SERVICE \
                      [COMMAND]` or `docker compose exec SERVICE COMMAND`, with `-e NAME=VALUE`; put other options into the \
                      compose file, and give --compose and --env-file to Dacapo";
 
-/// What a command of Compose asks for.
+/// A parsed `docker compose run` or `exec` command.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct InService {
     pub(crate) service: String,
-    /// It takes the place of the service's own, unless it is empty.
+    /// The command that replaces the service's own, unless it is empty.
     pub(crate) command: Vec<String>,
     pub(crate) variables: Vec<(String, String)>,
     /// The command does not go through the entrypoint.
@@ -27,7 +27,7 @@ pub(crate) struct InService {
 }
 
 impl Test {
-    /// None unless its command is one of Compose.
+    /// Parses the test's command. `None` unless it is a Compose command.
     pub(crate) fn service(&self) -> Result<Option<InService>, String> {
         let tolerated = self.tolerated();
         let words = shlex::split(tolerated.unwrap_or(&self.command)).unwrap_or_default();
@@ -46,7 +46,7 @@ impl Test {
                     let (name, value) = rest.next().and_then(|it| it.split_once('=')).ok_or(USAGE)?;
                     named.variables.push((name.to_owned(), value.to_owned()));
                 }
-                option if PASSED_OVER.contains(&option) => {}
+                option if IGNORED_OPTIONS.contains(&option) => {}
                 option if option.starts_with('-') => return Err(USAGE.to_owned()),
                 service => break service.to_owned(),
             }
@@ -60,16 +60,17 @@ impl Test {
         self.tolerated().is_some()
     }
 
+    /// The command without its trailing `|| true`, if it has one.
     fn tolerated(&self) -> Option<&str> {
         self.command.strip_suffix("true").and_then(|rest| rest.trim_end().strip_suffix("||"))
     }
 
-    /// Sets the program of that service.
+    /// Sets the program of the service in which the test runs.
     pub(crate) fn run_by(self, program: Option<Program>) -> Self {
         Self { program, ..self }
     }
 
-    /// Gives the host of the test what its service has, if it names one. Names, ports and checks stay the service's own.
+    /// Gives the test's host the code, files and variables of its service, if it names one. Names, ports and checks stay the service's.
     pub(super) fn in_service(&self, spec: ProgramSpec) -> ProgramSpec {
         let Some(Program { spec: own }) = self.program.clone() else { return spec };
         let ProgramSpec { code, variables, files, copies, directory, extra_hosts, user, groups, .. } = own;

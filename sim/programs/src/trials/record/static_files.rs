@@ -1,4 +1,4 @@
-//! Scripts, styles, fonts and pictures. They show no state, and would crowd the reads out of a look.
+//! Recognises requests for scripts, styles, fonts and pictures. They show no state, and would crowd out useful follow-up reads.
 
 use super::Exchange;
 use crate::{
@@ -16,7 +16,7 @@ pub(super) fn looks_static(path: &str, kind: &str) -> bool {
     has_ending(path) || CODE_TYPES.iter().chain(&MEDIA_TYPES).any(|part| kind.contains(part))
 }
 
-/// Whether a command's request is left out. A file that the test has uploaded stays, and so does a picture that is drawn on demand.
+/// Whether a request of the test's command is left out. A file that the test has uploaded stays, as does a generated picture.
 pub(crate) fn is_left_out(request: &Message, answer: &Message, earlier: &[Exchange]) -> bool {
     let (path, kind) = (request::path(request), answer.header("content-type").unwrap_or_default());
     if request.method != "GET" || !looks_static(path, kind) || answer.header("set-cookie").is_some() {
@@ -25,9 +25,9 @@ pub(crate) fn is_left_out(request: &Message, answer: &Message, earlier: &[Exchan
     let is_code = CODE_TYPES.iter().any(|part| kind.contains(part));
     let is_stored = answer.header("last-modified").is_some() || matches!(answer.status, 304 | 404);
     let name = decoded(path.rsplit('/').next().unwrap_or_default());
-    let has_made_it = |change: &Exchange| {
+    let has_created = |change: &Exchange| {
         let texts = [change.request.target.as_bytes(), &change.request.body, &change.answer.body];
-        // A page names its scripts and its logo.
+        // A page merely names its scripts and its logo, so its body is no evidence.
         let is_page = change.answer.header("content-type").is_some_and(|kind| kind.contains("html"));
         texts[..if is_page { 2 } else { 3 }].iter().any(|text| decoded(&String::from_utf8_lossy(text)).contains(&name))
             || !is_code
@@ -35,7 +35,7 @@ pub(crate) fn is_left_out(request: &Message, answer: &Message, earlier: &[Exchan
                 && change.request.body.windows(answer.body.len()).any(|it| it == answer.body)
     };
     let mut changes = earlier.iter().filter(|exchange| exchange.request.method != "GET");
-    (is_code || has_ending(path) && is_stored) && !changes.any(has_made_it)
+    (is_code || has_ending(path) && is_stored) && !changes.any(has_created)
 }
 
 fn has_ending(target: &str) -> bool {

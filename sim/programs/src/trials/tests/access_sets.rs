@@ -7,7 +7,7 @@ use dacapo_harness::plan::{Aim, Hold, Piece, Trial, TrialRequest};
 
 use crate::{
     Test, executable,
-    script::{Access, AccessKind, Footprint, Move, Part, Script, ScriptRun, Stage, baseline, blank},
+    script::{Access, AccessKind, AccessSet, Move, Part, Script, ScriptRun, Stage, baseline, blank},
     trials::runs::Runs,
 };
 
@@ -53,9 +53,9 @@ fn play_after(runs: &Runs, first: &[Move], tried: Move) -> ScriptRun {
 }
 
 fn only_write(runs: &Runs, id: u32) -> Access {
-    let footprint = Footprint::of(&play(runs, Move::Trace, Move::Send(Part::Tried(0), id)), Part::Tried(0), id);
-    assert_eq!(footprint.writes().len(), 1, "{footprint:#?}");
-    footprint.accesses.into_iter().find(|access| access.kind == AccessKind::Write).unwrap()
+    let access_set = AccessSet::of(&play(runs, Move::Trace, Move::Send(Part::Tried(0), id)), Part::Tried(0), id);
+    assert_eq!(access_set.writes().len(), 1, "{access_set:#?}");
+    access_set.accesses.into_iter().find(|access| access.kind == AccessKind::Write).unwrap()
 }
 
 #[test]

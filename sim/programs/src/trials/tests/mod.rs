@@ -1,7 +1,7 @@
 //! What is learned from a recording, without any run.
 
 #[cfg(all(target_os = "linux", not(elsewhere)))]
-mod footprints;
+mod access_sets;
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{draw::Stream, plan::Piece};

@@ -1,16 +1,16 @@
-//! Decides whether the two requests of a race have met, from who has sent, read and answered them.
+//! Decides whether the two requests of a race (the *racers*) have *met*, that is, were really handled at the same time.
 //!
-//! **With a hold**, they met if the rival was answered during it. If it was not:
+//! **With a hold** (the first request is paused at a step), they met if the rival was answered during the hold. Otherwise:
 //!
-//! 1. A host takes one request at a time if it has read only after the hold what was sent to it during the hold. That holds for
+//! 1. A host handles one request at a time if it read only after the hold what was sent to it during the hold. This applies to
 //!    each hop, so a proxy that reads the rival proves nothing. In an unknown protocol, the held host must have read something.
-//! 2. So does a process that queues: one thread answers all requests, and others read them.
+//! 2. A process that queues also handles one request at a time: one thread answers all requests, and others read them.
 //! 3. The rival is behind the hold if more was sent on the connection whose message is held.
-//! 4. Otherwise it was read and waits for a lock, so they met.
+//! 4. Otherwise the rival was read and waits for a lock, so they met.
 //!
-//! A thread is held some time before its step. So its hold counts until that step: an event loop may read the rival in between.
+//! A thread is paused some time before its step. Its hold counts until that step, since an event loop may read the rival in between.
 //!
-//! **Without a hold**, they met if both were read before either was answered, by processes that neither pass them on nor queue.
+//! **Without a hold**, they met if both were read before either was answered, by processes that neither forward nor queue them.
 
 #[cfg(test)]
 mod tests;
@@ -25,16 +25,16 @@ use dacapo_preload::observed::{
 
 use crate::{observe::Packet, script::Encounter};
 
-/// Later signs are dropped. A race has a few for each hop.
+/// Further signs are dropped. A race has only a few for each hop.
 const SIGNS_MAX: usize = 10_000;
 
-/// A server that also speaks HTTP/2, such as hyper, first reads only as many bytes as the preface of that has.
+/// A server that also speaks HTTP/2, such as hyper, first reads only as many bytes as the HTTP/2 preface has.
 const PREFACE_BYTES: usize = 24;
 
 /// A host, and the number of one of its processes.
 type Process = (usize, u32);
 
-/// A thread has sent, read or answered a request.
+/// A sign that a thread has sent, read or answered a request. `mark` is a digest of the request's method and path ending.
 #[derive(Debug, Clone, Copy)]
 struct Sign {
     kind: StepKind,
@@ -49,7 +49,7 @@ struct Sign {
 enum Period {
     #[default]
     FirstAlone,
-    /// Both are sent, and the step is still held if there is one.
+    /// Both requests have been sent, and the step is still held, if there is one.
     Together,
     Released,
     /// Both have their responses.
@@ -64,44 +64,44 @@ pub(crate) enum HoldTarget {
     Reply,
 }
 
-/// What was seen while the rival was under way and the step was held.
+/// What was observed while the rival was in flight and the step was held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum OverlapSign {
     RivalIsAnswered,
     HostIsAsked,
     HostTransfers,
     HeldConnectionIsUsed,
-    /// The held host has reached the same store in another way.
+    /// The held host has reached the same store by another connection, or by a lock.
     StoreIsReached,
 }
 
-/// Follows a run from the sending of its first racer.
+/// Observes a race, from when its first request is sent.
 #[derive(Default)]
 pub(crate) struct Race {
     period: Period,
     signs: Vec<Sign>,
-    /// The marks of the racers, and the host that the first was sent to.
+    /// The marks of the racers, and the host that the first racer was sent to.
     marks: BTreeSet<u32>,
     front: usize,
-    /// For the mark of a racer's first [`PREFACE_BYTES`], its whole mark.
+    /// Maps the mark of a racer's first [`PREFACE_BYTES`] to its full mark.
     whole_marks: BTreeMap<u32, u32>,
     sent: usize,
     answered: usize,
     hold: Option<(usize, HoldTarget)>,
-    meanwhile: BTreeSet<OverlapSign>,
+    during_hold: BTreeSet<OverlapSign>,
 }
 
 impl Race {
-    pub(crate) fn racer_is_sent(&mut self) {
+    pub(crate) fn on_racer_sent(&mut self) {
         self.sent += 1;
         if self.sent == 2 && self.period == Period::FirstAlone {
             self.period = Period::Together;
         }
     }
 
-    pub(crate) fn racer_is_answered(&mut self, is_rival: bool) {
+    pub(crate) fn on_racer_answered(&mut self, is_rival: bool) {
         if is_rival && self.period == Period::Together {
-            self.meanwhile.insert(OverlapSign::RivalIsAnswered);
+            self.during_hold.insert(OverlapSign::RivalIsAnswered);
         }
         self.answered += 1;
         if self.answered == 2 {
@@ -123,14 +123,14 @@ impl Race {
         }
     }
 
-    /// Whether the rival has waited within the held host: for its connection, or for a lock in its memory.
+    /// Whether the rival has waited inside the held host: for its connection, or for a lock in its memory.
     pub(crate) fn is_rival_stuck(&self) -> bool {
         let waits_in_host =
             self.has_seen(OverlapSign::HeldConnectionIsUsed) || !self.has_seen(OverlapSign::StoreIsReached);
         self.hold.is_some() && waits_in_host && !self.has_seen(OverlapSign::RivalIsAnswered)
     }
 
-    pub(super) fn take_packet(&mut self, packet: &Packet, is_of_customer: bool) {
+    pub(super) fn on_packet(&mut self, packet: &Packet, is_of_customer: bool) {
         if packet.way == 1 || packet.bytes.is_empty() || !self.has_begun() || self.period == Period::Over {
             return;
         }
@@ -147,7 +147,7 @@ impl Race {
             self.add(Sign { kind, process: (caller, 0), thread: 0, descriptor: None, mark, period });
         }
         let Some((host, stopped)) = self.hold.filter(|_| self.period == Period::Together) else { return };
-        self.meanwhile.extend(match stopped {
+        self.during_hold.extend(match stopped {
             HoldTarget::Message { connection, .. } if connection == packet.connection => {
                 Some(OverlapSign::HeldConnectionIsUsed)
             }
@@ -156,9 +156,9 @@ impl Race {
         });
     }
 
-    pub(crate) fn take_call(&mut self, host: usize, call: &StepCall<'_>) {
+    pub(crate) fn on_call(&mut self, host: usize, call: &StepCall<'_>) {
         let &StepCall { kind, process, thread, offset: descriptor, result, .. } = call;
-        self.take(Sign {
+        self.on_sign(Sign {
             kind,
             process: (host, process),
             thread,
@@ -168,7 +168,7 @@ impl Race {
         });
     }
 
-    /// Returns what came of the race. `is_hit` is none without a hold, and else says whether the rival was sent during it.
+    /// Returns the result of the race. `is_hit` is `None` without a hold, and otherwise says whether the rival was sent during it.
     pub(crate) fn finish(&self, is_hit: Option<bool>) -> Encounter {
         let (overlap, host) = match (is_hit, self.hold) {
             (None, _) => self.by_timing(),
@@ -179,15 +179,15 @@ impl Race {
         Encounter { overlap, host, is_rival_stuck }
     }
 
-    fn take(&mut self, mut sign: Sign) {
+    fn on_sign(&mut self, mut sign: Sign) {
         use StepKind::{Create, Delete, Lock, Rename, Responds, Transfer, Write};
         if let Some((_, stopped)) = self.hold.filter(|it| it.0 == sign.process.0 && self.period == Period::Together) {
             let is_held = stopped == HoldTarget::Thread(sign.thread);
             match sign.kind {
                 Create | Delete | Lock | Rename | Write | Responds if is_held => self.period = Period::Released,
-                Transfer => self.meanwhile.extend([OverlapSign::HostTransfers]),
+                Transfer => self.during_hold.extend([OverlapSign::HostTransfers]),
                 Lock if matches!(stopped, HoldTarget::Thread(_)) => {
-                    self.meanwhile.extend([OverlapSign::StoreIsReached]);
+                    self.during_hold.extend([OverlapSign::StoreIsReached]);
                 }
                 _ => {}
             }
@@ -205,7 +205,7 @@ impl Race {
     }
 
     fn has_seen(&self, what: OverlapSign) -> bool {
-        self.meanwhile.contains(&what)
+        self.during_hold.contains(&what)
     }
 
     fn all(&self, kind: StepKind) -> impl Iterator<Item = &Sign> {
@@ -213,7 +213,7 @@ impl Race {
     }
 
     /// The signs of the racers themselves, at each hop.
-    fn of_racers(&self, kind: StepKind) -> impl Iterator<Item = &Sign> {
+    fn racer_signs(&self, kind: StepKind) -> impl Iterator<Item = &Sign> {
         self.all(kind).filter(|sign| sign.period != Period::Over && self.marks.contains(&sign.mark))
     }
 
@@ -224,11 +224,11 @@ impl Race {
         if self.has_seen(OverlapSign::HeldConnectionIsUsed) {
             return (Overlap::BehindHold, host);
         }
-        let is_deaf = self.has_seen(OverlapSign::HostIsAsked) && !self.has_seen(OverlapSign::HostTransfers);
+        let is_blocked = self.has_seen(OverlapSign::HostIsAsked) && !self.has_seen(OverlapSign::HostTransfers);
         let queue =
             self.all(StepKind::ReadsRequest).find(|it| it.period == Period::Together && self.queues(it.process));
         let queuing = queue.map(|read| read.process.0).filter(|_| self.is_rival_stuck());
-        match self.late_reader(host).or(is_deaf.then_some(host)).or(queuing) {
+        match self.late_reader(host).or(is_blocked.then_some(host)).or(queuing) {
             Some(serial) => (Overlap::OneAtATime, serial),
             None => (Overlap::Met, host),
         }
@@ -256,8 +256,8 @@ impl Race {
     }
 
     fn by_timing(&self) -> (Overlap, usize) {
-        let readers: BTreeSet<Process> = self.of_racers(StepKind::ReadsRequest).map(|sign| sign.process).collect();
-        let proxies: BTreeSet<Process> = self.of_racers(StepKind::SendsRequest).map(|sign| sign.process).collect();
+        let readers: BTreeSet<Process> = self.racer_signs(StepKind::ReadsRequest).map(|sign| sign.process).collect();
+        let proxies: BTreeSet<Process> = self.racer_signs(StepKind::SendsRequest).map(|sign| sign.process).collect();
         let workers = if readers.is_subset(&proxies) { readers } else { &readers - &proxies };
         let Some(&worker @ (host, _)) = workers.first() else { return (Overlap::Apart, self.front) };
         if workers.len() == 1 && self.queues(worker) {

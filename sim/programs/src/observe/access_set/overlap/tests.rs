@@ -16,20 +16,20 @@ fn overlap(story: &str) -> (Overlap, usize) {
         let sign = |race: &mut Race, host, kind| {
             let (thread, mark) = (digit(1).unwrap_or_default(), mark_of(b"POST /coins?a=/b HTTP/1.0").unwrap());
             let descriptor = Some(digit(2).map_or(race.sent as u64, u64::from));
-            race.take(Sign { kind, process: (host, 1), thread, descriptor, mark, period: race.period });
+            race.on_sign(Sign { kind, process: (host, 1), thread, descriptor, mark, period: race.period });
         };
         match word {
             "send" => {
-                race.racer_is_sent();
-                race.take_packet(&packet(1, [9, PROXY]), true);
+                race.on_racer_sent();
+                race.on_packet(&packet(1, [9, PROXY]), true);
                 sign(&mut race, PROXY, StepKind::ReadsRequest);
                 sign(&mut race, PROXY, StepKind::SendsRequest);
             }
             "hold" => race.hold(APP, HoldTarget::Message { connection: 5, peer: 2 }),
             "hold-thread" => race.hold(APP, HoldTarget::Thread(1)),
-            "behind" => race.take_packet(&packet(5, [APP, 2]), false),
-            "encrypted" => race.take_packet(&packet(6, [PROXY, APP]), false),
-            "done" => race.racer_is_answered(true),
+            "behind" => race.on_packet(&packet(5, [APP, 2]), false),
+            "encrypted" => race.on_packet(&packet(6, [PROXY, APP]), false),
+            "done" => race.on_racer_answered(true),
             "free" => race.release(),
             _ if word.starts_with('r') => sign(&mut race, APP, StepKind::ReadsRequest),
             _ if word.starts_with('l') => sign(&mut race, APP, StepKind::Lock),
@@ -72,10 +72,10 @@ fn requests_meet_also_if_the_first_read_ends_within_their_path() {
     let (mut race, request) = (Race::default(), b"DELETE /api/jars/0123456789abcdef HTTP/1.1\r\n");
     let mark = mark_of(&request[..PREFACE_BYTES]).expect("begins a request");
     for connection in [1, 2] {
-        race.racer_is_sent();
-        race.take_packet(&Packet { connection, hosts: [9, APP], ports: [0; 2], way: 0, bytes: request.to_vec() }, true);
+        race.on_racer_sent();
+        race.on_packet(&Packet { connection, hosts: [9, APP], ports: [0; 2], way: 0, bytes: request.to_vec() }, true);
         let (kind, descriptor) = (StepKind::ReadsRequest, Some(connection));
-        race.take(Sign { kind, process: (APP, 1), thread: 1, descriptor, mark, period: race.period });
+        race.on_sign(Sign { kind, process: (APP, 1), thread: 1, descriptor, mark, period: race.period });
     }
     assert_eq!(race.finish(None).overlap, Overlap::Met);
 }

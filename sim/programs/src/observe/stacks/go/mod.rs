@@ -1,7 +1,7 @@
-//! The frames of a goroutine of Go 1.18 to 1.26 on x86-64, which is in a system call or in C.
+//! Reads the stack of a goroutine that is in a system call or in C code, for Go 1.18 to 1.26 on x86-64.
 //!
-//! Some libraries hand their work to another goroutine. Then the stack goes on with the goroutine that waits for it, if there is
-//! exactly one.
+//! Some libraries hand their work to another goroutine. The stack then continues with that of the goroutine that waits for the
+//! work, if there is exactly one.
 
 mod table;
 
@@ -12,20 +12,20 @@ use super::{FRAMES_MAX, Frame, elf::Elf, memory::Memory};
 
 const MINOR_VERSIONS: RangeInclusive<u32> = 18..=26;
 
-/// The section that has the version, and the offset of its length.
+/// The section that holds Go's version, and the offset of the version's length in it.
 const BUILD_INFO: &str = ".go.buildinfo";
 const VERSION: u64 = 32;
 
-/// Offsets in a `g`: its `m`, the stack pointer and the address at which it is parked, and a pointer to itself.
+/// Offsets in a `g` (a goroutine): its `m` (thread), the stack pointer and address at which it is parked, and a pointer to itself.
 const MACHINE: u64 = 48;
 const PARKED: u64 = 56;
 const ITSELF: u64 = 72;
 
-/// `m.curg` lies within so many bytes, and a thread's `g` at most so far below its thread pointer.
+/// `m.curg` lies within the first `MACHINE_BYTES`. A thread's `g` is at most `THREAD_LOCAL_BYTES` below its thread pointer.
 const MACHINE_BYTES: u64 = 256;
 const THREAD_LOCAL_BYTES: u64 = 256;
 
-/// Among more goroutines, none is looked for.
+/// If there are more goroutines than this, the waiting one is not searched for.
 const GOROUTINES_MAX: u64 = 4_096;
 
 /// These two methods have the same receiver, which is the connection.
@@ -40,9 +40,9 @@ pub(super) struct Go {
     table: Table,
     /// The offset of `g.syscallsp`, which `syscallpc` follows.
     in_call: u64,
-    /// The address of `runtime.allgs`, once it was needed.
+    /// The address of `runtime.allgs`, once it has been looked up.
     goroutines: Option<u64>,
-    known: BTreeMap<u64, Rc<Site>>,
+    sites: BTreeMap<u64, Rc<Site>>,
 }
 
 /// A frame on the machine's stack.
@@ -52,7 +52,7 @@ struct Call {
     arguments: u64,
 }
 
-/// What the goroutine has on its stack that waits for another.
+/// Identifies a goroutine that waits for another: the function on its stack, and that function's receiver.
 struct Waiter {
     function: String,
     receiver: u64,
@@ -63,18 +63,18 @@ impl Go {
         cfg!(target_arch = "x86_64") && elf.sections.contains_key(BUILD_INFO)
     }
 
-    pub(super) fn of(elf: &Elf, memory: &Memory) -> Option<Self> {
+    pub(super) fn load(elf: &Elf, memory: &Memory) -> Option<Self> {
         let at = elf.sections.get(BUILD_INFO)?.start.checked_add(VERSION)?;
         let length = memory.block(at, 1)?.byte(0)?;
         let minor = known_minor(str::from_utf8(&memory.block(at + 1, length.into())?.0).ok()?)?;
         let in_call = if minor < 25 { 112 } else { 104 };
-        Some(Self { table: Table::find(elf, memory, minor)?, in_call, goroutines: None, known: BTreeMap::new() })
+        Some(Self { table: Table::find(elf, memory, minor)?, in_call, goroutines: None, sites: BTreeMap::new() })
     }
 
     pub(super) fn stack(&mut self, memory: &Memory, thread_pointer: u64) -> Option<Vec<Frame>> {
         let goroutine = self.calling_goroutine(memory, thread_pointer)?;
         let mut calls = self.unwind(memory, goroutine, self.in_call)?;
-        if let Some(waiter) = Waiter::of(memory, &calls) {
+        if let Some(waiter) = Waiter::find(memory, &calls) {
             calls.extend(self.waiting_calls(memory, goroutine, &waiter)?);
         }
         Some(calls.iter().flat_map(|call| &call.site.frames).cloned().collect())
@@ -114,11 +114,11 @@ impl Go {
     }
 
     fn site(&mut self, memory: &Memory, address: u64) -> Option<Rc<Site>> {
-        if let Some(site) = self.known.get(&address) {
+        if let Some(site) = self.sites.get(&address) {
             return Some(Rc::clone(site));
         }
         let site = Rc::new(self.table.site(memory, address)?);
-        self.known.insert(address, Rc::clone(&site));
+        self.sites.insert(address, Rc::clone(&site));
         Some(site)
     }
 
@@ -132,7 +132,7 @@ impl Go {
         waiting.next().is_none().then_some(first)
     }
 
-    /// A stripped program has no symbol for `allgs`. It is the global slice that has this goroutine.
+    /// A stripped program has no symbol for `allgs`. It is found as the global slice that contains the goroutine `known`.
     fn find_goroutines(&self, memory: &Memory, known: u64) -> Option<u64> {
         let variables = self.table.variables();
         let has_it = |slice: &[u64]| goroutines_in(memory, slice).is_some_and(|all| all.contains(&known));
@@ -147,8 +147,8 @@ impl Call {
 }
 
 impl Waiter {
-    /// Returns none if a goroutine with this stack works for itself.
-    fn of(memory: &Memory, calls: &[Call]) -> Option<Self> {
+    /// Returns `None` if a goroutine with this stack does not work on behalf of another.
+    fn find(memory: &Memory, calls: &[Call]) -> Option<Self> {
         if let Some(writer) = calls.iter().find(|call| call.function() == HTTP_WRITER) {
             return Some(Self { function: HTTP_CALLER.to_owned(), receiver: memory.word(writer.arguments)? });
         }
@@ -175,7 +175,7 @@ fn goroutines_in(memory: &Memory, slice: &[u64]) -> Option<Vec<u64>> {
     memory.words(start..start + 8 * length)
 }
 
-/// Takes a version such as `go1.22.3`.
+/// Returns the minor number of a version such as `go1.22.3`, if it is supported.
 fn known_minor(version: &str) -> Option<u32> {
     let minor = version.strip_prefix("go1.")?.split(['.', ' ']).next()?;
     minor.parse().ok().filter(|minor| MINOR_VERSIONS.contains(minor))

@@ -1,4 +1,4 @@
-//! The table by which Go's runtime prints its own stacks, so that no build is without it. See `runtime/symtab.go`.
+//! Reads the table that Go's runtime uses to print its own stacks, which every build therefore has. See `runtime/symtab.go`.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use crate::observe::stacks::{
     memory::{Block, Memory},
 };
 
-/// The places of fields among the words of `moduledata`.
+/// The indices of fields among the words of `moduledata`.
 const NAMES: usize = 1;
 const UNITS: usize = 4;
 const FILES: usize = 7;
@@ -31,13 +31,13 @@ const TABLE_COUNT: u64 = 28;
 const UNIT: u64 = 32;
 
 /// `PCDATA_InlTreeIndex` and `FUNCDATA_InlTree`
-const INLINED_PLACES: u64 = 2;
+const INLINED_INDICES: u64 = 2;
 const INLINED_CALLS: u64 = 3;
 
 /// What differs between versions.
 struct Layout {
     magic: u32,
-    /// The place of `moduledata.gofunc`.
+    /// The index of `moduledata.gofunc`.
     function_data: usize,
     /// The size of a `_func`.
     function_bytes: u64,
@@ -70,9 +70,9 @@ pub(super) struct Table {
     module: Vec<u64>,
 }
 
-/// An instruction.
+/// What the table says about the address of one instruction.
 pub(super) struct Site {
-    /// The calls that were inlined there, and last the function that has them.
+    /// The calls that were inlined there, followed by the function that contains them.
     pub(super) frames: Vec<Frame>,
     /// How far above the stack pointer the return address is.
     pub(super) frame_bytes: u64,
@@ -85,7 +85,7 @@ struct Function {
 }
 
 impl Table {
-    /// A stripped program has no symbol for its module, which is known by pointing to the table's header and to its names.
+    /// A stripped program has no symbol for its module data. That is recognised by its pointers to the table's header and names.
     pub(super) fn find(elf: &Elf, memory: &Memory, minor: u32) -> Option<Self> {
         let layout = if minor < 20 { &V18 } else { &V20 };
         let section = elf.sections.get(".go.module").or_else(|| elf.sections.get(".noptrdata"))?;
@@ -99,7 +99,7 @@ impl Table {
         Some(Self { layout, module: memory.words(section.clone())?.windows(MODULE_WORDS).find(is_module)?.to_vec() })
     }
 
-    /// Where the global variables are that begin as nil.
+    /// Returns the address range of the zero-initialised global variables.
     pub(super) fn variables(&self) -> Range<u64> {
         self.module[BSS]..self.module[BSS + 1]
     }
@@ -109,11 +109,11 @@ impl Table {
         let frame_bytes = self.value(memory, function.fields.u32(FRAME_SIZES)?, offset)?.try_into().ok()?;
         let tables = function.address + self.layout.function_bytes;
         let table_count = u64::from(function.fields.u32(TABLE_COUNT)?);
-        let places = if table_count > INLINED_PLACES { memory.u32(tables + 4 * INLINED_PLACES)? } else { 0 };
+        let indices = if table_count > INLINED_INDICES { memory.u32(tables + 4 * INLINED_INDICES)? } else { 0 };
         let mut frames = Vec::new();
-        while let Ok(place) = u64::try_from(self.value(memory, places, offset)?) {
+        while let Ok(index) = u64::try_from(self.value(memory, indices, offset)?) {
             let calls = self.within(self.layout.function_data, memory.u32(tables + 4 * (table_count + INLINED_CALLS))?);
-            let call = memory.block(calls + place * self.layout.inlined_bytes, self.layout.inlined_bytes)?;
+            let call = memory.block(calls + index * self.layout.inlined_bytes, self.layout.inlined_bytes)?;
             frames.push(self.frame(memory, &function, offset, call.u32(self.layout.inlined_name)?)?);
             offset = call.u32(self.layout.inlined_caller)?;
             if frames.len() > FRAMES_MAX {
@@ -124,11 +124,11 @@ impl Table {
         Some(Site { frames, frame_bytes })
     }
 
-    /// Returns the function that has an address, and the offset in it. The index has two offsets for each function, those of its
-    /// code and of its `_func`, and a last entry for the end.
+    /// Returns the function that contains an address, and the offset within it. The index has two offsets for each function (of
+    /// its code and of its `_func`), and a last entry for the end.
     fn function(&self, memory: &Memory, address: u64) -> Option<(Function, u32)> {
         let wanted = u32::try_from(address.checked_sub(self.module[TEXT])?).ok()?;
-        let start = |place: u64| memory.u32(self.module[INDEX] + 8 * place);
+        let start = |entry: u64| memory.u32(self.module[INDEX] + 8 * entry);
         let (mut low, mut high) = (0, self.module[INDEX + 1].checked_sub(1)?);
         if wanted >= start(high)? {
             return None;
@@ -162,20 +162,20 @@ impl Table {
     }
 }
 
-/// A table has pairs: the change of the value, with the sign in its lowest bit, and for how many bytes of code that holds.
+/// A table consists of pairs: the change of the value (sign in the lowest bit), and the number of code bytes that it applies to.
 fn value_at(mut table: impl Iterator<Item = u8>, offset: u32) -> Option<i32> {
     let (mut value, mut end) = (-1_i32, 0_u32);
     while end <= offset {
-        let change = number(&mut table).filter(|change| *change != 0 || end == 0)?;
+        let change = varint(&mut table).filter(|change| *change != 0 || end == 0)?;
         let size = (change >> 1) as i32;
         value = value.checked_add(if change & 1 == 0 { size } else { !size })?;
-        end = end.checked_add(number(&mut table)?).filter(|end| *end > 0)?;
+        end = end.checked_add(varint(&mut table)?).filter(|end| *end > 0)?;
     }
     Some(value)
 }
 
-/// Each byte has seven bits, and the eighth if more follow.
-fn number(bytes: &mut impl Iterator<Item = u8>) -> Option<u32> {
+/// Reads a varint: each byte holds seven bits, and has the eighth set if more follow.
+fn varint(bytes: &mut impl Iterator<Item = u8>) -> Option<u32> {
     let mut number = 0;
     for (shift, byte) in (0..32).step_by(7).zip(bytes) {
         number |= u32::from(byte & 127) << shift;

@@ -1,5 +1,5 @@
-//! Where each version of Python keeps what is read. These are the offsets that `offsetof` gives with its headers, for 64 bits.
-//! They stay the same within a minor version. Builds without the global lock have others, and fail the checks of types.
+//! The offsets of the fields that are read, for each version of Python, as `offsetof` gives them with its headers on 64 bits.
+//! They do not change within a minor version. Builds without the global lock have other offsets, and fail the type checks.
 
 use super::lines::Format;
 
@@ -23,7 +23,7 @@ pub(super) struct Layout {
     pub(super) to_frame: &'static [u64],
     pub(super) frame: FrameLayout,
     pub(super) code: CodeLayout,
-    /// The sizes of `PyASCIIObject` and `PyCompactUnicodeObject`, behind which their characters are.
+    /// The sizes of `PyASCIIObject` and `PyCompactUnicodeObject`. The characters follow these structures.
     pub(super) characters: [u64; 2],
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Layout {
 #[derive(Clone, Copy)]
 pub(super) enum Lists {
     Fixed([u64; 3]),
-    /// The runtime has them at these places of its `_Py_DebugOffsets`.
+    /// The runtime publishes the offsets at these positions of its `_Py_DebugOffsets`.
     Published([u64; 3]),
 }
 
@@ -49,7 +49,7 @@ pub(super) struct FrameLayout {
 
 #[derive(Clone, Copy)]
 pub(super) enum Instruction {
-    /// `f_lasti`, which counts in units of so many bytes.
+    /// `f_lasti`, which counts in units of `unit` bytes.
     Index { at: u64, unit: u64 },
     /// A pointer into the code object, whose instructions begin at the offset `first`.
     Pointer { at: u64, first: u64 },
@@ -62,7 +62,7 @@ pub(super) struct CodeLayout {
     pub(super) first_line: u64,
     pub(super) path: u64,
     pub(super) name: u64,
-    /// It is the last of these fields.
+    /// This is the last of these fields in the object.
     pub(super) lines: u64,
     pub(super) format: Format,
 }
@@ -137,7 +137,7 @@ const V14: Layout = Layout {
 };
 
 impl Layout {
-    /// Takes a `PY_VERSION_HEX`. Only final releases are known.
+    /// Returns the layout for a `PY_VERSION_HEX`. Only final releases are known.
     pub(super) const fn of(version: u32) -> Option<&'static Self> {
         let [3, minor, _, 0xf0] = version.to_be_bytes() else { return None };
         match minor {

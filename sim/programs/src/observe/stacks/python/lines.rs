@@ -1,4 +1,4 @@
-//! The table in which a code object has the lines of its instructions.
+//! Decodes the table that maps the instructions of a Python code object to line numbers.
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Format {
@@ -38,7 +38,7 @@ fn among_starts(starts: impl Iterator<Item = (u64, i8)>, offset: u64) -> i64 {
     distance
 }
 
-/// A range without a change has no line.
+/// Returns the line, relative to the first, of the range that contains `offset`. A range without a change has no line.
 fn among_ranges(ranges: impl Iterator<Item = (u64, Option<i64>)>, offset: u64) -> Option<i64> {
     let (mut end, mut distance) = (0, 0);
     for (bytes, change) in ranges {
@@ -51,7 +51,7 @@ fn among_ranges(ranges: impl Iterator<Item = (u64, Option<i64>)>, offset: u64) -
     None
 }
 
-/// Returns the length and the change of the line that an entry has.
+/// Returns the length of an entry's range in bytes, and its change of the line.
 fn location(entry: &[u8]) -> (u64, Option<i64>) {
     let (kind, instructions) = ((entry[0] >> 3) & 15, u64::from(entry[0] & 7) + 1);
     let change = match kind {
@@ -63,7 +63,7 @@ fn location(entry: &[u8]) -> (u64, Option<i64>) {
     (2 * instructions, change)
 }
 
-/// Each byte has six bits, and the seventh if more follow. The lowest bit of all is the sign.
+/// Reads a signed varint: each byte holds six bits, and has the seventh set if more follow. The lowest bit is the sign.
 fn signed_number(bytes: &[u8]) -> Option<i64> {
     let last = bytes.iter().take(6).position(|byte| byte & 64 == 0)?;
     let number = bytes[..=last].iter().rfold(0, |number, byte| (number << 6) | i64::from(byte & 63));

@@ -1,7 +1,7 @@
-//! The frames of a thread of Python 3.8 to 3.14. A greenlet has its own, and a running coroutine has those that await it.
+//! Reads a thread's stack in Python 3.8 to 3.14. A greenlet has its own stack. A coroutine's includes those that await it.
 //!
-//! A stack ends where its callers have not asked for the work: at the outermost coroutine of a task, at a callback of asyncio,
-//! and at a finalizer, which the garbage collector runs anywhere.
+//! A stack ends where the outer frames did not request the work: at the outermost coroutine of a task, at a callback of asyncio,
+//! and at a finalizer, which the garbage collector may run anywhere.
 
 mod layout;
 mod lines;
@@ -21,27 +21,27 @@ use super::{
 const RUNTIME: &str = "_PyRuntime";
 const VERSION: &str = "Py_Version";
 
-/// Before 3.11, a version is known by a function that it has added. The newest is first.
+/// Before 3.11, a version is recognised by a function that it added. The newest is first.
 const ADDED: [(&str, u32); 3] =
     [("PyIter_Send", 0x030a_00f0), ("PyFrame_GetBack", 0x0309_00f0), ("PyCode_NewWithPosOnlyArgs", 0x0308_00f0)];
 
 pub(super) const SYMBOLS: &[&str] = &[RUNTIME, VERSION, ADDED[0].0, ADDED[1].0, ADDED[2].0];
 
-/// Longer lists are taken for cycles.
+/// Longer lists are assumed to be cycles.
 const INTERPRETERS_MAX: usize = 32;
 const THREADS_MAX: usize = 1_024;
 
 /// A `pthread_t` is the thread pointer on x86-64, and less than this below it on aarch64.
 const PTHREAD_BYTES_MAX: u64 = 4_096;
 
-/// From this `_frameowner` on, a frame is the interpreter's own.
+/// A frame whose `_frameowner` is at least this belongs to the interpreter itself.
 const OWNED_BY_INTERPRETER: u8 = 3;
 /// Since 3.14, these bits of a frame's reference to its code say whether it is counted.
 const TAG_BITS: u64 = 3;
 /// `PyTypeObject.tp_name`
 const TYPE_NAME: u64 = 24;
 
-/// Flags of code.
+/// Flags of a code object.
 const GENERATOR: u32 = 0x20;
 const COROUTINE: u32 = 0x80;
 const ASYNC_GENERATOR: u32 = 0x200;
@@ -50,11 +50,11 @@ pub(super) struct Python {
     layout: &'static Layout,
     /// The address of `_PyRuntime`.
     runtime: u64,
-    /// An instruction without a line has no frame.
-    known: BTreeMap<Site, Option<Frame>>,
+    /// The cached frame for each instruction. An instruction without a line has none.
+    cache: BTreeMap<Site, Option<Frame>>,
 }
 
-/// An instruction. The address of its code alone would not name it, since code is freed.
+/// Identifies an instruction. The address of its code object alone would not, since code objects are freed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Site {
     code: u64,
@@ -71,12 +71,12 @@ impl Python {
         elf.symbols.contains_key(RUNTIME)
     }
 
-    pub(super) fn of(elf: &Elf, memory: &Memory) -> Option<Self> {
+    pub(super) fn load(elf: &Elf, memory: &Memory) -> Option<Self> {
         let version = match elf.symbols.get(VERSION) {
             Some(address) => memory.u32(*address)?,
             None => ADDED.iter().find(|(name, _)| elf.symbols.contains_key(name))?.1,
         };
-        Some(Self { layout: Layout::of(version)?, runtime: *elf.symbols.get(RUNTIME)?, known: BTreeMap::new() })
+        Some(Self { layout: Layout::of(version)?, runtime: *elf.symbols.get(RUNTIME)?, cache: BTreeMap::new() })
     }
 
     pub(super) fn stack(&mut self, memory: &Memory, thread_pointer: u64) -> Option<Vec<Frame>> {
@@ -96,8 +96,8 @@ impl Python {
                 return Some(stack);
             }
             is_in_task |= site.flags & COROUTINE != 0;
-            self.learn(memory, site)?;
-            stack.extend(self.known[&site].clone());
+            self.cache_frame(memory, site)?;
+            stack.extend(self.cache[&site].clone());
             if stack.last().is_some_and(is_outermost) {
                 return Some(stack);
             }
@@ -105,11 +105,11 @@ impl Python {
         None
     }
 
-    /// A thread that sends has given up the global lock, so it is looked for among all.
+    /// A thread that sends has released the global interpreter lock, so it is searched for among all threads.
     fn innermost_frame(&self, memory: &Memory, thread_pointer: u64) -> Option<u64> {
         let [interpreters, next_interpreter, threads] = match self.layout.lists {
             Lists::Fixed(offsets) => offsets.map(Some),
-            Lists::Published(places) => places.map(|at| memory.word(self.runtime + at)),
+            Lists::Published(offsets) => offsets.map(|at| memory.word(self.runtime + at)),
         };
         let mut frames = Vec::new();
         for interpreter in list(memory, self.runtime + interpreters?, next_interpreter?, INTERPRETERS_MAX)? {
@@ -143,9 +143,9 @@ impl Python {
         })
     }
 
-    /// Makes a site known, unless it cannot be read.
-    fn learn(&mut self, memory: &Memory, site: Site) -> Option<()> {
-        if self.known.contains_key(&site) {
+    /// Reads the frame of a site into the cache. Returns `None` if it cannot be read.
+    fn cache_frame(&mut self, memory: &Memory, site: Site) -> Option<()> {
+        if self.cache.contains_key(&site) {
             return Some(());
         }
         for (object, expected) in [(site.code, "code"), (site.path, "str"), (site.name, "str"), (site.lines, "bytes")] {
@@ -156,7 +156,7 @@ impl Python {
         let (path, function) = (self.text(memory, site.path)?, self.text(memory, site.name)?);
         let table = memory.block(site.lines + BYTES, memory.word(site.lines + LENGTH)?)?;
         let line = self.layout.code.format.line(&table.0, site.first_line, site.offset);
-        self.known.insert(site, line.map(|line| Frame { path, line, function }));
+        self.cache.insert(site, line.map(|line| Frame { path, line, function }));
         Some(())
     }
 

@@ -28,7 +28,7 @@ fn read(process: &[(u64, u64)]) -> Option<Vec<Frame>> {
     for (address, word) in process {
         words[*address as usize / 8] = *word;
     }
-    let mut python = Python { layout: Layout::of(0x030a_00f0)?, runtime: 0, known: BTreeMap::new() };
+    let mut python = Python { layout: Layout::of(0x030a_00f0)?, runtime: 0, cache: BTreeMap::new() };
     python.stack(&Memory::of_words(&words), THREAD_POINTER)
 }
 

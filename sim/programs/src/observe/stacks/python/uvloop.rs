@@ -2,7 +2,7 @@
 
 use crate::observe::stacks::{elf, memory::Memory};
 
-/// `UVHandle._handle`, behind the object's header and Cython's table of methods.
+/// The offset of `UVHandle._handle`, which follows the object's header and Cython's table of methods.
 const HANDLE: u64 = 24;
 /// `type` and `io_watcher.fd` of a `uv_stream_t`. They are part of the binary interface of libuv 1.
 const HANDLE_KIND: u64 = 16;
@@ -30,7 +30,7 @@ pub(in crate::observe::stacks) fn unwrapped_methods(process: u32, memory: &Memor
     Some(methods)
 }
 
-/// A transport for TLS has none. It writes to one for TCP in the same call.
+/// Returns the descriptor of a TCP transport. A TLS transport has none, but writes to a TCP transport in the same call.
 pub(in crate::observe::stacks) fn descriptor(memory: &Memory, transport: u64) -> Option<i32> {
     let handle = memory.block(memory.word(transport.checked_add(HANDLE)?)?, HANDLE_FD + 4)?;
     let points_back = handle.word(0)? == transport;

@@ -1,7 +1,7 @@
-//! The claims of a test for its [ledger](dacapo_harness::tested::ledger): one for each request, and one for each rival.
+//! Builds a test's claims for its [ledger](dacapo_harness::tested::ledger). A *claim* says if a request or rival was tested, or why not.
 //!
-//! Each recorded request has a number. Its claim begins as a gap, so one that some step loses without a reason is never taken for
-//! tested. A change is tried by the trials in which it comes first. A read or a refused request is tried if it is a rival.
+//! Each recorded request has a number. Its claim begins as a gap, so a request that is dropped without a reason never counts as
+//! tested. A change counts as tried by the trials in which it comes first. A read or a refused request does if it is a rival.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +19,15 @@ use crate::{
     },
 };
 
-/// Why a target has no trial. The line `left out` says how that run has ended.
+/// The reason why a target has no trial. The report's line `left out` says how that run ended.
 pub(super) const BASELINE_FAILS: &str = "a baseline run of it has failed";
 
 /// What is known of a test's requests before they are replayed.
 #[derive(Default)]
 pub(crate) struct SentRequests {
-    /// By the numbers of the recorded requests.
+    /// The route of each recorded request, indexed by its number.
     routes: Vec<String>,
-    pub(crate) unkept: BTreeMap<usize, Disposal>,
+    pub(crate) dropped: BTreeMap<usize, Disposal>,
     pub(crate) omitted: OmittedRequests,
 }
 
@@ -37,21 +37,21 @@ pub(super) enum Rival {
     Copy(u32),
     /// In the order of the test.
     Pair([u32; 2]),
-    /// A request that is made from this one.
+    /// The same request on another object.
     Derived(u32),
-    /// This request with other credentials.
+    /// The same request with other credentials.
     OtherUser(u32),
-    /// Another read of the route of this one.
+    /// Another read of the same route.
     OtherRead(u32),
-    /// A different request of the route of this one, which the test does not have.
+    /// A different request of the same route, which the test lacks.
     Missing(u32),
 }
 
 /// Collects the claims.
-pub(super) struct Claimant<'a> {
+pub(super) struct ClaimsBuilder<'a> {
     model: &'a TestModel,
     sent: &'a SentRequests,
-    /// By the numbers of the recorded requests.
+    /// The claim of each recorded request, indexed by its number.
     requests: Vec<Claim>,
     rivals: BTreeMap<Rival, Claim>,
 }
@@ -62,48 +62,48 @@ impl SentRequests {
         for (number, exchange) in exchanges.iter_mut().enumerate() {
             exchange.context.number = number;
         }
-        Self { routes: routes::of(exchanges), unkept: BTreeMap::new(), omitted }
+        Self { routes: routes::of(exchanges), dropped: BTreeMap::new(), omitted }
     }
 }
 
-impl<'a> Claimant<'a> {
+impl<'a> ClaimsBuilder<'a> {
     pub(super) fn new(model: &'a TestModel, sent: &'a SentRequests) -> Self {
         let lost = left_out(Weight::Gap, "no reason is known; please report that as a bug of Dacapo");
         let requests = sent.routes.iter().map(|route| Claim::new(route, lost.clone())).collect();
-        let mut claimant = Self { model, sent, requests, rivals: BTreeMap::new() };
-        // A request of a suite may be sent in two scenes. The one in which it changes something counts.
+        let mut builder = Self { model, sent, requests, rivals: BTreeMap::new() };
+        // A request of a suite may be sent in two test cases. The one in which it changes something counts.
         let (changes, others): (Vec<u32>, Vec<u32>) = model.ids().partition(|id| model.step(*id).changes);
         for id in others.into_iter().chain(changes) {
             let step = model.step(id);
-            claimant.requests[step.number] = Claim::new(&step.route, model.state_without_trial(id));
+            builder.requests[step.number] = Claim::new(&step.route, model.state_without_trial(id));
         }
         for step in &model.steps {
             for &poll in step.polls.iter().filter(|poll| **poll > step.number) {
-                claimant.let_stand(step.number, poll);
+                builder.represent(step.number, poll);
             }
         }
-        for (&number, unkept) in &sent.unkept {
+        for (&number, unkept) in &sent.dropped {
             match unkept {
-                Disposal::Like(other) => claimant.let_stand(*other, number),
-                Disposal::Is(state) => claimant.requests[number].otherwise = state.clone(),
+                Disposal::Like(other) => builder.represent(*other, number),
+                Disposal::Is(state) => builder.requests[number].otherwise = state.clone(),
             }
         }
-        claimant
+        builder
     }
 
-    /// Says which request of a target is tried, and why its trials show nothing, if that is so.
+    /// Records which request of a target is tried. `untested` says why its trials show nothing, if that is so.
     pub(super) fn add_target(&mut self, target: &Target, tried: u32, untested: Option<&str>) {
         let model = self.model;
-        // Without any footprint, its state may be in memory.
-        let only_looks = model.effects(tried).is_empty() && !model.usage(tried).reads.is_empty();
-        let weight = if only_looks { Weight::Harmless } else { Weight::Named };
+        // A request with an empty access set may keep its state in memory.
+        let only_reads = model.effects(tried).is_empty() && !model.usage(tried).reads.is_empty();
+        let weight = if only_reads { Weight::Harmless } else { Weight::Named };
         let reason = untested.map_or_else(Reason::pending, |why| Reason::new(weight, why));
         self.add_rival(Rival::Copy(tried), reason.clone());
-        for (id, stand_in) in model.stand_ins(target, tried) {
+        for (id, stand_in) in model.representatives(target, tried) {
             let number = model.step(id).number;
             self.requests[number].otherwise = State::LeftOut(reason.clone());
             if let Some(other) = stand_in {
-                self.let_stand(model.step(other).number, number);
+                self.represent(model.step(other).number, number);
             } else if untested.is_none() {
                 let why = format!(
                     "some of its requests; where no statement is seen, only {VARIANTS_MAX} more contents are tried"
@@ -113,12 +113,12 @@ impl<'a> Claimant<'a> {
         }
     }
 
-    /// Lets the first of some refused requests that write stand for all, and says why it would have no trial.
+    /// Lets the first of these refused requests that write represent all of them. `reason` is reported if it gets no trial.
     pub(super) fn add_refusals(&mut self, alike: &[u32], reason: Reason) {
         let first = self.model.step(alike[0]).number;
         self.requests[first].otherwise = State::LeftOut(reason);
         for &id in alike {
-            self.let_stand(first, self.model.step(id).number);
+            self.represent(first, self.model.step(id).number);
         }
     }
 
@@ -128,7 +128,7 @@ impl<'a> Claimant<'a> {
         }
     }
 
-    /// Adds a rival, with why it would have no trial. The last reason counts.
+    /// Adds a rival, with the reason to report if it gets no trial. The last reason given counts.
     pub(super) fn add_rival(&mut self, rival: Rival, reason: Reason) {
         self.rival(rival).otherwise = State::LeftOut(reason);
     }
@@ -139,8 +139,8 @@ impl<'a> Claimant<'a> {
             return;
         }
         let model = self.model;
-        for (place, &id) in trial.tried.iter().enumerate().filter(|(_, id)| model.has_step(**id)) {
-            if place == 0 || !model.step(id).changes {
+        for (index, &id) in trial.tried.iter().enumerate().filter(|(_, id)| model.has_step(**id)) {
+            if index == 0 || !model.step(id).changes {
                 self.requests[model.step(id).number].seeds.extend(seed);
             }
         }
@@ -150,7 +150,7 @@ impl<'a> Claimant<'a> {
         }
     }
 
-    /// Says that an added trial holds a step.
+    /// Records that a trial which was already added holds a step.
     pub(super) fn add_hold(&mut self, trial: &Trial, seed: u64) {
         if let Some(pair @ Rival::Pair(_)) = self.model.rival_in(trial).filter(|_| trial.untested.is_none()) {
             self.rival(pair).holds.push(seed);
@@ -162,8 +162,8 @@ impl<'a> Claimant<'a> {
         Claims { requests: self.requests, rivals: self.rivals.into_values().collect() }
     }
 
-    /// Lets one request stand for another, unless it is the other, or the other stands for it.
-    fn let_stand(&mut self, one: usize, other: usize) {
+    /// Lets request `one` represent `other`, unless they are the same or `other` already represents `one`.
+    fn represent(&mut self, one: usize, other: usize) {
         let next = |number: &usize| self.requests[*number].stand_in.as_ref().map(|(next, _)| *next);
         if std::iter::successors(Some(one), next).all(|number| number != other) {
             self.requests[other].stand_in = Some((one, format!("request {}, {}", one + 1, self.requests[one].name)));
@@ -189,7 +189,7 @@ impl TestModel {
         id as usize <= self.steps.len()
     }
 
-    /// That of a request which belongs to no target.
+    /// The state of a request that belongs to no target.
     fn state_without_trial(&self, id: u32) -> State {
         let step = self.step(id);
         match &step.unrepeatable {

@@ -7,7 +7,7 @@ use crate::trials::{
     choose::{
         analysis::without_rival,
         races::twice,
-        tests::{footprint, model},
+        tests::{access_set, model},
     },
     record::Cause,
     tests::exchange,
@@ -34,9 +34,9 @@ fn each_request_has_one_state_and_is_tried_only_by_a_trial_that_counts() {
         let sent = SentRequests::of(&mut exchanges, omitted);
         let (mut model, _) = TestModel::with_polls_as_waits(exchanges, &[]).expect("no read is named");
         for step in model.steps.iter_mut().filter(|step| step.changes) {
-            step.footprint = footprint(stream.pick::<&str>(&["", "read:a write:a", "write:b"]));
+            step.access_set = access_set(stream.pick::<&str>(&["", "read:a write:a", "write:b"]));
         }
-        let (targets, mut claimant, mut ran) = (model.all_targets().0, Claimant::new(&model, &sent), Ran::new());
+        let (targets, mut claimant, mut ran) = (model.all_targets().0, ClaimsBuilder::new(&model, &sent), Ran::new());
         for (number, target) in (1..).zip(&targets) {
             claimant.add_target(target, target.requests[0], None);
             claimant.add_trial(&twice(&model.slices(target.requests[0])[0]), Some(number));
@@ -75,12 +75,12 @@ fn no_number_of_spellings_keeps_a_request_from_being_tried() {
 fn a_request_stands_only_for_those_with_its_statements() {
     let mut model = model(&["POST /rpc -> 200 -> read:rates write:cart"; 4]);
     for (step, statements) in model.steps.iter_mut().zip([[1, 2], [1, 2], [3, 2], [1, 4]]) {
-        for (access, statement) in step.footprint.accesses.iter_mut().zip(statements) {
+        for (access, statement) in step.access_set.accesses.iter_mut().zip(statements) {
             access.statement = Some(statement);
         }
     }
     let targets = model.all_targets().0;
-    assert_eq!(model.stand_ins(&targets[0], 1), [(1, Some(1)), (2, Some(1)), (3, Some(3))]);
+    assert_eq!(model.representatives(&targets[0], 1), [(1, Some(1)), (2, Some(1)), (3, Some(3))]);
     assert_eq!(targets[1].requests, [4]);
 }
 

@@ -28,8 +28,8 @@ use crate::{
 /// | `/a` | 4 | 7 | 10 | 13 |
 /// | `/b` | 5 | 8 | 11 | 14 |
 /// | `/c` | 6 | 9 | 12 | 15 |
-fn suite(footprint_of_b: &str) -> Suite {
-    let second = format!("POST /b -> 200 -> {footprint_of_b}");
+fn suite(access_set_of_b: &str) -> Suite {
+    let second = format!("POST /b -> 200 -> {access_set_of_b}");
     let model = model(&["POST /a -> 200 -> write:a", second.as_str(), "POST /c -> 200 -> write:c"]);
     let (targets, _) = model.all_targets();
     let tracks = Tracks::of(&model, &targets);
@@ -64,9 +64,9 @@ fn ready(tried: &[u32], form: Form) -> Entry {
     Entry::Ready(Draft { trial: Arc::new(trial), form })
 }
 
-/// The order after a complete campaign in which the second route had the footprint `write:b`.
-fn second_order(footprint_of_b: &str) -> Vec<u64> {
-    let (mut first, second) = (suite("write:b"), suite(footprint_of_b));
+/// The order after a complete campaign in which the second route had the access set `write:b`.
+fn second_order(access_set_of_b: &str) -> Vec<u64> {
+    let (mut first, second) = (suite("write:b"), suite(access_set_of_b));
     // The current folder would make all of Dacapo the source of the application.
     let project = Scratch::new("priority");
     first.recall_in(&project, None);

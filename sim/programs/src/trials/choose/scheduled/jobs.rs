@@ -1,39 +1,39 @@
 //! Finds scheduled jobs among all that hosts do in the hours after a request.
 //!
-//! A job begins with a write or a call that its host has not made before in those hours, or rather with the reads that lead up
-//! to that. It ends with the last new one that follows within seconds, and its commit.
+//! A job begins with an *effect* (a write or a call) that its host has not had before in those hours, or with the reads that lead up
+//! to it. The job ends with the last new effect that follows within seconds, and that effect's commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::NodeName;
 
-use crate::script::{Access, AccessKind, Footprint, Part, ScriptRun};
+use crate::script::{Access, AccessKind, AccessSet, Part, ScriptRun};
 
-/// The reads that lead up to an effect follow each other within this time, and the effects of one job within that.
+/// The longest gap between the reads that lead up to an effect, and the longest between the effects of one job.
 const READS_GAP_US: u64 = 500_000;
 const EFFECTS_GAP_US: u64 = 5_000_000;
 
 /// A poller sleeps for longer than this.
 const PAUSE_US: u64 = 20_000;
 
-/// An effect is a habit if it comes in so many different minutes.
-const HABIT_MINUTES: usize = 4;
+/// An effect is periodic if it occurs in at least this many different minutes.
+const PERIODIC_MINUTES: usize = 4;
 
 /// One run of a job that had something to do.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) host: NodeName,
-    pub(super) footprint: Footprint,
-    /// All its effects come again and again, whether or not there is work.
-    pub(super) is_habit: bool,
-    /// Its host has an effect as a habit, which may take or renew a lease.
+    pub(super) access_set: AccessSet,
+    /// All its effects recur, whether or not there is work.
+    pub(super) is_periodic: bool,
+    /// Its host has a periodic effect, which may take or renew a lease.
     pub(super) may_have_lease: bool,
-    /// How long after its start its own host, and any other, next looks for such work.
+    /// How long after the job's start its own host next polls for such work. `peer_us` is that delay for any other host.
     pub(super) next_poll_us: Option<u64>,
     pub(super) peer_us: Option<u64>,
 }
 
-/// The jobs of a run of [`Script::of_timers`](crate::script::Script::of_timers), the earliest first.
+/// The jobs of a run of [`Script::for_timers`](crate::script::Script::of_timers), the earliest first.
 pub(super) fn of(run: &ScriptRun) -> Vec<Job> {
     let mut hosts: BTreeMap<&NodeName, Vec<&Access>> = BTreeMap::new();
     for access in late(run) {
@@ -43,17 +43,17 @@ pub(super) fn of(run: &ScriptRun) -> Vec<Job> {
     }
     let mut jobs = Vec::new();
     for (host, all) in &hosts {
-        let habits = habits(all);
-        for (start, end) in stretches(all, &habits) {
+        let periodic = periodic_effects(all);
+        for (start, end) in job_ranges(all, &periodic) {
             let own = &all[start..=end];
             let poll = own.iter().find(|it| it.kind == AccessKind::Read).unwrap_or(&own[0]);
             let delay_us = |other: &&Access| at_us(other).checked_sub(at_us(poll)).filter(|_| other.name == poll.name);
             let peers = hosts.iter().filter(|(other, _)| *other != host);
             jobs.push(Job {
                 host: (*host).clone(),
-                footprint: Footprint { accesses: own.iter().copied().cloned().collect() },
-                is_habit: own.iter().filter(|it| is_effect(it)).all(|it| habits.contains(&*it.name)),
-                may_have_lease: all[..start].iter().any(|it| is_effect(it) && habits.contains(&*it.name)),
+                access_set: AccessSet { accesses: own.iter().copied().cloned().collect() },
+                is_periodic: own.iter().filter(|it| is_effect(it)).all(|it| periodic.contains(&*it.name)),
+                may_have_lease: all[..start].iter().any(|it| is_effect(it) && periodic.contains(&*it.name)),
                 next_poll_us: all[end + 1..].iter().find_map(delay_us),
                 peer_us: peers.filter_map(|(_, others)| others.iter().find_map(delay_us)).min(),
             });
@@ -63,7 +63,7 @@ pub(super) fn of(run: &ScriptRun) -> Vec<Job> {
     jobs
 }
 
-/// The reads and writes after the response to the tried request.
+/// The reads and writes that come after the response to the tried request.
 pub(super) fn late(run: &ScriptRun) -> impl Iterator<Item = &Access> {
     let is_late = |it: &&Access| it.request.0 == Part::Tried(0) && it.late_us.is_some();
     run.accesses.iter().filter(is_late).filter(|it| it.kind != AccessKind::Control)
@@ -71,31 +71,31 @@ pub(super) fn late(run: &ScriptRun) -> impl Iterator<Item = &Access> {
 
 impl Job {
     pub(super) fn ends_us(&self) -> u64 {
-        self.footprint.work_us()
+        self.access_set.work_us()
     }
 
-    /// The names of its effects, each once. They tell it from other jobs.
+    /// The distinct names of its effects, which identify the job.
     pub(super) fn effects(&self) -> Vec<String> {
         let mut seen = BTreeSet::new();
-        let effects = self.footprint.accesses.iter().filter(|it| is_effect(it) && seen.insert(&it.name));
+        let effects = self.access_set.accesses.iter().filter(|it| is_effect(it) && seen.insert(&it.name));
         effects.map(|access| access.name.clone()).collect()
     }
 }
 
 /// The first and the last position of each job among the accesses of one host.
-fn stretches(all: &[&Access], habits: &BTreeSet<&str>) -> Vec<(usize, usize)> {
+fn job_ranges(all: &[&Access], periodic: &BTreeSet<&str>) -> Vec<(usize, usize)> {
     let (mut seen, mut found) = (BTreeSet::new(), Vec::<(usize, usize)>::new());
     let mut last_new_us = 0;
     for (position, access) in all.iter().enumerate().filter(|(_, access)| !access.writes.is_empty()) {
         let is_new = is_effect(access) && seen.insert(&access.name);
         let is_soon = at_us(access) <= last_new_us + EFFECTS_GAP_US;
-        let is_rare = |it: &Access| is_effect(it) && !habits.contains(&*it.name);
-        let goes_on = |&mut (start, end): &mut (usize, usize)| {
+        let is_rare = |it: &Access| is_effect(it) && !periodic.contains(&*it.name);
+        let extends_job = |&mut (start, end): &mut (usize, usize)| {
             let is_at_once = at_us(access) <= at_us(all[end]) + READS_GAP_US;
             let is_same_work = is_rare(access) && all[start..=end].iter().any(|it| is_rare(it));
             is_soon && (is_same_work || is_at_once && (is_new || position == end + 1))
         };
-        if let Some((start, _)) = found.pop_if(goes_on) {
+        if let Some((start, _)) = found.pop_if(extends_job) {
             found.push((start, position));
         } else if is_new {
             found.push((start_of(all, position), position));
@@ -107,11 +107,11 @@ fn stretches(all: &[&Access], habits: &BTreeSet<&str>) -> Vec<(usize, usize)> {
     found
 }
 
-/// Where the accesses begin that lead up to an effect. A name that comes again after a pause is of an earlier poll.
+/// The position of the first access that leads up to an effect. A name that repeats after a pause belongs to an earlier poll.
 fn start_of(all: &[&Access], effect: usize) -> usize {
     let mut start = effect;
     while let Some(earlier) = start.checked_sub(1).map(|at| all[at]) {
-        // A write of SQLite has a read of its own, with the same step.
+        // A write to SQLite includes a read of its own, with the same step.
         let known = all[start..effect].iter().find(|it| it.step != all[effect].step);
         let longest_gap_us = match known {
             // A job may compute for a while after it has found its work.
@@ -127,12 +127,12 @@ fn start_of(all: &[&Access], effect: usize) -> usize {
     start
 }
 
-fn habits<'a>(all: &[&'a Access]) -> BTreeSet<&'a str> {
+fn periodic_effects<'a>(all: &[&'a Access]) -> BTreeSet<&'a str> {
     let mut minutes: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
     for access in all.iter().filter(|access| is_effect(access)) {
         minutes.entry(&access.name).or_default().insert(at_us(access) / 60_000_000);
     }
-    minutes.into_iter().filter(|(_, minutes)| minutes.len() >= HABIT_MINUTES).map(|(name, _)| name).collect()
+    minutes.into_iter().filter(|(_, minutes)| minutes.len() >= PERIODIC_MINUTES).map(|(name, _)| name).collect()
 }
 
 fn is_effect(access: &Access) -> bool {

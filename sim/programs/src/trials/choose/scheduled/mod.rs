@@ -1,15 +1,15 @@
-//! The trials of scheduled jobs: of what a host does by its own timer, seconds or hours after a request has left work for it.
+//! Builds the trials of scheduled jobs: work that a host starts by its own timer, seconds or hours after a request has left it work.
 //!
-//! One run shows what timers use. Hours then pass after each target that writes some of that, and `jobs` finds the footprints.
+//! One run shows which resources timers use. Hours then pass after each target that writes one of them, and `jobs` finds the jobs.
 //! Each job is tried once, after the first request that gives it work:
 //!
-//! * **Its peer.** It is held before it has claimed its work, until another host has looked for that work too. Its own next run
+//! * **Its peer.** The job is held before it claims its work, until another host has checked for that work too. Its own next run
 //!   is a peer if that comes within half a minute. A job that may hold a lease waits only for seconds.
-//! * **A request** that conflicts with it is sent while it is held. If its login has expired by then, that is repeated first.
+//! * **A request** that conflicts with the job is sent while the job is held. An expired login is repeated first.
 //! * **Its host is killed** before its first effect, and after each.
 //!
-//! A job that its request waits for has had the last two as background work. One that has the same effects at every run only
-//! meets requests, since no count of its effects is the right one.
+//! A job that its request waits for already gets the last two as background work. A job that has the same effects at every run only
+//! races with requests, since no count of its effects is the right one.
 
 mod jobs;
 
@@ -29,28 +29,28 @@ use super::{
     order::{Drafts, Form, Tier},
 };
 use crate::{
-    script::{ANSWER, AccessKind, HOURS_US, Part, REST_US, Script, ScriptRun, Way, baseline},
+    script::{ANSWER, AccessKind, HOURS_US, Part, REST_US, Script, ScriptRun, SendMode, baseline},
     trials::{compare::Rules, judge::scheduled::repeated_call},
 };
 
-/// Hours pass after all targets if there are so few, since a request may set a timer in memory. They pass after so many at most.
+/// Up to `FEW_TARGETS`, hours pass after every target, since a request may set a timer in memory. Never after more than `TARGETS_MAX`.
 const FEW_TARGETS: usize = 4;
 const TARGETS_MAX: usize = 16;
 
-/// For each job: the requests that it meets, the holds for each of those and for its peer, and its kills.
+/// The limits for each job: its rival requests, the holds for each of those and for its peer, and its kills.
 const RIVALS_MAX: usize = 3;
 const HOLDS_MAX: usize = 2;
 const KILLS_MAX: usize = 8;
 
-/// For so long a job waits for its own next run, and at most for so long if it may hold a lease. Any hold adds 2 s.
+/// How long a job is held for its own next run, and the limit if it may hold a lease. Any hold adds 2 s.
 const OVERLAP_US: u64 = 30_000_000;
 const LEASED_US: u64 = 2_000_000;
 
-/// So many effects name a job.
+/// A job's name lists at most this many of its effects.
 const NAMED_EFFECTS_MAX: usize = 3;
 
 impl Analyser {
-    /// Also returns why baselines have failed.
+    /// Returns the trials of jobs, and the reasons why any baselines have failed.
     pub(super) fn trials_of_jobs(&self, analyses: &[&Analysis], allowed: &AllowedFaults) -> (Drafts, Vec<String>) {
         let (mut drafts, mut failures, mut known) = (Drafts::default(), Vec::new(), BTreeSet::new());
         for analysis in drafts.at_most(TARGETS_MAX, self.feeding_timers(analyses)) {
@@ -69,7 +69,7 @@ impl Analyser {
             timers.add(Usage::of_access(access));
         }
         let feeds = |analysis: &&Analysis| {
-            let written = Usage { writes: self.model.usage_in(&analysis.footprint).writes, ..Usage::default() };
+            let written = Usage { writes: self.model.usage_in(&analysis.access_set).writes, ..Usage::default() };
             written.conflicts_with(&timers) || self.model.step(analysis.trial.tried[0]).must_not_wait
         };
         analyses.iter().copied().filter(feeds).collect()
@@ -84,27 +84,27 @@ impl Analyser {
     ) -> Result<(), String> {
         let run = self.trace_timers(&analysis.trial)?;
         let repeat = repeated_call(&run, &Rules::of(&analysis.trial, &self.runs.test.ignored));
-        // The end of the hours has cut their last leap short, so no trial would find a job there again.
+        // The last leap of time is cut short when the hours end, so no trial would find a job there again.
         for job in jobs::of(&run).into_iter().filter(|job| job.ends_us() < HOURS_US - REST_US) {
-            let accesses = &job.footprint.accesses;
+            let accesses = &job.access_set.accesses;
             let repeats = repeat.as_ref().is_some_and(|repeat| accesses.iter().any(|it| it.step == repeat.access.step));
             if repeats {
-                // Its baseline is wrong already. The shortest hold shows that, and nothing else can be compared with it.
+                // The baseline is already wrong. The shortest hold shows that, and nothing else can be compared with it.
                 drafts.add(Tier::Likely, &job.trial(&analysis.trial, 0), accesses[0].step.clone().map(Hold::of));
                 return Ok(());
             }
             if !known.insert(job.effects()) {
                 continue;
             }
-            let mut background = analysis.footprint.accesses.iter().filter(|it| it.late_us.is_some());
+            let mut background = analysis.access_set.accesses.iter().filter(|it| it.late_us.is_some());
             let is_awaited = background.any(|it| !it.writes.is_empty() && job.effects().contains(&it.name));
-            if !job.is_habit {
+            if !job.is_periodic {
                 job.add_peer(&analysis.trial, drafts);
             }
             if !is_awaited {
                 self.add_rivals(&analysis.trial, &job, drafts)?;
             }
-            if !is_awaited && !job.is_habit {
+            if !is_awaited && !job.is_periodic {
                 job.add_kills(&analysis.trial, &run, allowed, drafts);
             }
         }
@@ -121,14 +121,14 @@ impl Analyser {
                 && !job.holds_for(&model.usage(*rival)).is_empty()
                 && routes.insert(&model.step(*rival).route)
         });
-        let written = Usage::of(&job.footprint).writes;
+        let written = Usage::of(&job.access_set).writes;
         rivals.sort_by_key(|rival| model.usage(*rival).writes.is_disjoint(&written));
         for rival in drafts.at_most(RIVALS_MAX, rivals) {
             let race = model.with_rival(single, rival);
             // What the rival needs is sent first, and may move the job's steps.
             let moved = jobs::of(&*self.trace_timers(&race)?).into_iter().find(|it| it.effects() == job.effects());
             let Some(moved) = moved else {
-                drafts.left_out += 1;
+                drafts.omitted_count += 1;
                 continue;
             };
             let mut holds = moved.holds_for(&model.usage(rival));
@@ -140,12 +140,12 @@ impl Analyser {
         Ok(())
     }
 
-    /// The race in which the sources of the rival's headers are sent again, if it is served as in the test only then.
+    /// Returns `race` with the rival's login repeated, if only then does the rival get the response that it got in the test.
     fn with_valid_login(&self, race: Arc<Trial>, hold: &Hold) -> Result<Arc<Trial>, String> {
         let is_served = |trial: &Trial| {
             let mut aimed = trial.clone();
             aimed.aim = Some(Aim::Hold(hold.clone()));
-            let run = self.play(&aimed, Way::BeforeWork)?;
+            let run = self.play(&aimed, SendMode::BeforeWork)?;
             Ok::<_, String>(run.of(Part::Tried(1)).all(|rival| self.model.step(rival.id).is_like(&rival.answer)))
         };
         let (mut renewed, mut wanted) = (Trial::clone(&race), vec![race.tried[1]]);
@@ -162,17 +162,17 @@ impl Analyser {
     }
 
     fn trace_timers(&self, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
-        let mut beginning = trial.clone();
-        beginning.tried.truncate(1);
-        beginning.look.clear();
-        beginning.after.clear();
-        beginning.tidy();
-        self.runs.play_once(&baseline(&self.blank, &beginning), Script::of_timers(&beginning))
+        let mut prefix = trial.clone();
+        prefix.tried.truncate(1);
+        prefix.look.clear();
+        prefix.after.clear();
+        prefix.tidy();
+        self.runs.play_once(&baseline(&self.blank, &prefix), Script::for_timers(&prefix))
     }
 }
 
 impl Job {
-    /// A trial that waits for it. The test's later requests would come hours too late.
+    /// Returns a trial that waits for this job. It drops the test's later requests, which would come hours too late.
     fn trial(&self, trial: &Trial, hold_us: u64) -> Arc<Trial> {
         let (mut trial, mut job, mut effects) = (trial.clone(), ScheduledJob::default(), self.effects());
         effects.truncate(NAMED_EFFECTS_MAX);
@@ -185,20 +185,20 @@ impl Job {
         Arc::new(trial)
     }
 
-    /// A hold of its first step is a baseline order.
+    /// The holds of this job for a rival. Holding its first step is omitted, since that equals a baseline order.
     fn holds_for(&self, rival: &Usage) -> Vec<Hold> {
-        let holds = holds::against(&self.footprint, rival, Earliest::Response);
+        let holds = holds::against(&self.access_set, rival, Earliest::Response);
         let all = holds.likely.into_iter().chain(holds.later);
         all.filter(|hold| hold.start_of_work.as_ref() != Some(&hold.step)).collect()
     }
 
     fn add_peer(&self, single: &Trial, drafts: &mut Drafts) {
         let Some(next_us) = self.peer_us.or(self.next_poll_us) else { return };
-        let accesses = &self.footprint.accesses;
+        let accesses = &self.access_set.accesses;
         let claim = accesses.iter().position(|it| it.has_lasting_effect() && !it.is_call_to_provider());
-        let mut holds = self.holds_for(&Usage::of(&self.footprint));
+        let mut holds = self.holds_for(&Usage::of(&self.access_set));
         let position = |hold: &Hold| accesses.iter().position(|it| it.step.as_ref() == Some(&hold.step));
-        // A call that waits for long times out, and a commit that waits keeps its locks. So writes come first.
+        // A call that is held for long times out, and a held commit keeps its locks. So writes come first.
         holds.sort_by_key(|hold| {
             position(hold).map(|at| (accesses[at].is_call_to_provider(), accesses[at].kind == AccessKind::Commit, at))
         });
@@ -215,14 +215,14 @@ impl Job {
     }
 
     fn add_kills(&self, single: &Trial, run: &ScriptRun, allowed: &AllowedFaults, drafts: &mut Drafts) {
-        let mut footprint = self.footprint.clone();
-        let moments = || self.footprint.accesses.iter().map(|access| access.moment);
+        let mut access_set = self.access_set.clone();
+        let moments = || self.access_set.accesses.iter().map(|access| access.moment);
         let (Some(first), Some(last)) = (moments().min(), moments().max()) else { return };
-        for access in &mut footprint.accesses {
+        for access in &mut access_set.accesses {
             access.moment -= first;
         }
         let own = &run.moments[first..run.moments.len().min(last + 1)];
-        let all = crashes::of(&self.host, own, &footprint, allowed);
+        let all = crashes::of(&self.host, own, &access_set, allowed);
         let kills = all.likely.into_iter().chain(all.later).filter(|crash| {
             matches!(&crash.what, Harm::Crash { host, .. } if *host == self.host)
                 && matches!(&crash.trigger, Trigger::On { point, .. } if point != ANSWER)

@@ -1,12 +1,12 @@
-//! The races of a write with a *sibling*: a different request of its route, sent to the same object.
+//! Races a write with a *sibling*: a different request of its route, sent to the same object.
 //!
 //! Two equal writes hide each other, since each stores what the other would have stored. So a target also races with one sibling
 //! for each set of fields that its route gets, from any case of the test. Those with other fields than its own come first.
 //! A sibling is left out if the two race anyway, as a pair on one object.
 //!
-//! If no different request races with a target, and its copy changes nothing, a lost update cannot show. The ledger then says that
-//! it is not raced, and which request would help. That is not said of a request that cannot lose one: it writes without reading
-//! first, it only adds and deletes rows, or it sends nothing that could differ.
+//! If no different request races with a target, and its copy changes nothing, a lost update stays invisible. The ledger then reports
+//! the target as not raced, and which request would help. It does not if the request cannot lose an update: if it writes without
+//! reading first, only adds and deletes rows, or sends nothing that could differ.
 
 mod moving;
 
@@ -31,20 +31,20 @@ use super::{
 };
 use crate::{
     observe::protocols::secrets::{is_secret, masked},
-    script::{Answer, Footprint, Part, Way, request},
+    script::{AccessSet, Answer, Part, SendMode, request},
     trials::compare::{Change, Difference, Origin, Rules},
 };
 
 /// The most siblings of one route.
 pub(super) const SIBLINGS_MAX: usize = 12;
 
-/// So many requests with the same fields are sent in search of one that the object accepts.
+/// At most this many requests with the same fields are sent, to find one that the object accepts.
 const CANDIDATES_MAX: usize = 3;
 
-/// A request with a password and more fields than this is no log-in.
+/// A request with a password and more fields than this is not a login.
 const LOG_IN_FIELDS_MAX: usize = 4;
 
-/// A target, and the requests of which the first that works is its sibling.
+/// A target and its candidate siblings. The first candidate that works is used.
 pub(super) struct Siblings {
     /// The position of the target, and its tried request.
     pub(super) target: usize,
@@ -54,16 +54,16 @@ pub(super) struct Siblings {
 }
 
 impl Suite {
-    /// The siblings of the tested targets of one route, the likeliest first. Each two sets of fields meet once.
+    /// The siblings of the tested targets of one route, the likeliest first. Any two sets of fields race once.
     pub(super) fn siblings(&self, analyses: &[(usize, &Analysis)]) -> Vec<Siblings> {
-        let (model, mut all, mut met) = (&self.analyser.model, Vec::new(), BTreeSet::new());
+        let (model, mut all, mut raced) = (&self.analyser.model, Vec::new(), BTreeSet::new());
         let fields = |id| field_names(model.request(id));
         for &(target, Analysis { trial, .. }) in analyses {
             let tried = trial.tried[0];
             for ids in self.pairs_within(&trial.route) {
                 let [one, other] = ids.map(|id| moving::address(model.request(id)));
                 if one == other {
-                    met.insert(BTreeSet::from(ids.map(fields)));
+                    raced.insert(BTreeSet::from(ids.map(fields)));
                 }
             }
             let mut by_fields: BTreeMap<_, Vec<u32>> = BTreeMap::new();
@@ -72,7 +72,7 @@ impl Suite {
             }
             for (names, mut candidates) in by_fields {
                 let tier = if names == fields(tried) { Tier::Later } else { Tier::Likely };
-                if met.insert(BTreeSet::from([fields(tried), names])) {
+                if raced.insert(BTreeSet::from([fields(tried), names])) {
                     // The object may already have the values of a request that was sent before.
                     candidates.sort_by_key(|id| trial.before.contains(id));
                     candidates.truncate(CANDIDATES_MAX);
@@ -94,10 +94,10 @@ impl Suite {
             trial.requests.push(sibling);
             trial.tried.insert(0, id);
             let run = self.analyser.trace(&trial)?;
-            let footprint = Footprint::of(&run, Part::Tried(0), id);
-            let is_idle = model.usage(other).is_precise() && model.usage_in(&footprint).writes.is_empty();
-            if run.answer_to(id).is_some_and(Answer::is_good) && !is_idle {
-                return Ok(self.races_in_both_orders(trial, [&footprint, &analysis.footprint], siblings.tier));
+            let access_set = AccessSet::of(&run, Part::Tried(0), id);
+            let is_no_op = model.usage(other).is_precise() && model.usage_in(&access_set).writes.is_empty();
+            if run.answer_to(id).is_some_and(Answer::is_good) && !is_no_op {
+                return Ok(self.races_in_both_orders(trial, [&access_set, &analysis.access_set], siblings.tier));
             }
         }
         let weight = if self.missing_request(analysis)?.is_some() { Weight::Named } else { Weight::Harmless };
@@ -105,7 +105,7 @@ impl Suite {
         Ok(Drafts { why_none: Some(Reason::new(weight, why)), ..Drafts::default() })
     }
 
-    /// Why a target counts as not raced, if its route has only copies of it, and those change nothing.
+    /// Returns why a target counts as not raced, if its route has only copies of it and those change nothing.
     pub(super) fn why_not_raced(&self, analysis: &Analysis) -> Result<Option<Reason>, String> {
         // Requests without a body differ by their paths or users, and race as pairs.
         let has_body = !self.analyser.model.request(analysis.trial.tried[0]).body.is_empty();
@@ -132,12 +132,12 @@ impl Suite {
         self.pairs.chosen.iter().map(|pair| pair.ids).filter(|ids| ids.iter().all(is_own)).collect()
     }
 
-    /// `footprints` are those of the two tried requests, each when it comes first.
-    fn races_in_both_orders(&self, mut trial: Trial, footprints: [&Footprint; 2], tier: Tier) -> Drafts {
-        let usages = footprints.map(|footprint| self.analyser.model.usage_of_state(&trial, footprint));
+    /// Holds each tried request for the other. `access_sets` has the access set of each when it is sent first.
+    fn races_in_both_orders(&self, mut trial: Trial, access_sets: [&AccessSet; 2], tier: Tier) -> Drafts {
+        let usages = access_sets.map(|access_set| self.analyser.model.usage_of_state(&trial, access_set));
         let mut drafts = Drafts::default();
         for [held, rival] in [[0, 1], [1, 0]] {
-            let holds = holds::against(footprints[held], &usages[rival], Earliest::Start).likely;
+            let holds = holds::against(access_sets[held], &usages[rival], Earliest::Start).likely;
             let shared = Arc::new(trial.clone());
             if holds.is_empty() || !usages[held].is_precise() {
                 drafts.add(tier, &shared, [Form::Timing(held)]);
@@ -150,9 +150,9 @@ impl Suite {
 
     /// How a second request would have to differ, if a copy cannot show a lost update.
     fn missing_request(&self, analysis: &Analysis) -> Result<Option<String>, String> {
-        let Analysis { trial: single, footprint, .. } = analysis;
-        let usage = self.analyser.model.usage_of_state(single, footprint);
-        if usage.is_precise() && holds::against(footprint, &usage, Earliest::Start).likely.is_empty() {
+        let Analysis { trial: single, access_set, .. } = analysis;
+        let usage = self.analyser.model.usage_of_state(single, access_set);
+        if usage.is_precise() && holds::against(access_set, &usage, Earliest::Start).likely.is_empty() {
             return Ok(None);
         }
         let effects = self.analyser.effects(single)?.unwrap_or_default();
@@ -162,12 +162,12 @@ impl Suite {
         }
         let sent = message(self.analyser.model.request(single.tried[0]));
         let mut names: Vec<String> = request::fields_with_uploads(&sent).into_iter().map(|(name, _)| name).collect();
-        names.retain(|name| !moving::is_token_of_form(name));
-        // A log-in has only one right content.
+        names.retain(|name| !moving::is_form_token(name));
+        // A login has only one valid content.
         if names.len() <= LOG_IN_FIELDS_MAX && names.iter().any(|name| is_secret(request::last_word(name))) {
             return Ok(None);
         }
-        let how = if let Some(name) = names.iter().min_by_key(|it| request::is_hint(it)) {
+        let how = if let Some(name) = names.iter().min_by_key(|it| request::is_id_name(it)) {
             let name = masked(name.trim_start_matches('.'), &request::secrets_in(&single.requests));
             format!("with another field, or another value of `{name}`")
         } else if effects.iter().any(|it| is_update(it) && matches!(it.change, Change::Items { .. })) {
@@ -175,25 +175,25 @@ impl Suite {
         } else {
             return Ok(None);
         };
-        Ok(self.is_copy_idle(analysis)?.then_some(how))
+        Ok(self.is_copy_no_op(analysis)?.then_some(how))
     }
 
     /// Whether a copy is confirmed, and leaves the state as it is. The baseline of the first race shows that.
-    fn is_copy_idle(&self, analysis: &Analysis) -> Result<bool, String> {
+    fn is_copy_no_op(&self, analysis: &Analysis) -> Result<bool, String> {
         let Some(Draft { trial, form }) = self.races_with_copy(analysis).take_first() else { return Ok(false) };
         let mut race = Trial::clone(&trial);
         if let Form::Aim(aim @ Aim::Hold(_)) = form {
             race.aim = Some(aim);
         }
-        let twice = self.analyser.play(&race, Way::InTurn(&[0, 1]))?;
-        let once = self.analyser.play(&analysis.trial, Way::InTurn(&[0]))?;
+        let twice = self.analyser.play(&race, SendMode::InTurn(&[0, 1]))?;
+        let once = self.analyser.play(&analysis.trial, SendMode::InTurn(&[0]))?;
         let differences = Rules::of(&race, &self.analyser.runs.test.ignored).between(&twice, &once);
-        let changes = self.analyser.of_state(&race, differences).iter().any(|it| it.part == Part::Look);
+        let changes = self.analyser.state_differences(&race, differences).iter().any(|it| it.part == Part::Look);
         Ok(!changes && twice.of(Part::Tried(1)).all(|copy| copy.answer.is_good()))
     }
 }
 
-/// Whether it is in a row that both runs have.
+/// Whether the difference is in a row that both runs have.
 const fn is_update(difference: &Difference) -> bool {
     matches!(difference.origin, Origin::Table { .. })
         && !matches!(difference.change, Change::Copies { .. } | Change::Duplicates { .. })

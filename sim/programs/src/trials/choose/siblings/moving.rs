@@ -1,17 +1,17 @@
-//! Sends a request to the object of another request of its route.
+//! Retargets a request at the object of another request of its route.
 //!
-//! It keeps its query, its body and its idempotency key. Path and headers become those of the other, and so do the fields that
-//! say where it goes: ids, versions, and the token of a form.
+//! The request keeps its query, body and idempotency key. It takes the other's path and headers, and the fields that address
+//! the object: ids, versions, and the form's CSRF token.
 
 use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
     observe::protocols::secrets::is_secret,
-    script::request::{encoded, fields_with_uploads, is_hint, last_word, path, plain},
+    script::request::{encoded, fields_with_uploads, is_id_name, last_word, path, plain},
     trials::choose::{repetition::split_path, targets::message},
 };
 
-/// The request at the object of the one that a trial tries. None if it is a copy there, or if it cannot be changed.
+/// Retargets `request` at the object of the tried request. `None` if that gives a mere copy, or if either is signed.
 pub(super) fn to_object(request: &TrialRequest, single: &Trial) -> Option<TrialRequest> {
     let tried = single.request(single.tried[0])?;
     if request.is_signed || tried.is_signed {
@@ -24,11 +24,11 @@ pub(super) fn to_object(request: &TrialRequest, single: &Trial) -> Option<TrialR
     moved.body.clone_from(&request.body);
     moved.headers.retain(|(name, _)| !is_about_content(name));
     moved.headers.extend(request.headers.iter().filter(|(name, _)| is_about_content(name)).cloned());
-    // An id may also be all that a request says, as that of a tag does.
+    // An id may also be a request's only content, as with a tag. So the second attempt keeps the ids.
     for keeps_ids in [false, true] {
         let mut sibling = moved.clone();
         for (name, value) in fields_with_uploads(&message(&moved)) {
-            if is_token_of_form(&name) || name.to_lowercase().ends_with("version") || is_hint(&name) && !keeps_ids {
+            if is_form_token(&name) || name.to_lowercase().ends_with("version") || is_id_name(&name) && !keeps_ids {
                 take_field(&mut sibling, (&name, &value), tried);
             }
         }
@@ -39,17 +39,17 @@ pub(super) fn to_object(request: &TrialRequest, single: &Trial) -> Option<TrialR
     None
 }
 
-/// All by which a request may name its object: its path, the ids in its fields, and its credentials.
+/// Everything by which a request may name its object: its path, and the ids in its fields together with its credentials.
 pub(super) fn address(request: &TrialRequest) -> (String, Vec<(String, String)>) {
     let sent = message(request);
     let mut marks = fields_with_uploads(&sent);
-    marks.retain(|(name, _)| is_hint(name));
+    marks.retain(|(name, _)| is_id_name(name));
     marks.extend(sent.headers.iter().filter(|(name, _)| is_secret(name)).cloned());
     (path(&sent).to_owned(), marks)
 }
 
 /// Whether a field belongs to the session of its sender.
-pub(super) fn is_token_of_form(name: &str) -> bool {
+pub(super) fn is_form_token(name: &str) -> bool {
     let name = name.to_lowercase();
     name == "_token"
         || ["csrf", "xsrf", "authenticity", "verificationtoken", "nonce"].iter().any(|it| name.contains(it))
@@ -59,7 +59,7 @@ fn is_about_content(header: &str) -> bool {
     header.starts_with("content-") || ["idempoten", "request-id", "signature"].iter().any(|it| header.contains(it))
 }
 
-/// Its fields, or else its body.
+/// The sorted fields of a request, or its whole body if it has none.
 fn content(request: &TrialRequest) -> Vec<(String, String)> {
     let mut fields = fields_with_uploads(&message(request));
     if fields.is_empty() {
@@ -84,14 +84,14 @@ fn take_field(request: &mut TrialRequest, (name, old): (&str, &str), other: &Tri
     }
 }
 
-/// The pieces before the value of a field, those of the value, and those after it.
+/// Splits `pieces` into those before the value of a field, those of the value, and those after it.
 fn around(pieces: &[Piece], word: &str, value: &str) -> Option<[Vec<Piece>; 3]> {
     let ends_with_name = |text: &str| {
         let name = text.trim_end_matches(['"', ':', '=', ' ', ']', '\r', '\n']);
         name.len() < text.len() && last_word(name) == word && name.ends_with(word)
     };
-    for (place, piece) in pieces.iter().enumerate() {
-        let (before, after) = (&pieces[..place], &pieces[place + 1..]);
+    for (index, piece) in pieces.iter().enumerate() {
+        let (before, after) = (&pieces[..index], &pieces[index + 1..]);
         match piece {
             Piece::Flow { or, .. } if or == value && ends_with_name(&plain(before)) => {
                 return Some([before.to_vec(), vec![piece.clone()], after.to_vec()]);

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::script::{markup::inputs, request::is_hint, shape};
+use crate::script::{markup::inputs, request::is_id_name, shape};
 
 /// How a response differs from the first of two baselines.
 fn differences(body: &str, baseline: [&str; 2]) -> Vec<String> {
@@ -41,8 +41,8 @@ fn a_lost_update_shows_in_any_spelling() {
     ] {
         assert_eq!(differences(&form.replace('@', "1"), [&form.replace('@', "2"); 2]).len(), 1, "{form}");
     }
-    assert!(["id", "ID", "user_ids", "postId", "postIDs", "item[pk]", "data-uuid"].into_iter().all(is_hint));
-    assert!(!["liquid", "PAID", "bid", "jobid", "id_count", "äd", ""].into_iter().any(is_hint));
+    assert!(["id", "ID", "user_ids", "postId", "postIDs", "item[pk]", "data-uuid"].into_iter().all(is_id_name));
+    assert!(!["liquid", "PAID", "bid", "jobid", "id_count", "äd", ""].into_iter().any(is_id_name));
 }
 
 #[test]

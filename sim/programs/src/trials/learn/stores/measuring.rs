@@ -1,7 +1,7 @@
-//! The baseline that reads rows and counters before and after each request that is not understood.
+//! Runs a baseline that reads rows and the database's statistics counters before and after each request that is not understood.
 //!
-//! Counters come late, so the run waits for them. A request that then fares otherwise, as when its token has expired, stays
-//! unknown. The last interval has no request, and shows what pollers use.
+//! Counters are updated late, so the run waits for them. A request that then ends differently, as when its token has expired,
+//! stays unknown. The last interval has no request, and shows what pollers use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +13,9 @@ use super::{
 };
 use crate::{
     script::{
-        AccessKind, Footprint, Move, Part, Resource, Script, ScriptRun,
+        AccessKind, AccessSet, Move, Part, Resource, Script, ScriptRun,
         databases::{Catalogue, Counters, Question, Report},
-        staged, wait_us,
+        wait_us, with_loads,
     },
     trials::learn::{
         TestModel,
@@ -24,13 +24,13 @@ use crate::{
     },
 };
 
-/// So many requests are measured. Each adds up to 22 s to a run, which ends after two hours.
+/// At most this many requests are measured. Each adds up to 22 s to a run, which ends after two hours.
 const MEASURED_MAX: usize = 150;
 
-/// Within this time, a poller comes by that runs each minute.
+/// The length of the last interval. It catches a poller that runs once a minute.
 const IDLE_US: u64 = 60_000_000;
 
-/// Writes the script. At each *mark* it reads the rows, and the counters before and after that, since reading rows moves them.
+/// Builds the script. At each *mark* it reads the rows, and the counters before and after that, since reading rows changes them.
 struct Marks<'a> {
     catalogue: &'a Catalogue,
     moves: Vec<Move>,
@@ -40,8 +40,8 @@ struct Marks<'a> {
 }
 
 impl TestModel {
-    /// Completes the footprints of the replay, and of all later runs. That takes one run if a statement is not understood.
-    pub(in crate::trials::learn) fn ask_stores(&mut self, replay: &mut Replay<'_>) {
+    /// Completes the access sets of the replay, and of all later runs. That takes one run if a statement is not understood.
+    pub(in crate::trials::learn) fn probe_stores(&mut self, replay: &mut Replay<'_>) {
         let mut stores = Stores::of(&replay.run);
         let unclear = self.unclear_requests(&stores, &replay.run);
         if !unclear.is_empty()
@@ -54,7 +54,7 @@ impl TestModel {
             self.possibly_read_elsewhere.clone_from(&stores.tables);
         }
         stores.complete(&mut replay.run, &self.whole);
-        self.take_settled_footprints(&replay.run);
+        self.take_settled_access_sets(&replay.run);
         replay.runs.set_stores(Some(stores));
     }
 
@@ -71,7 +71,7 @@ impl TestModel {
         ranked.into_iter().take(MEASURED_MAX).map(|(.., id)| id).collect()
     }
 
-    /// The error says why something stays unknown.
+    /// Measures the requests `ids`. The error says why something stays unknown.
     fn measure(&self, ids: &BTreeSet<u32>, stores: &mut Stores, replay: &Replay<'_>) -> Result<(), String> {
         let catalogue = &stores.catalogue;
         if catalogue.has_gaps || catalogue.tables.is_empty() {
@@ -89,14 +89,14 @@ impl TestModel {
                 continue;
             }
             let mut tally = Tally::of(&interval(&run, mark).ok_or(ended)?, catalogue, step.changes);
-            // Only a read before the response makes a table state, and counters do not say when it came.
+            // A table counts as state only if it is read before the response, and counters do not say when a read happened.
             let has_late_work = has_late_work(&run, id);
             tally.doubt_reads(if has_late_work { &stores.tables } else { &polled });
             if !step.changes {
                 tally.writes.retain(|table| !has_late_work && !idle.writes.contains(table));
             }
-            stores.of_routes.entry((request.route.clone(), step.status)).or_default().add(&tally);
-            stores.of_requests.insert((id, step.status), tally);
+            stores.by_route.entry((request.route.clone(), step.status)).or_default().add(&tally);
+            stores.by_request.insert((id, step.status), tally);
         }
         (0..run.reports.len()).find_map(|nth| counters(&run, nth)?.failure.clone()).map_or(Ok(()), Err)
     }
@@ -107,7 +107,7 @@ impl<'a> Marks<'a> {
         let mut marks = Self { catalogue, moves: Vec::new(), count: 0, before: BTreeMap::new() };
         let mut work_us = 0;
         // Fixtures are loaded outside of the intervals.
-        for step in staged(in_order(whole.requests.iter().map(|request| request.id)), whole).0 {
+        for step in with_loads(in_order(whole.requests.iter().map(|request| request.id)), whole).0 {
             let request = if let Move::Send(_, id) = step { whole.request(id) } else { None };
             let measured = request.filter(|request| ids.contains(&request.id));
             if let Some(request) = measured {
@@ -137,7 +137,7 @@ impl<'a> Marks<'a> {
     }
 }
 
-/// From a mark to the next.
+/// The interval from one mark to the next.
 fn interval(run: &ScriptRun, mark: usize) -> Option<Interval<'_>> {
     Some(Interval {
         rows: [run.readings.get(mark)?, run.readings.get(mark + 1)?],
@@ -151,6 +151,6 @@ fn counters(run: &ScriptRun, nth: usize) -> Option<&Counters> {
 
 /// Whether a job has used a database between this request and the next.
 fn has_late_work(run: &ScriptRun, id: u32) -> bool {
-    let accesses = Footprint::of(run, Part::Before, id).accesses;
+    let accesses = AccessSet::of(run, Part::Before, id).accesses;
     accesses.iter().any(|it| it.unseen.is_sql && it.kind != AccessKind::Control && it.late_us > Some(PROMPT_US))
 }

@@ -1,13 +1,13 @@
-//! Completes footprints where traffic does not show what a request uses.
+//! Completes access sets where the traffic does not show what a request uses.
 //!
 //! 1. A statement is *understood* if the catalogue says that it names only plain tables, and runs no code of the database.
-//! 2. If a request has any other, or an encrypted connection, one more baseline measures it (`measuring`). It wrote the tables
-//!    whose rows differ, and read those whose counters have grown (`tally`). All requests are measured if a database is in use
-//!    and no traffic to it is seen, as behind a Unix socket.
-//! 3. What was measured goes to each access that may have done it. So statements only say where to hold. Of encrypted messages,
-//!    those are commits at which the server syncs.
-//! 4. Whatever is left may use anything in its store: all tables, or all keys of that Redis. So may a script or an unknown command.
-//!    That makes requests conflict, but is no evidence of a read or an effect.
+//! 2. If a request has any other statement, or an encrypted connection, one more baseline measures it (`measuring`). It wrote the
+//!    tables whose rows differ, and read those whose counters have grown (`tally`). All requests are measured if a database is in
+//!    use and no traffic to it is seen, as behind a Unix socket.
+//! 3. The measured tables are added to each access that may have used them. So statements only say where to hold. An encrypted
+//!    message counts as a commit if the server syncs before it replies.
+//! 4. Any remaining access may use anything in its store: all tables, or all keys of that Redis. So may a script or an unknown
+//!    command. That makes requests conflict, but is not evidence of a read or an effect.
 //!
 //! All servers of SQL count as one store, so a pooler or a replica in between does not matter. SQLite needs none of this: its
 //! writes are taken from its pages, and each transaction counts as a read of all its tables.
@@ -39,13 +39,13 @@ type Resources = BTreeSet<Resource>;
 pub(crate) struct Stores {
     catalogue: Catalogue,
     tables: Arc<Resources>,
-    /// What the test was seen to use in each other store.
+    /// The keys that the test was seen to use in each store other than SQL.
     keys: BTreeMap<ServiceName, Arc<Resources>>,
     /// A database is in use, and no traffic to it is seen.
     is_unobserved: bool,
-    /// By the id and the status of a request, and for all others by route and status.
-    of_requests: BTreeMap<(u32, u16), Tally>,
-    of_routes: BTreeMap<(String, u16), Tally>,
+    /// The measurements by request id and status. Requests that were not measured use those by route and status.
+    by_request: BTreeMap<(u32, u16), Tally>,
+    by_route: BTreeMap<(String, u16), Tally>,
 }
 
 /// What an access may do besides what it names.
@@ -61,7 +61,7 @@ enum Reach {
 }
 
 impl Stores {
-    /// What a traced replay shows that has asked for the catalogue.
+    /// Builds the stores from a traced replay that has asked for the catalogue.
     pub(crate) fn of(replay: &ScriptRun) -> Self {
         let mut stores = Self::default();
         if let Some(Report::Catalogue(catalogue)) = replay.reports.last() {
@@ -76,7 +76,7 @@ impl Stores {
             for resource in access.reads.union(&access.writes) {
                 match resource {
                     Resource::Table(_) => _ = tables.insert(resource.clone()),
-                    // Conflicts do not tell ids apart, so one key stands for its kind.
+                    // Conflicts ignore ids, so one key represents its kind.
                     Resource::Key(name) if !kinds_of_keys.insert((store, without_ids(name))) => {}
                     _ => _ = Arc::make_mut(stores.keys.entry(store.clone()).or_default()).insert(resource.clone()),
                 }
@@ -102,7 +102,7 @@ impl Stores {
             let moments = if matches!(part, Part::Tried(_)) { &run.moments[..] } else { &[] };
             self.complete_request(&mut accesses, tally, request.is_some_and(|it| it.is_read), moments);
         }
-        // No hold can be placed, so the footprint must not count as precise: timings have to find the races.
+        // No hold can be placed, so the access set must not count as precise: timings have to find the races.
         for access in all.iter_mut().filter(|it| self.is_unobserved && it.unseen.is_sql && !it.writes.is_empty()) {
             Arc::make_mut(&mut access.unseen.writes).extend(access.unseen.store.clone().map(Resource::Opaque));
         }
@@ -115,10 +115,10 @@ impl Stores {
     }
 
     fn tally(&self, request: &TrialRequest, status: u16) -> Option<&Tally> {
-        self.of_requests.get(&(request.id, status)).or_else(|| self.of_routes.get(&(request.route.clone(), status)))
+        self.by_request.get(&(request.id, status)).or_else(|| self.by_route.get(&(request.route.clone(), status)))
     }
 
-    /// It stands for all that a request does at a database whose traffic is not seen. No hold can stop it.
+    /// A placeholder access for all that a request does at a database whose traffic is not seen. No hold can stop it.
     fn unobserved_access(&self, request: (Part, u32)) -> Access {
         let mut access = Access { request, name: "use of the database".to_owned(), ..Access::default() };
         access.unseen.store = self.catalogue.databases.first().map(|(server, _)| ServiceName::of(server.as_str()));
@@ -160,14 +160,14 @@ impl Stores {
         let reaches: Vec<Reach> = accesses.iter().map(|access| self.reach(access)).collect();
         let named: Resources = accesses.iter().flat_map(|access| access.writes.iter().cloned()).collect();
         let last_commit = accesses.iter().rposition(|access| is_encrypted_commit(access, moments));
-        // It commits here, so it does not do what was measured.
+        // Ignore a measurement without writes if the request commits in this run, since it then does something else.
         let tally = tally.filter(|tally| last_commit.is_none() || is_read || !tally.writes.is_empty());
         let mut pending = Resources::new();
-        for (place, (access, reach)) in accesses.iter_mut().zip(reaches).enumerate() {
+        for (index, (access, reach)) in accesses.iter_mut().zip(reaches).enumerate() {
             match tally.filter(|_| access.unseen.is_sql) {
                 _ if reach == Reach::Nothing => {}
                 Some(tally) if access.unseen.clarity == Clarity::Unreadable => {
-                    let is_over = last_commit.is_some_and(|last| last < place);
+                    let is_over = last_commit.is_some_and(|last| last < index);
                     add_measured(access, if is_over { Reach::Reads } else { reach }, tally, &named);
                     if access.kind == AccessKind::Write && last_commit.is_some() {
                         let commits = is_encrypted_commit(access, moments);
@@ -184,7 +184,7 @@ impl Stores {
         }
     }
 
-    /// What seems to be a read is not suspected of writes, or each would race with every change.
+    /// Assumes that an access may use anything in its store. An apparent read is assumed not to write, or it would race with every change.
     fn add_anything(&self, access: &mut Access, reach: Reach, is_read: bool) {
         let Some(store) = access.unseen.store.clone() else { return };
         let all = if access.unseen.is_sql { Some(&self.tables) } else { self.keys.get(&store) };
@@ -203,7 +203,7 @@ impl Stores {
     }
 }
 
-/// `named` is what the statements of its request write by name.
+/// Adds the measured tables to an access. `named` is what the statements of its request write by name.
 fn add_measured(access: &mut Access, reach: Reach, tally: &Tally, named: &Resources) {
     for resources in [&mut access.reads, &mut access.writes] {
         resources.retain(|resource| !matches!(resource, Resource::Opaque(_)));
@@ -241,7 +241,7 @@ fn follow_transaction(access: &mut Access, reach: Reach, pending: &mut Resources
     }
 }
 
-/// Whether it is an unreadable message to a database, and another host syncs before its sender gets a reply.
+/// Whether an access is an unreadable message to a database, and another host syncs before its sender gets a reply.
 fn is_encrypted_commit(access: &Access, moments: &[Moment]) -> bool {
     let Some([message, later @ ..]) = moments.get(access.moment..) else { return false };
     let mut until_reply = later.iter().take_while(|moment| moment.receiver().as_ref() != Some(&message.host));

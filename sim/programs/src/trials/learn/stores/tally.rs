@@ -1,9 +1,9 @@
-//! Which tables were used between two times, by their rows and counters.
+//! Derives which tables were used in an interval, from their rows and the database's statistics counters.
 //!
 //! * A table was written if its rows differ. A confirmed change has also written what it has updated to the same values.
 //! * It was read if it has more scans than writes can explain: those of an `UPDATE`, a `DELETE`, an upsert or a foreign key.
 //! * It was not read if it has none, or only the one with which its rows were found for a change.
-//! * In between nothing can be told, and it was *possibly* read. So was a table that idle programs use too.
+//! * Otherwise it was *possibly* read. So was a table that idle programs use too.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -21,7 +21,7 @@ pub(super) struct Tally {
     pub(super) possible_writes: Arc<Resources>,
 }
 
-/// The rows and counters before and after some time.
+/// The rows and counters at the start and at the end of an interval.
 pub(super) struct Interval<'a> {
     pub(super) rows: [&'a Reading; 2],
     pub(super) counters: [&'a Counters; 2],
@@ -58,7 +58,7 @@ impl Tally {
         }
     }
 
-    /// Somebody else may have read these tables.
+    /// Demotes the reads of these tables to possible reads, since another program may have made them.
     pub(super) fn doubt_reads(&mut self, tables: &Resources) {
         Arc::make_mut(&mut self.possible_reads).extend(&self.reads & tables);
         self.reads = &self.reads - tables;
@@ -72,7 +72,7 @@ impl Tally {
     }
 }
 
-/// None if the counter cannot tell. One `UPDATE` without an index fetches any number of rows.
+/// Whether the table was read. `None` if the counter is ambiguous: one `UPDATE` without an index fetches any number of rows.
 const fn was_read(counter: &Counter, checks_of_keys: u64) -> Option<bool> {
     let own_scans = if counter.updated + counter.deleted > 0 { 1 } else { 0 };
     if counter.scans > counter.written() + checks_of_keys || counter.fetched > 0 && counter.written() == 0 {

@@ -1,4 +1,4 @@
-//! Footprints that traffic does not show.
+//! Access sets that traffic does not show.
 
 use dacapo_core::NodeName;
 

@@ -149,7 +149,7 @@ fn a_fixture_reaches_an_open_connection_to_sqlite() {
 }
 
 #[test]
-fn keys_of_each_type_reach_redis_and_replace_those_of_an_earlier_scene() {
+fn keys_of_each_type_reach_redis_and_replace_those_of_an_earlier_test_case() {
     const COMPOSE: &str = "
 services:
   cache: { image: redis, command: redis-server --port 7000 --requirepass sesame }

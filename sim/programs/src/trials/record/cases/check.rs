@@ -1,8 +1,8 @@
-//! Whether the real service repeats a recorded request.
+//! Checks whether the real service repeats a recorded request.
 //!
-//! A request repeats if it gets its status and writes the tables that it has written in the test. A footprint lacks what cascades
-//! and triggers write, so one of those tables is enough if the response has the recorded outline. So is a statement that, by
-//! the catalogue, may write other tables than it names, as through a view or a function. Learning then measures what it writes.
+//! A request repeats if it gets the status and writes the tables that it did in the test. An access set lacks what cascades and
+//! triggers write, so one of those tables is enough if the response has the recorded outline. So is a statement that, by the
+//! catalogue, may write other tables than it names, as through a view or a function. Learning then measures what it writes.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     script::{
-        Answer, Footprint, LoadFailure, Move, Part, REST_US, Resource, ScriptRun, baseline, databases::Question,
+        AccessSet, Answer, LoadFailure, Move, Part, REST_US, Resource, ScriptRun, baseline, databases::Question,
         output::OutputLine,
     },
     trials::{
@@ -25,14 +25,14 @@ use crate::{
     },
 };
 
-/// So much is shown of what stands behind a reason, such as the error of a database.
+/// At most this many characters of the evidence for a reason are shown, such as the error of a database.
 const DETAIL_CHARS_MAX: usize = 200;
 
-/// How a request has not repeated.
+/// Describes a request that has not repeated.
 #[derive(Debug, Clone)]
 pub(super) struct Miss {
     pub(super) reason: Reason,
-    /// That of the service.
+    /// The status that the service responded with.
     pub(super) status: u16,
     pub(super) how: String,
     /// The name of its case, if that is known.
@@ -49,32 +49,32 @@ pub(super) struct Handling<'a> {
     pub(super) writes_unnamed: bool,
     pub(super) reads: BTreeSet<&'a Resource>,
     pub(super) printed: &'a [OutputLine],
-    /// Of the fixture of its scene.
+    /// The failure to load the fixture of its test case, if there was one.
     pub(super) unloaded: Option<&'a LoadFailure>,
 }
 
 impl Checker<'_> {
-    /// Sends these requests in one baseline. Returns an entry for each.
+    /// Sends these requests in one baseline. Returns an entry for each, which is `None` if the request repeats.
     pub(super) fn check(&self, exchanges: &[Exchange]) -> Result<Vec<Option<Miss>>, String> {
         let (model, run) = self.send(exchanges)?;
         let (mut all, stores) = (Vec::new(), Stores::of(&run));
-        let footprints: Vec<_> = model.ids().map(|id| Footprint::of(&run, Part::Before, id)).collect();
-        for (id, footprint) in model.ids().zip(&footprints) {
+        let access_sets: Vec<_> = model.ids().map(|id| AccessSet::of(&run, Part::Before, id)).collect();
+        for (id, access_set) in model.ids().zip(&access_sets) {
             let response = run.of(Part::Before).find(|response| response.id == id);
             let response = response.ok_or_else(|| failed(&format!("it has ended before request {id}")))?;
             all.push(Handling {
                 answer: &response.answer,
-                reads: footprint.reads(),
-                writes_unnamed: footprint.accesses.iter().any(|access| stores.may_write_unnamed(access)),
+                reads: access_set.reads(),
+                writes_unnamed: access_set.accesses.iter().any(|access| stores.may_write_unnamed(access)),
                 printed: run.output.of(response.operation),
-                writes: footprint.writes(),
-                unloaded: run.unloaded.get(model.scene(id).start()),
+                writes: access_set.writes(),
+                unloaded: run.unloaded.get(model.test_case(id).start()),
             });
         }
         Ok(misses(exchanges, &all, &self.variables(exchanges), &self.runs.secrets(self.blank, &model.whole)))
     }
 
-    /// Nothing is known of the variables with which a saved recording was made.
+    /// The environment variables of the test and of the service. Those with which a saved recording was made are unknown.
     fn variables(&self, exchanges: &[Exchange]) -> Variables {
         let (test, hosts) = (&self.runs.test, &self.runs.hosts);
         let asked = hosts.iter().filter(|host| exchanges.iter().any(|it| it.service == host.service));
@@ -92,7 +92,7 @@ impl Checker<'_> {
             return Ok(BTreeSet::new());
         }
         let (model, run) = self.send(exchanges)?;
-        let accesses = model.ids().flat_map(|id| Footprint::of(&run, Part::Before, id).accesses);
+        let accesses = model.ids().flat_map(|id| AccessSet::of(&run, Part::Before, id).accesses);
         Ok(accesses.filter(|access| access.late_us.is_none()).flat_map(|access| access.reads).collect())
     }
 

@@ -1,4 +1,4 @@
-//! A test client names no service. Its requests go to the port that repeats most of a sample of them.
+//! Finds the service for the requests of a test client, which names none. They go to the port that repeats most of a sample.
 
 use std::{collections::BTreeSet, net::Ipv4Addr};
 
@@ -10,10 +10,10 @@ use crate::{
     trials::record::{Cause, Exchange, OmittedRequests, advice},
 };
 
-/// So many requests are sent to each port.
+/// At most this many requests are sent to each port.
 const SAMPLES_MAX: usize = 6;
 
-/// The usual ports of databases, which are not asked.
+/// The usual ports of databases, which get no sample.
 const PORTS_OF_STORES: [u16; 3] = [5432, 3306, 6379];
 
 /// Where a service listens.
@@ -75,7 +75,7 @@ impl Checker<'_> {
             }
         }
         let misses = self.check(&sent)?;
-        // If none repeats anything, one that refuses the requests at least knows them.
+        // If no port repeats anything, prefer one that refuses the requests, since it at least knows their routes.
         let scores = misses.chunks(samples.len()).map(|own| {
             let unknown = own.iter().flatten().filter(|miss| matches!(miss.status, 0 | 404 | 405));
             (own.iter().flatten().count(), unknown.count())
@@ -108,7 +108,7 @@ impl Checker<'_> {
 }
 
 impl Front {
-    /// A client invents a host, such as `testserver`, which the service may refuse. A domain that the test has chosen stays.
+    /// Directs an exchange here. Replaces an invented host such as `testserver`, which may be refused. A domain of the test's stays.
     fn address(&self, exchange: &mut Exchange) {
         (exchange.service, exchange.port) = (self.service.clone(), self.port);
         let invented = exchange.request.header("host").unwrap_or_default().to_owned();

@@ -1,4 +1,4 @@
-//! Evidence that a suite and its service have different keys.
+//! Finds evidence that a suite and its service use different secret keys.
 //!
 //! A JSON Web Token that is signed with HMAC proves which variable holds its key. For other credentials, the evidence is a secret
 //! variable that both have, with different values, while the service refuses most credentials. A password signs nothing.
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::observe::protocols::{http::Message, secrets::is_secret};
 
-/// Names and values.
+/// The environment variables of the test and of the service, as names and values.
 #[derive(Default)]
 pub(super) struct Variables {
     pub(super) of_test: Vec<(String, String)>,
@@ -18,7 +18,7 @@ pub(super) struct Variables {
 }
 
 impl Variables {
-    /// Gives the test what its command assigns, as in `KEY=value pytest`. A value that the shell computes is unknown.
+    /// Adds to the test's variables what its command assigns, as in `KEY=value pytest`. A value that the shell computes is unknown.
     pub(super) fn assign_as(&mut self, command: &str) {
         for word in shlex::split(command).unwrap_or_default() {
             let Some((name, value)) = word.trim_end_matches(';').split_once('=') else { continue };
@@ -29,7 +29,7 @@ impl Variables {
         }
     }
 
-    /// What shows that the credentials of this request were made with a key that the service does not have.
+    /// Returns evidence that this request's credentials were created with a key that the service does not have.
     pub(super) fn differing_key(&self, request: &Message, most_are_refused: bool) -> Option<String> {
         let Some(token) = SignedToken::of(request) else { return self.differing_secret().filter(|_| most_are_refused) };
         if token.signer(&self.of_service).is_some() {
@@ -39,7 +39,7 @@ impl Variables {
         Some(format!("the token is signed with the test's {name}, which has another value in the service"))
     }
 
-    /// What is known of a token's key where nothing shows that it differs.
+    /// Describes what is known about a token's key, when nothing shows that it differs.
     pub(super) fn remark_on_token(&self, request: &Message) -> Option<String> {
         Some(match SignedToken::of(request)?.signer(&self.of_service) {
             Some(name) => format!("the token is signed with the service's own {name}"),

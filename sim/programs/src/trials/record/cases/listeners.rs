@@ -1,20 +1,20 @@
-//! Lets the real service decide on the servers of a test that are [unproven](Unproven).
+//! Uses the real service to decide whether a test's [unproven](Unproven) servers are the application.
 //!
-//! One request of each route is sent to the service, and then a *control*: the same to a path that nothing has. The service
-//! *tells a route apart* if the two get different statuses. A server is the application if the service tells one of its routes
-//! apart, or repeats a success. One that the application seems to call needs both, since some services take any path.
+//! One request of each route is sent to the service, and then a *control*: the same request to a path that does not exist. The
+//! service *distinguishes* a route if the two get different statuses. A server is the application if the service distinguishes one
+//! of its routes, or repeats a success. A server that the application seems to call needs both, since some services accept any path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checker, check::Miss, requests};
 use crate::trials::record::{Cause, Exchange, OmittedRequests, UnprovenServer, omitted::without_values};
 
-/// So many routes are asked for. Those with most requests come first.
+/// At most this many routes are probed. Those with the most requests come first.
 const ROUTES_MAX: usize = 200;
 
 const CONTROL_PATH: &str = "/dacapo-no-such-route";
 
-/// What the service has made of a route.
+/// How the service has reacted to a route.
 #[derive(Clone, Copy)]
 struct Reaction {
     distinguishes: bool,
@@ -22,7 +22,7 @@ struct Reaction {
 }
 
 impl Checker<'_> {
-    /// Leaves out the requests of the servers that the service does not know. All requests have their service.
+    /// Leaves out the requests to servers that the service does not know. Each request must already have its service.
     pub(super) fn leave_out_strangers(&self, all: &mut Vec<Exchange>, omitted: &mut OmittedRequests) {
         let reactions = self.reactions(&samples(all)).unwrap_or_else(|why| {
             (self.print)("note", &format!("the service was not compared with the servers of the test, since {why}"));

@@ -1,15 +1,15 @@
-//! Makes a short test that the real service repeats out of a large and imperfect suite.
+//! Reduces a large and imperfect suite to a short test that the real service *repeats*: it responds and writes as in the suite.
 //!
 //! | step | what it does |
 //! |---|---|
 //! | `front` | finds the service that serves what a test client has served in the test's own process |
 //! | `listeners` | leaves out the servers of the test that are not that service |
-//! | `selection` | chooses [scenes](super::scenes), without any run, so that each kind of request occurs once |
+//! | `selection` | chooses [test cases](super::test_cases), without any run, so that each kind of request occurs once |
 //! | `check` | sends those to the service |
 //! | `reasons` | says why a request does not repeat, where there is evidence |
 //!
-//! Selection and check take turns, so that another scene can stand in for one that does not repeat. Cases that have failed are
-//! left out. The requests of a test from outside are all kept, since no hook has told what they write.
+//! Selection and check alternate, so that another test case can replace one that does not repeat. Cases that have failed are
+//! left out. Requests that a test sends from outside are all kept, since no hook has reported what they write.
 
 mod check;
 mod front;
@@ -39,14 +39,14 @@ use crate::{
     },
 };
 
-/// So many runs check scenes.
+/// At most this many runs check test cases.
 const ROUNDS_MAX: usize = 4;
 
-/// Makes the runs that decide what is kept of a recording.
+/// Performs the runs that decide what is kept of a recording.
 pub(crate) struct Checker<'a> {
     pub(crate) runs: &'a Runs,
     pub(crate) blank: &'a Plan,
-    /// It gets labels and lines for people.
+    /// Prints a labelled line for the user.
     pub(crate) print: &'a dyn Fn(&str, &str),
 }
 
@@ -56,10 +56,10 @@ pub(crate) struct KeptRequests {
     pub(crate) exchanges: Vec<Exchange>,
     /// The routes of which no change repeats, each with the reason.
     pub(crate) lost_routes: BTreeMap<String, String>,
-    /// What the reads use that are not kept. Those tables are no bookkeeping.
+    /// The resources used by the reads that are not kept. Those tables are not bookkeeping.
     pub(crate) read_elsewhere: BTreeSet<Resource>,
     /// All other requests, by their numbers.
-    pub(crate) unkept: BTreeMap<usize, Disposal>,
+    pub(crate) dropped: BTreeMap<usize, Disposal>,
 }
 
 /// What has become of a request that is not kept.
@@ -83,7 +83,7 @@ impl Disposal {
 }
 
 impl Checker<'_> {
-    /// Selects and checks. The error says why nothing can be tried.
+    /// Selects the requests to keep, and checks them. The error says why nothing can be tried.
     pub(crate) fn keep(&self, mut all: Vec<Exchange>) -> Result<KeptRequests, String> {
         let has_tables = all.iter().flat_map(|it| &it.context.fixture).any(|rows| !rows.is_empty());
         for exchange in all.iter_mut().filter(|_| !has_tables) {
@@ -112,7 +112,7 @@ impl Checker<'_> {
             BTreeSet::new()
         });
         let mut kept = KeptRequests { read_elsewhere, ..selection.finish() };
-        kept.unkept.extend(failed);
+        kept.dropped.extend(failed);
         kept.exchanges.splice(..0, outside);
         if kept.exchanges.is_empty() && !kept.lost_routes.is_empty() {
             return Err(
@@ -122,7 +122,7 @@ impl Checker<'_> {
         Ok(kept)
     }
 
-    /// Lets the scenes of a test from outside borrow, if more of its requests repeat then.
+    /// Lets the test cases of a test from outside borrow values from earlier cases, if more of its requests repeat then.
     fn decide_on_borrowing(&self, exchanges: &mut Vec<Exchange>) -> Result<(), String> {
         if exchanges.iter().skip(1).all(|it| it.context.fixture.is_none()) {
             return Ok(());
@@ -158,7 +158,7 @@ impl Checker<'_> {
     }
 }
 
-/// Only hooks name cases. A server of the test may serve one case or all.
+/// The summary line of the suite. Only hooks name cases, and a server of the test may serve one case or all.
 fn line_on_suite(all: &[Exchange]) -> String {
     let named: Vec<&String> = all.iter().map(|it| &it.context.case).filter(|name| !name.is_empty()).collect();
     let cases = count(named.iter().collect::<BTreeSet<_>>().len() as u64, "case", "cases");

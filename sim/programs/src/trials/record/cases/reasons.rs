@@ -1,7 +1,7 @@
-//! Why the service does not repeat a request. A reason is named only with its evidence, and no verdict depends on it.
+//! Diagnoses why the service does not repeat a request. A reason is given only with evidence, and no verdict depends on it.
 //!
-//! The first of [`RULES`] that finds evidence counts. What could not be loaded comes first, then what the service says itself, and
-//! then what differs between suite and service. A mock counts only if the request has called it, and no request that repeats has.
+//! The first of [`RULES`] that finds evidence wins. Load failures come first, then what the service itself reports, and then what
+//! differs between suite and service. A mock counts only if the request has called it, and no request that repeats has.
 
 use std::collections::BTreeSet;
 
@@ -57,9 +57,10 @@ pub(super) enum Reason {
     Unknown,
 }
 
+/// A reason with its evidence.
 pub(super) struct Blame {
     pub(super) reason: Reason,
-    /// It is empty if the status says all.
+    /// Empty if the status is evidence enough.
     pub(super) evidence: String,
 }
 
@@ -74,12 +75,12 @@ pub(super) struct Facts<'a> {
 
 /// What the service does with all the requests of a check that have succeeded in the test.
 pub(super) struct Others<'a> {
-    /// Of those with credentials.
+    /// Whether most of the requests with credentials are refused.
     most_are_refused: bool,
     most_are_not_found: bool,
-    /// Also for a request that repeats.
+    /// Whether the service also mentions CSRF in its log for a request that repeats.
     logs_csrf_anyway: bool,
-    /// Those of the requests that repeat.
+    /// The mocks and stores that are used by requests which repeat.
     harmless_mocks: BTreeSet<&'a String>,
     pub(super) harmless_stores: BTreeSet<&'a Store>,
 }
@@ -88,8 +89,7 @@ impl<'a> Others<'a> {
     pub(super) fn of(exchanges: &'a [Exchange], handling: &[Handling<'_>]) -> Self {
         let successes = || exchanges.iter().zip(handling).filter(|(it, _)| it.answer.status < 400);
         let with_credentials = || successes().filter(|(it, _)| has_credentials(it));
-        let refused =
-            with_credentials().filter(|(it, handling)| turns_away(handling) && handling.difference(it).is_some());
+        let refused = with_credentials().filter(|(it, handling)| denies(handling) && handling.difference(it).is_some());
         let not_found = successes().filter(|(_, handling)| finds_nothing(handling));
         let repeated = || successes().filter(|(it, handling)| handling.difference(it).is_none());
         Self {
@@ -107,13 +107,13 @@ impl Facts<'_> {
         RULES.iter().find_map(|rule| rule(self)).unwrap_or_else(|| Reason::Unknown.since(self.overrides()))
     }
 
-    /// Whether the service has turned away credentials that were good in the test.
+    /// Whether the service has rejected credentials that were valid in the test.
     pub(super) fn is_refused(&self) -> bool {
-        self.exchange.answer.status < 400 && turns_away(self.handling) && has_credentials(self.exchange)
+        self.exchange.answer.status < 400 && denies(self.handling) && has_credentials(self.exchange)
     }
 
     /// The service's response and output.
-    fn said(&self) -> impl Iterator<Item = String> {
+    fn texts(&self) -> impl Iterator<Item = String> {
         let printed = self.handling.printed.iter().map(|line| line.text.clone());
         std::iter::once(visible_text(self.handling.answer)).chain(printed)
     }
@@ -129,7 +129,7 @@ fn other_database(facts: &Facts<'_>) -> Option<Blame> {
 }
 
 fn forced_authentication(facts: &Facts<'_>) -> Option<Blame> {
-    let is_forced = facts.client.forced_authentication && turns_away(facts.handling);
+    let is_forced = facts.client.forced_authentication && denies(facts.handling);
     is_forced.then(|| Reason::ForcedAuthentication.since("its case has bypassed the login"))
 }
 
@@ -150,22 +150,22 @@ fn redirect_to_https(facts: &Facts<'_>) -> Option<Blame> {
     (url.starts_with("https://") && is_same).then(|| Reason::Https.since(evidence))
 }
 
-/// The service has to say so, and not to say the same of requests that it accepts.
+/// The service must mention CSRF for this request, and not also for requests that it accepts.
 fn refused_csrf_token(facts: &Facts<'_>) -> Option<Blame> {
-    let is_said = facts.said().any(|text| names_csrf(&text));
+    let is_named = facts.texts().any(|text| names_csrf(&text));
     let is_usual = names_csrf(&visible_text(&Answer::of(&facts.exchange.answer)))
         || facts.others.logs_csrf_anyway && !names_csrf(&visible_text(facts.handling.answer));
-    (is_said && !is_usual && !facts.handling.answer.has_failed())
+    (is_named && !is_usual && !facts.handling.answer.has_failed())
         .then(|| Reason::CsrfToken.since("the service says so"))
 }
 
-/// Only errors and logs count, since a page for debugging lists all settings.
+/// Finds an overridden setting that the service names. Only errors and logs count, since a debug page lists all settings.
 fn named_setting(facts: &Facts<'_>) -> Option<Blame> {
     let is_page = facts.handling.answer.body.trim_start().starts_with('<');
-    let said: Vec<String> = facts.said().skip(usize::from(is_page)).collect();
+    let texts: Vec<String> = facts.texts().skip(usize::from(is_page)).collect();
     let name = facts.client.settings.iter().find(|name| {
         let own = name.rsplit('.').next().unwrap_or_default();
-        said.iter().flat_map(|text| words(text)).any(|word| word == own)
+        texts.iter().flat_map(|text| words(text)).any(|word| word == own)
     })?;
     Some(Reason::Settings.since(format!("its case overrides {name}, which the service names")))
 }
@@ -175,14 +175,14 @@ fn differing_key(facts: &Facts<'_>) -> Option<Blame> {
     facts.is_refused().then(|| Reason::SigningKey.since(evidence))
 }
 
-/// A service that has read a store knows the path, and misses an object.
+/// If the service has read a store, it knows the path and merely lacks an object.
 fn unknown_path(facts: &Facts<'_>) -> Option<Blame> {
     let is_unknown =
         finds_nothing(facts.handling) && facts.others.most_are_not_found && facts.handling.reads.is_empty();
     is_unknown.then(|| Reason::UnknownPath.since("most requests get that, and it reads no store for this one"))
 }
 
-/// No single mock explains that most credentials are refused.
+/// Blames the mocks that the request has called, unless most credentials are refused, which no single mock explains.
 fn called_mock(facts: &Facts<'_>) -> Option<Blame> {
     let suspects = facts.client.mocks.iter().filter(|name| !facts.others.harmless_mocks.contains(name));
     let names: BTreeSet<String> = suspects.cloned().collect();
@@ -198,7 +198,7 @@ fn missing_credentials(facts: &Facts<'_>) -> Option<Blame> {
         .then(|| Reason::ForcedAuthentication.since("it has no credentials"))
 }
 
-/// Only a 401 says that. A 403 or a redirect has many other causes.
+/// Only a 401 shows that credentials are refused. A 403 or a redirect has many other causes.
 fn refused_credentials(facts: &Facts<'_>) -> Option<Blame> {
     let evidence = || facts.variables.remark_on_token(&facts.exchange.request).unwrap_or_else(|| facts.overrides());
     (facts.handling.answer.status == 401).then(|| Reason::Credentials.since(evidence()))
@@ -209,7 +209,7 @@ impl Reason {
         Blame { reason: self, evidence: evidence.into() }
     }
 
-    /// Its name, and what to do.
+    /// The name of the reason, and the advice for it.
     pub(super) const fn words(self) -> [&'static str; 2] {
         match self {
             Self::OtherDatabase => ["another kind of database", "Run the suite against the kind that the service uses"],
@@ -265,7 +265,7 @@ impl Reason {
     }
 }
 
-/// A header or a field that is merely printed, such as `csrf_token` or `csrf=off`, is not that word.
+/// Whether a text has the word CSRF or XSRF. A header or field that is merely printed, as in `csrf_token` or `csrf=off`, does not count.
 fn names_csrf(text: &str) -> bool {
     let text = text.to_ascii_lowercase().replace("srf=", "srf_");
     words(&text).any(|word| matches!(word, "csrf" | "xsrf"))
@@ -279,8 +279,8 @@ const fn finds_nothing(handling: &Handling<'_>) -> bool {
     matches!(handling.answer.status, 404 | 405)
 }
 
-/// A page sends an unknown user to its login.
-const fn turns_away(handling: &Handling<'_>) -> bool {
+/// Whether the service denies access. A redirect counts, since a page sends an unknown user to its login.
+const fn denies(handling: &Handling<'_>) -> bool {
     matches!(handling.answer.status, 302 | 303 | 401 | 403)
 }
 

@@ -1,13 +1,12 @@
-//! Chooses the scenes of a suite by what its hooks have seen.
+//! Chooses which test cases of a suite to keep, by what its hooks have seen.
 //!
-//! Requests are of one *kind* if they have the same route, status and written tables, let the same tables grow and shrink, and
-//! follow a change of the same route. So a case in which two changes meet is kept for its rival.
-//! Requests that update rows must also set the same fields, and one with other values is kept too, since equal writes hide each other.
-//! Plain reads, and refusals that follow no change and write nothing,
-//! have no kind: they are kept only within the scenes of others.
+//! Requests are of one *kind* if they have the same route, status and written tables, grow and shrink the same tables, and follow
+//! a change of the same route. So a case with two consecutive changes is kept, since it offers a rival. Requests that update rows
+//! must also set the same fields, and one with other values is kept too, since equal writes hide each other.
+//! Plain reads have no kind, nor have refusals that follow no change and write nothing. They are kept only in the cases of others.
 //!
-//! A kind first gets the scene with the fewest mocks, and one with a later read if there is any. If its request does not repeat
-//! there, it is sent with its own rows, then after the request that has issued its credentials, and then in the next scene.
+//! A kind first gets the case with the fewest mocks, and one with a later read if there is any. If its request does not repeat
+//! there, it is sent with its own rows, then after the request that has issued its credentials, and then in the next case.
 
 use std::{
     cmp::Reverse,
@@ -26,7 +25,7 @@ use crate::{
     },
     trials::{
         choose::{slice::AFTER_MAX, targets::TARGETS_OF_ROUTE_MAX},
-        learn::{listed, routes, scenes::has_value},
+        learn::{listed, routes, test_cases::has_value},
         record::{Exchange, InProcess, Resizes},
     },
 };
@@ -37,32 +36,32 @@ const KINDS_OF_ROUTE_MAX: usize = 2 * TARGETS_OF_ROUTE_MAX;
 /// The most reads that are sent only to see which tables they use.
 const OTHER_READS_MAX: usize = 100;
 
-/// Numbers are positions in the recording.
+/// The state of the selection. Requests are identified by their indices in `all`.
 pub(super) struct Selection {
     all: Vec<Exchange>,
     routes: Vec<String>,
-    /// The scene of each request, without an end that brings nothing new.
-    scenes: Vec<Range<usize>>,
+    /// The test case of each request, without a tail that adds no new kind.
+    test_cases: Vec<Range<usize>>,
     /// The requests of each kind, the best first.
     kinds: Vec<Vec<usize>>,
     /// How many more requests may be kept.
-    room: usize,
+    budget: usize,
     attempted: Vec<Attempt>,
-    /// What repeats of those.
+    /// The parts of the attempts that have repeated, and are kept.
     kept: Vec<Attempt>,
     repeated: BTreeSet<usize>,
     misses: BTreeMap<usize, Miss>,
-    /// How many kinds there are, with those beyond the limit of their route.
+    /// How many kinds there are, including those beyond the limit of their route.
     all_kinds: usize,
     /// The tables that most reads write.
     housekeeping: BTreeSet<String>,
 }
 
-/// Requests of one scene that are sent together. The first one gets its rows.
+/// Requests of one test case that are sent together. The first one gets its recorded rows as a fixture.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Attempt {
     pub(super) requests: Vec<usize>,
-    /// The request of an earlier scene that has issued their credentials. It is sent before them.
+    /// The request of an earlier test case that has issued their credentials. It is sent before them.
     pub(super) lender: Option<usize>,
 }
 
@@ -73,7 +72,7 @@ struct Kind<'a> {
     written: &'a BTreeSet<String>,
     resized: &'a Resizes,
     follows: Option<&'a str>,
-    /// Those of its path that a guessed route hides.
+    /// The words of its path that a guessed route hides as `{id}`.
     words: Vec<String>,
     /// The names of its fields, if it updates rows.
     fields: BTreeSet<String>,
@@ -82,16 +81,16 @@ struct Kind<'a> {
 }
 
 impl Selection {
-    /// All exchanges are those of a test client.
-    pub(super) fn of(mut all: Vec<Exchange>, room: usize) -> Self {
+    /// All exchanges must come from a test client. At most `budget` requests are kept.
+    pub(super) fn of(mut all: Vec<Exchange>, budget: usize) -> Self {
         let routes = routes::of(&all);
         let housekeeping = forget_housekeeping(&mut all, &routes);
-        let (mut kinds, mut scenes) = (BTreeMap::<Kind<'_>, Vec<usize>>::new(), Vec::new());
+        let (mut kinds, mut test_cases) = (BTreeMap::<Kind<'_>, Vec<usize>>::new(), Vec::new());
         let mut first_updates = BTreeMap::new();
-        for scene in all.chunk_by(|_, next| next.context.fixture.is_none()) {
-            let first = scenes.len();
+        for test_case in all.chunk_by(|_, next| next.context.fixture.is_none()) {
+            let first = test_cases.len();
             let (mut follows, mut last_new) = (None, first);
-            for (at, exchange) in (first..).zip(scene) {
+            for (at, exchange) in (first..).zip(test_case) {
                 let (route, InProcess { written, .. }) = (routes[at].as_str(), client(exchange));
                 let would_change = !written.is_empty() || !routes::is_read(exchange, route);
                 let status = exchange.answer.status;
@@ -99,7 +98,7 @@ impl Selection {
                     && !Answer::is_detour(status)
                     && (status < 400 || follows.is_some() || !written.is_empty())
                 {
-                    // A test often follows the redirect of a form to a page that writes on the side.
+                    // A GET gets no rival: a test often follows the redirect of a form to a page that writes as a side effect.
                     let rival = follows.filter(|_| exchange.request.method != "GET");
                     let mut kind = Kind { follows: rival, ..Kind::of(exchange, route) };
                     if !kind.fields.is_empty() {
@@ -115,23 +114,28 @@ impl Selection {
                     follows = if status < 400 { Some(route) } else { follows };
                 }
             }
-            let end = first + scene.len();
-            scenes.resize(end, first..end.min(last_new + 1 + AFTER_MAX).min(first + room));
+            let end = first + test_case.len();
+            test_cases.resize(end, first..end.min(last_new + 1 + AFTER_MAX).min(first + budget));
         }
         drop_refused_forms(&mut kinds);
         let (all_kinds, mut kinds) = (kinds.len(), within_limits(kinds));
         for alike in &mut kinds {
             alike.sort_by_cached_key(|at| {
-                (client(&all[*at]).obstacles(), may_do_nothing(&all[*at]), at + 1 == scenes[*at].end, scenes[*at].len())
+                (
+                    client(&all[*at]).obstacles(),
+                    may_do_nothing(&all[*at]),
+                    at + 1 == test_cases[*at].end,
+                    test_cases[*at].len(),
+                )
             });
         }
         let (attempted, kept, repeated, misses) = Default::default();
-        Self { all, routes, scenes, kinds, room, attempted, kept, repeated, misses, all_kinds, housekeeping }
+        Self { all, routes, test_cases, kinds, budget, attempted, kept, repeated, misses, all_kinds, housekeeping }
     }
 
     /// One attempt for each kind that has not repeated yet, in the order of the suite.
     pub(super) fn next_attempts(&self) -> Vec<Attempt> {
-        let (mut attempts, mut covered, mut room) = (Vec::new(), self.repeated.clone(), self.room);
+        let (mut attempts, mut covered, mut room) = (Vec::new(), self.repeated.clone(), self.budget);
         for alike in &self.kinds {
             if alike.iter().any(|at| covered.contains(at)) {
                 continue;
@@ -160,17 +164,17 @@ impl Selection {
         exchanges
     }
 
-    /// Takes the result of each request of these attempts. A scene ends where a request that writes does not repeat.
+    /// Records the result of each request of these attempts. A test case is cut off where a request that writes does not repeat.
     pub(super) fn take(&mut self, attempts: Vec<Attempt>, results: Vec<Option<Miss>>) {
         let mut results = results.into_iter();
         for attempt in attempts {
             let mut own: Vec<_> = results.by_ref().take(attempt.len()).collect();
-            let is_unlent = attempt.lender.is_some() && own.remove(0).is_some();
+            let lender_failed = attempt.lender.is_some() && own.remove(0).is_some();
             if self.expect_queued(&attempt.requests, &own) {
                 continue;
             }
             let mut rest = Attempt { requests: Vec::new(), lender: attempt.lender };
-            for (&at, result) in attempt.requests.iter().zip(own).filter(|_| !is_unlent) {
+            for (&at, result) in attempt.requests.iter().zip(own).filter(|_| !lender_failed) {
                 let Some(miss) = result else {
                     rest.requests.push(at);
                     continue;
@@ -183,15 +187,15 @@ impl Selection {
             let is_useful = self.open_kinds().flatten().any(|at| rest.requests.contains(at));
             self.repeated.extend(&rest.requests);
             if is_useful {
-                self.room -= rest.len();
+                self.budget -= rest.len();
                 self.kept.push(rest);
             }
             self.attempted.push(attempt);
         }
     }
 
-    /// A suite often runs jobs at once, where the service queues them and answers 202. Such a change is checked again with
-    /// that status, and nothing flows from its response. Returns whether there is one.
+    /// A suite often runs jobs inline, where the service queues them and responds with 202. Such a change is checked again with
+    /// that status, and nothing flows from its response. Returns whether there is such a change.
     fn expect_queued(&mut self, requests: &[usize], results: &[Option<Miss>]) -> bool {
         let mut has_one = false;
         for (&at, result) in requests.iter().zip(results) {
@@ -205,7 +209,7 @@ impl Selection {
         has_one
     }
 
-    /// Labels and lines for people.
+    /// Returns labelled lines to print.
     pub(super) fn summary(&self) -> Vec<(&'static str, String)> {
         let Some(Exchange { service, port, .. }) = self.all.first() else { return Vec::new() };
         let misses = || self.misses.iter().filter(|(at, _)| !self.repeated.contains(at));
@@ -247,16 +251,16 @@ impl Selection {
             }
         }
         let exchanges = self.kept.iter().flat_map(|it| self.exchanges_of(it)).collect();
-        KeptRequests { exchanges, lost_routes, unkept: self.unkept(), ..KeptRequests::default() }
+        KeptRequests { exchanges, lost_routes, dropped: self.disposals(), ..KeptRequests::default() }
     }
 
-    /// A kept request stands for those with its route, status and fields that have changed the same tables in the same way.
-    fn unkept(&self) -> BTreeMap<usize, Disposal> {
+    /// The fate of each dropped request. A kept one represents those with its route, status, fields and changes of tables.
+    fn disposals(&self) -> BTreeMap<usize, Disposal> {
         let kind = |at: usize| Kind::of(&self.all[at], &self.routes[at]);
         let kept: BTreeSet<usize> =
             self.kept.iter().flat_map(|it| it.lender.iter().chain(&it.requests)).copied().collect();
-        let stand_ins: BTreeMap<_, _> = kept.iter().map(|at| (kind(*at), self.all[*at].context.number)).collect();
-        let similar: BTreeSet<_> = stand_ins.keys().map(Kind::without_fields).collect();
+        let kept_kinds: BTreeMap<_, _> = kept.iter().map(|at| (kind(*at), self.all[*at].context.number)).collect();
+        let similar: BTreeSet<_> = kept_kinds.keys().map(Kind::without_fields).collect();
         let (writing, mut unkept) = (self.writing_routes(0..self.all.len()), BTreeMap::new());
         for (at, exchange) in self.all.iter().enumerate().filter(|(at, _)| !kept.contains(at)) {
             let (route, status, writes) =
@@ -264,7 +268,7 @@ impl Selection {
             let is_refused = status >= 400 || Answer::is_detour(status) || writing.contains(route);
             let fate = if !writes && routes::is_read(exchange, route) {
                 Disposal::Is(State::OnlyReads)
-            } else if let Some(number) = stand_ins.get(&kind(at)) {
+            } else if let Some(number) = kept_kinds.get(&kind(at)) {
                 Disposal::Like(*number)
             } else if similar.contains(&kind(at).without_fields()) {
                 Disposal::left_out(Weight::Named, "some requests that set other fields; run their cases by themselves")
@@ -280,7 +284,7 @@ impl Selection {
         unkept
     }
 
-    /// One read of each route that no kept scene has, with its rows. The longest response has likely used most tables.
+    /// One read of each route that no kept test case has, with its rows. The longest response has likely used the most tables.
     pub(super) fn other_reads(&self) -> Vec<Exchange> {
         let kept = self.kept.iter().flat_map(|attempt| &attempt.requests);
         let mut known: BTreeSet<&String> = kept.map(|at| &self.routes[*at]).collect();
@@ -308,25 +312,25 @@ impl Selection {
     }
 
     fn has_fixture(&self, at: usize) -> bool {
-        self.all[self.scenes[at].start].context.fixture.is_some()
+        self.all[self.test_cases[at].start].context.fixture.is_some()
     }
 
     /// The ways to send a request, the best first.
     fn attempts_at(&self, at: usize) -> Vec<Attempt> {
-        let scene = &self.scenes[at];
-        if !scene.contains(&at) {
+        let test_case = &self.test_cases[at];
+        if !test_case.contains(&at) {
             return Vec::new();
         }
-        let mut attempts = vec![Attempt { requests: scene.clone().collect(), lender: None }];
+        let mut attempts = vec![Attempt { requests: test_case.clone().collect(), lender: None }];
         if self.has_fixture(at) && self.attempted.contains(&attempts[0]) {
-            let requests: Vec<usize> = (at..scene.end).collect();
+            let requests: Vec<usize> = (at..test_case.end).collect();
             attempts.push(Attempt { requests: requests.clone(), lender: None });
             attempts.extend(self.lender_of(at).map(|lender| Attempt { requests, lender: Some(lender) }));
         }
         attempts
     }
 
-    /// The earlier request whose response has credentials of this one that are in no row.
+    /// The earlier request whose response contains those credentials of request `at` that are in no row.
     fn lender_of(&self, at: usize) -> Option<usize> {
         let mut credentials = secrets_of("", "", &self.all[at].request.headers);
         credentials.retain(|secret| !has_value(&client(&self.all[at]).rows, secret));
@@ -355,7 +359,7 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// The kind that it would be of, whatever it sends.
+    /// This kind, without regard to the fields that the request sends.
     fn without_fields(&self) -> Self {
         Self { fields: BTreeSet::new(), has_other_values: false, ..self.clone() }
     }
@@ -367,7 +371,7 @@ impl Attempt {
     }
 }
 
-/// Whether it writes no row and names none. The reset of a password has one status for all addresses, and mails only to a known one.
+/// Whether a request writes no row and names none. A password reset has one status for all addresses, but mails only a known one.
 fn may_do_nothing(exchange: &Exchange) -> bool {
     let InProcess { written, rows, .. } = client(exchange);
     let is_stored = |(_, text): &(String, String)| !text.is_empty() && has_value(rows, text);
@@ -401,7 +405,7 @@ fn drop_refused_forms(kinds: &mut BTreeMap<Kind<'_>, Vec<usize>>) {
     });
 }
 
-/// Each route has its turn before any has another. Kinds that follow a change come first in a turn, since they bring that along.
+/// Limits the kinds per route, and orders them round robin by route. In a round, those that follow a change come first: they include it.
 fn within_limits(kinds: BTreeMap<Kind<'_>, Vec<usize>>) -> Vec<Vec<usize>> {
     let mut kinds = Vec::from_iter(kinds);
     kinds.sort_by_key(|(kind, _)| (kind.status >= 400, kind.written.is_empty(), kind.follows.is_some()));
@@ -421,8 +425,8 @@ fn within_limits(kinds: BTreeMap<Kind<'_>, Vec<usize>>) -> Vec<Vec<usize>> {
     chosen.into_iter().map(|(.., alike)| alike).collect()
 }
 
-/// A table that most reads write, on several routes, tells nothing about a request. A session is often such a table.
-/// Returns their names.
+/// Removes from all exchanges the tables that most reads write on several routes, such as sessions, since those say nothing
+/// about a request. Returns their names.
 fn forget_housekeeping(all: &mut [Exchange], routes: &[String]) -> BTreeSet<String> {
     let (mut reads, mut writers) = (0, BTreeMap::<String, Vec<&String>>::new());
     for (exchange, route) in

@@ -1,7 +1,7 @@
-//! The reasons that name a store which is in no fixture. [`record::stores`](super::super::stores) has collected their evidence.
+//! The rules that blame a store which is in no fixture. [`record::stores`](super::super::stores) has collected their evidence.
 //!
-//! A store that has the credential of a refused request is as good as certain. One that a request has merely used comes after
-//! all reasons that the service gives itself.
+//! A store that holds the credential of a refused request is almost certainly the cause. One that a request has merely used ranks
+//! after all reasons that the service gives itself.
 
 use super::reasons::{Blame, Facts, Reason};
 use crate::{
@@ -15,7 +15,7 @@ pub(super) fn session_in_store(facts: &Facts<'_>) -> Option<Blame> {
     Some(blame(&used.store, "its session or token"))
 }
 
-/// A service also looks a signed token up, to see that it is not revoked.
+/// Blames a session key that Redis lacks. Signed tokens are exempt: a service looks those up only to see that they are not revoked.
 pub(super) fn session_not_in_redis(facts: &Facts<'_>) -> Option<Blame> {
     let has_signed_token = facts.exchange.request.headers.iter().any(|(_, value)| value.contains(".eyJ"));
     let credentials = credentials(facts.exchange);

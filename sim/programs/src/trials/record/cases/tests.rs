@@ -12,7 +12,7 @@ use super::{
     selection::{Attempt, Selection},
 };
 use crate::{
-    script::{Answer, LoadFailure, Move, REST_US, Resource, Script, Way},
+    script::{Answer, LoadFailure, Move, REST_US, Resource, Script, SendMode},
     trials::{
         learn::{TestModel, routes},
         record::{Exchange, InProcess, REQUESTS_MAX, Resize, har},
@@ -129,7 +129,7 @@ fn kinds_beyond_the_limit_are_counted() {
 }
 
 #[test]
-fn a_token_flows_into_another_scene_only_after_the_recorded_one_was_refused() {
+fn a_token_flows_into_another_test_case_only_after_the_recorded_one_was_refused() {
     let sources = |all: &[Exchange]| {
         let model = TestModel::as_recorded(all, &[]).expect("no read is named");
         (model.request(2).pieces().find_map(Piece::source), model.slices(2).remove(0).before)
@@ -141,7 +141,7 @@ fn a_token_flows_into_another_scene_only_after_the_recorded_one_was_refused() {
 }
 
 #[test]
-fn a_trial_stays_in_its_scene_and_loads_it_after_the_branch_point() {
+fn a_trial_stays_in_its_test_case_and_loads_it_after_the_branch_point() {
     let all = [case(&["POST /a", "GET /a"]), case(&["POST /b", "POST /c", "GET /b"]), case(&["POST /d"])].concat();
     let mut model = TestModel::as_recorded(&all, &[]).expect("no read is named");
     model.choose_targets(&[]);
@@ -150,7 +150,7 @@ fn a_trial_stays_in_its_scene_and_loads_it_after_the_branch_point() {
     for id in [3, 4] {
         let trial = model.slices(id).remove(0);
         assert_eq!((trial.requests.len(), &trial.look[..], trial.tables.len()), (3, &[5][..], 1));
-        let mut moves = Script::of(&trial, Way::AsTried, REST_US).0;
+        let mut moves = Script::of(&trial, SendMode::AsTried, REST_US).0;
         moves.retain(|step| !matches!(step, Move::Rest(_) | Move::Reach(_)));
         assert!(
             matches!(moves[..], [Move::Greet(..), Move::BranchPoint, Move::Load(3), Move::Send(_, 3), ..]),

@@ -1,8 +1,8 @@
-//! Makes exchanges of the events of hooks, and of what the test's own servers have answered.
+//! Builds exchanges from the events of hooks, and from the responses of the test's own servers.
 //!
 //! The requests of a case stay together, in the order of their responses. Those between two cases form a case without a
 //! name. A request gets a fixture if it is the first of its case, or if the test has changed rows or its clock since the
-//! previous response. A line that cannot be read costs only itself, and a limit costs only what comes after it.
+//! previous response. An unreadable line is skipped. When a limit is reached, only what comes after it is lost.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,19 +33,19 @@ use crate::{
 pub(crate) const REQUESTS_MAX: usize = 100_000;
 pub(crate) const BYTES_MAX: usize = 1 << 30;
 
-/// More notes than a person reads.
+/// At most this many notes are kept, since nobody would read more.
 pub(super) const NOTES_MAX: usize = 12;
 
-/// A test has set its clock if that gains or loses more between two requests.
+/// A test counts as having set its clock if the clock gains or loses more than this between two requests.
 const CLOCK_DRIFT_MAX_US: u64 = 1_000_000;
 
-/// What the hooks and the dumps of a running test have told.
+/// What the hooks and the dumps of a running test have reported.
 #[derive(Debug, Default)]
 pub(crate) struct Cases {
     all: Vec<Case>,
     workers: BTreeMap<String, Worker>,
     versions: Versions,
-    /// What Dacapo has dumped for the requests that the test serves itself, and for those to services.
+    /// The rows that Dacapo has dumped for requests that the test serves itself, and (`of_services`) for those to services.
     pub(in crate::trials::record) databases: Databases,
     of_services: Tables,
     /// The thread that writes the next line.
@@ -64,14 +64,14 @@ struct Case {
     name: String,
     has_failed: bool,
     exchanges: Vec<Exchange>,
-    /// The rows after its last response, and the tick of that.
-    left: Rows,
+    /// The rows after its last response, and the tick of that response.
+    last_rows: Rows,
     answered_at: Tick,
 }
 
 #[derive(Debug, Default)]
 struct Worker {
-    /// The place of the case that it runs.
+    /// The index of the case that it runs.
     case: Option<usize>,
     tables: Tables,
     unanswered: BTreeMap<u64, OpenExchange>,
@@ -82,10 +82,10 @@ struct OpenExchange {
     request: Request,
     sent_us: u64,
     origin: Origin,
-    /// The rows that its hook has told.
+    /// The rows that its hook has reported.
     before: Rows,
     case: usize,
-    /// What it has asked of the test's own servers.
+    /// The mocks among the test's own servers that it has called.
     mocks: BTreeSet<String>,
 }
 
@@ -97,7 +97,7 @@ pub(in crate::trials::record) struct ClosedExchange {
 }
 
 impl Cases {
-    /// Takes the line of a hook. Returns the method and the target if a request begins.
+    /// Processes a line from a hook. Returns the method and the target if a request begins.
     pub(crate) fn take(&mut self, at_us: u64, line: &str) -> Option<(String, String)> {
         let line = match Line::parse(line) {
             Ok(line) => line,
@@ -168,7 +168,7 @@ impl Cases {
         }
     }
 
-    /// Takes the tables that have changed since Dacapo's last dump.
+    /// Records the tables that have changed since Dacapo's last dump.
     pub(crate) fn take_dump(&mut self, tables: Vec<TableRows>) {
         if self.is_full() {
             return;
@@ -180,16 +180,16 @@ impl Cases {
         }
     }
 
-    /// Adds a case with the name and the outcome of one that has ended, if one is given. Returns its place.
+    /// Adds a case, with the name and outcome of the ended case `whole` if that is given. Returns its index.
     pub(crate) fn begin_part_of(&mut self, whole: Option<usize>) -> usize {
-        // A case that has a test client may only have run at the same time.
+        // A case that has its own test client may merely have run at the same time, so its name is not used.
         let whole = whole.filter(|place| self.all[*place].exchanges.is_empty());
         let part = |whole: &Case| Case { name: whole.name.clone(), has_failed: whole.has_failed, ..Case::default() };
         self.all.push(whole.map(|place| part(&self.all[place])).unwrap_or_default());
         self.all.len() - 1
     }
 
-    /// Adds an exchange to the case at this place, or counts it as left out.
+    /// Adds an exchange to the case with this index, or counts it as left out.
     pub(in crate::trials::record) fn add(&mut self, case: usize, answered: ClosedExchange) {
         let Exchange { request, answer, .. } = &answered.exchange;
         if static_files::is_left_out(request, answer, &self.all[case].exchanges) {
@@ -203,7 +203,7 @@ impl Cases {
         }
     }
 
-    /// Says that the request which has begun at this tick has called a mock.
+    /// Records that the request which began at tick `since` has called a mock.
     pub(crate) fn add_mock(&mut self, since: Tick, mock: &str) {
         let mut all = self.workers.values_mut().flat_map(|worker| worker.unanswered.values_mut());
         if let Some(sent) = all.find(|sent| sent.origin.since == since) {
@@ -224,13 +224,13 @@ impl Cases {
         Some(self.of_services.all()).filter(|rows| !rows.is_empty())
     }
 
-    /// The place of the case that runs now, unless several do.
+    /// The index of the case that is running, unless several are.
     pub(crate) fn running(&self) -> Option<usize> {
         let mut running = self.workers.values().filter_map(|worker| worker.case);
         running.next().filter(|_| running.next().is_none())
     }
 
-    /// Says that a request belongs to the case at this place.
+    /// Gives a request the name and outcome of the case with this index.
     pub(crate) fn assign(&self, case: usize, context: &mut Context) {
         context.case.clone_from(&self.all[case].name);
         context.case_has_failed = self.all[case].has_failed;
@@ -241,14 +241,14 @@ impl Cases {
         (self.ended, self.requests)
     }
 
-    /// The ticks of the requests of test clients that are under way in cases that still run.
+    /// The start ticks of the test clients' requests that are in flight, in cases that are still running.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = Tick> {
         let workers = self.workers.values();
         let sent = workers.flat_map(|worker| worker.unanswered.values().filter(|it| Some(it.case) == worker.case));
         sent.map(|it| it.origin.since)
     }
 
-    /// The requests that have become no exchanges, once the test has ended.
+    /// Takes the requests that have not become exchanges. Call it once the test has ended.
     pub(crate) fn take_omitted(&mut self) -> OmittedRequests {
         for OpenExchange { request, .. } in self.workers.values().flat_map(|worker| worker.unanswered.values()) {
             self.omitted.add(&request.method, &request.target, Cause::NoResponse);
@@ -291,7 +291,7 @@ impl Cases {
 }
 
 impl OpenExchange {
-    /// `after` is what its hook has told.
+    /// Completes the exchange with its response. `after` is the rows that its hook has reported.
     fn answered(self, response: Response, answered_us: u64, after: Rows, dumped: &mut Databases) -> ClosedExchange {
         let Request { method, target, headers, time_ms, databases, .. } = self.request;
         let request = Message { method, target, ..message(headers, response.request_body) };
@@ -299,7 +299,7 @@ impl OpenExchange {
         answer.decompress(BODY_BYTES_MAX);
         let mut around = dumped.around(&self.origin, [&request, &answer]);
         for (all, own) in [(&mut around.before, self.before), (&mut around.after, after)] {
-            // A hook that tells any rows tells those of all files.
+            // A hook that reports any rows reports those of all SQLite files.
             all.retain(|table| databases.is_empty() || table.kind != SQLITE);
             *all = rows::joined(own, std::mem::take(all));
         }
@@ -319,25 +319,25 @@ impl OpenExchange {
 
 impl Case {
     fn add(&mut self, answered: ClosedExchange) {
-        let is_sequel = self.goes_on_with(&answered);
+        let continues = self.is_continued_by(&answered);
         let ClosedExchange { mut exchange, rows: RowsAround { before, after, .. }, ticks } = answered;
         let client = exchange.context.client.get_or_insert_default();
         (client.written, client.resized) = rows::written(&before, &after);
         client.rows.clone_from(&before);
-        exchange.context.fixture = (!is_sequel).then_some(before);
+        exchange.context.fixture = (!continues).then_some(before);
         self.exchanges.push(exchange);
-        (self.left, self.answered_at) = (after, ticks.end);
+        (self.last_rows, self.answered_at) = (after, ticks.end);
     }
 
-    /// Whether a request finds what the previous one has left, or has overlapped with it.
-    fn goes_on_with(&self, ClosedExchange { exchange, rows, ticks }: &ClosedExchange) -> bool {
+    /// Whether a request finds the rows and the clock that the previous one left, or has overlapped with it.
+    fn is_continued_by(&self, ClosedExchange { exchange, rows, ticks }: &ClosedExchange) -> bool {
         let Some(last) = self.exchanges.last() else { return false };
         let passed_us = exchange.sent_us.saturating_sub(last.sent_us);
         let drift_us = match (last.context.time_us, exchange.context.time_us) {
             (Some(then), Some(now)) => now.abs_diff(then.saturating_add(passed_us)),
             _ => 0,
         };
-        ticks.start < self.answered_at || rows.before == self.left && drift_us <= CLOCK_DRIFT_MAX_US
+        ticks.start < self.answered_at || rows.before == self.last_rows && drift_us <= CLOCK_DRIFT_MAX_US
     }
 }
 

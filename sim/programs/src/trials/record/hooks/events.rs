@@ -1,4 +1,4 @@
-//! The lines that hooks write. Unknown events and fields are passed over, so that a hook can serve several versions.
+//! Parses the lines that hooks write. Unknown events and fields are ignored, so that a hook can serve several versions.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_harness::plan::TableRows;
@@ -25,7 +25,7 @@ pub(super) enum Event {
     },
     Rows(Table),
     Request(Request),
-    /// The rows just told of this database are those from before the requests that are under way.
+    /// The rows just reported for this database are those from before the requests that are in flight.
     Opened {
         database: String,
     },
@@ -61,7 +61,7 @@ pub(super) struct Request {
     pub(super) target: String,
     #[serde(default)]
     pub(super) headers: Vec<(String, String)>,
-    /// Those whose rows the hook tells itself.
+    /// The databases whose rows the hook reports itself.
     #[serde(default)]
     pub(super) databases: Vec<String>,
 }
@@ -86,7 +86,7 @@ pub(super) struct Response {
 }
 
 impl Line {
-    /// The error has no value of the line, since that may be a secret.
+    /// Parses a line. The error quotes no value from it, since that may be a secret.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let line: Self = serde_json::from_str(text).map_err(|error| {
             let why = error.to_string();

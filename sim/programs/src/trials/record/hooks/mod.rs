@@ -1,7 +1,7 @@
 //! Hooks for test clients that call an application in the test's own process. docs/reference/hooks.md has their format.
 //!
-//! The hooks are in `python` and `node`, and this file puts them on the test's host. `events` parses their lines, `rows`
-//! keeps the tables that they tell, and `cases` makes exchanges of it all.
+//! The hooks are in `python` and `node`, and this file installs them on the test's host. `events` parses their lines, `rows`
+//! stores the tables that they report, and `cases` builds exchanges from both.
 
 mod cases;
 mod events;
@@ -19,7 +19,7 @@ use crate::{assertions::ASSERTIONS, program::ProgramSpec, system::CodeSpec};
 
 const FOLDER: &str = "/etc/dacapo/hooks";
 
-/// It names the file to which hooks append their lines.
+/// The environment variable that names the file to which hooks append their lines.
 const EVENTS_VARIABLE: &str = "DACAPO_TEST_EVENTS";
 
 macro_rules! with_contents {
@@ -50,7 +50,7 @@ const FILES: &[(&str, &str)] = with_contents![
 ];
 
 /// Gives the program of a test the hooks, and makes Python and Node load them.
-pub(super) fn furnish(program: &mut ProgramSpec) {
+pub(super) fn install(program: &mut ProgramSpec) {
     program.files.extend(FILES.iter().map(|(path, text)| (Path::new(FOLDER).join(path), text.as_bytes().to_vec())));
     program.variables.retain(|(name, _)| name != EVENTS_VARIABLE);
     program.variables.push((EVENTS_VARIABLE.to_owned(), ASSERTIONS.to_owned()));
@@ -58,7 +58,7 @@ pub(super) fn furnish(program: &mut ProgramSpec) {
     prepend(program, "NODE_OPTIONS", &format!("--require={FOLDER}/node/index.cjs"), ' ');
 }
 
-/// Puts an item first in a variable that is a list, also where the command itself sets that variable.
+/// Prepends an item to an environment variable that is a list, also where the command itself sets that variable.
 pub(crate) fn prepend(program: &mut ProgramSpec, name: &str, item: &str, separator: char) {
     match program.variables.iter_mut().rfind(|(own, _)| own == name) {
         Some((_, own)) if own.is_empty() => item.clone_into(own),
@@ -79,7 +79,7 @@ pub(crate) fn prepend(program: &mut ProgramSpec, name: &str, item: &str, separat
     }
 }
 
-/// Inserts a text wherever a word of a script begins with an assignment.
+/// Inserts `text` after `assignment` wherever a word of the script begins with that.
 fn insert_after(script: &str, assignment: &str, text: &str) -> String {
     let mut result = String::new();
     for piece in script.split_inclusive([' ', '\t', '\n', ';', '&', '(']) {

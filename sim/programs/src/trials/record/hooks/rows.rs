@@ -1,4 +1,4 @@
-//! The tables that a test has at the moment. Thousands of cases have mostly the same rows, so equal tables are kept once.
+//! Tracks the current tables of a test. Thousands of cases have mostly the same rows, so equal tables are stored once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +10,7 @@ use dacapo_harness::plan::TableRows;
 
 use crate::trials::record::{Resize, Resizes, Rows};
 
-/// About what a value takes in memory besides its text.
+/// Roughly the memory that a value takes besides its text.
 const VALUE_BYTES: usize = 48;
 
 /// All versions of all tables, by their digests.
@@ -20,7 +20,7 @@ pub(crate) struct Versions {
     pub(super) bytes: usize,
 }
 
-/// The latest version of each table that one source has told.
+/// The latest version of each table that one source has reported.
 #[derive(Debug, Default)]
 pub(super) struct Tables(BTreeMap<[String; 5], Arc<TableRows>>);
 
@@ -57,8 +57,8 @@ impl Tables {
     }
 }
 
-/// Adds the other tables, but for those with a name that is there already. Such a one is the service's copy, or lacks what is
-/// not committed.
+/// Adds `others` to `own`, except tables whose name is already there. Such a table is the service's copy, or lacks the
+/// uncommitted rows.
 pub(super) fn joined(mut own: Rows, mut others: Rows) -> Rows {
     let names: BTreeSet<&str> = own.iter().map(|it| it.table.as_str()).collect();
     others.retain(|it| !names.contains(it.table.as_str()));

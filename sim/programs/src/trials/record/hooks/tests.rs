@@ -74,7 +74,7 @@ fn run(script: &str) -> (String, Vec<Exchange>) {
     let native = |text: &str| text.replace(FOLDER, &hooks);
     let code = CodeSpec::Command(vec!["-c".to_owned(), script.to_owned()]);
     let mut program = ProgramSpec::new(ServiceName::of("test"), 1, code);
-    furnish(&mut program);
+    install(&mut program);
     for (path, bytes) in &program.files {
         let path = native(&path.to_string_lossy());
         fs::create_dir_all(Path::new(&path).parent().expect("is in a folder")).expect("can be made");

@@ -1,11 +1,11 @@
 //! Records the requests that a test sends to servers on its own host, from their packets. It needs no hook.
 //!
-//! * Each call of `listen` makes another *listener*, also at a port that was used before. Its requests form a case, or one for
-//!   each case that a hook names. `roles` tells the application's listeners from mocks.
-//! * A request is *nested* if it begins while another listener or a test client owes a response. A stream owes none once its
-//!   head is sent.
-//! * A request that is recorded elsewhere counts only there: a hook tells of it, or its listener passes it on to a service.
-//! * All else that is not recorded is counted as left out.
+//! * Each call of `listen` creates another *listener*, even at a port that was used before. Its requests form a case, or one for
+//!   each case that a hook names. `roles` distinguishes the application's listeners from mocks.
+//! * A request is *nested* if it begins while another listener or a test client has a request without a response. A stream counts
+//!   as answered once its head is sent.
+//! * A request that is recorded elsewhere counts only there: a hook reports it, or its listener forwards it to a service.
+//! * Every other request that is not recorded is counted as left out.
 
 mod roles;
 #[cfg(test)]
@@ -31,12 +31,12 @@ use crate::{
     trials::learn::routes::READING_METHODS,
 };
 
-const WHOM: &str = "a server that the test runs";
+const PEER: &str = "a server that the test runs";
 
 #[derive(Debug, Default)]
 pub(super) struct OwnServers {
     listeners: Vec<Listener>,
-    /// The place of the latest listener at each port.
+    /// The index of the latest listener at each port.
     ports: BTreeMap<u16, usize>,
     connections: BTreeMap<u64, Connection>,
     requests: BTreeMap<Tick, ServerRequest>,
@@ -50,7 +50,7 @@ pub(super) struct OwnServers {
 #[derive(Debug, Default)]
 struct Listener {
     actor: Actor,
-    /// It has been asked for a session of `WebDriver`.
+    /// Whether it has been asked for a `WebDriver` session.
     steers_browser: bool,
 }
 
@@ -58,10 +58,10 @@ struct Listener {
 struct Connection {
     listener: usize,
     parser: Parser,
-    /// The request whose body is not whole yet, and all without a whole response.
+    /// The request whose body is not complete yet, and (`open`) all requests without a complete response.
     sending: Option<Tick>,
     open: VecDeque<Tick>,
-    /// What it is unless it is HTTP/1, and whether the caller has asked for anything in that.
+    /// Its protocol if it is not HTTP/1, and whether the client has sent a request in that protocol.
     protocol: Protocol,
     has_unread: bool,
     is_nested: bool,
@@ -77,7 +77,7 @@ struct ServerRequest {
     /// The requests in which it is nested.
     callers: Vec<Tick>,
     mocks: BTreeSet<String>,
-    /// Without a response, why there is none.
+    /// The response, or why there is none.
     outcome: Result<Response, Cause<'static>>,
 }
 
@@ -87,7 +87,7 @@ struct Response {
     at_us: u64,
     tick: Tick,
     rows: RowsAround,
-    /// Whether one of its callers still waited.
+    /// Whether one of its callers was still waiting for it.
     is_awaited: bool,
 }
 
@@ -108,7 +108,7 @@ impl OwnServers {
         }
         if packet.bytes.is_empty() || connection.parser.is_foreign() {
             self.waiting.retain(|id| !connection.open.contains(id));
-            connection.has_unread |= connection.protocol.asks(packet);
+            connection.has_unread |= connection.protocol.is_request(packet);
         }
         self.connections.insert(packet.connection, connection);
     }
@@ -117,9 +117,9 @@ impl OwnServers {
         !self.waiting.is_empty()
     }
 
-    /// Forgets the request under way that is recorded elsewhere with this method and target. A router may have
-    /// taken a prefix from the path.
-    pub(super) fn cede(&mut self, method: &str, target: &str) {
+    /// Forgets the request in flight with this method and target, since a hook records it. A router may have stripped a prefix
+    /// from the path.
+    pub(super) fn hand_over(&mut self, method: &str, target: &str) {
         let path = |target: &str| target.split('?').next().unwrap_or_default().trim_end_matches('/').to_owned();
         let waiting = self.waiting.iter().map(|id| (*id, &self.requests[id]));
         let alike = waiting.filter(|(_, it)| {
@@ -131,8 +131,8 @@ impl OwnServers {
         }
     }
 
-    /// Forgets the request under way that its listener has passed on to a service as it is.
-    pub(super) fn cede_to_service(&mut self, sent: &Message) {
+    /// Forgets the request in flight that its listener has forwarded unchanged to a service.
+    pub(super) fn hand_to_service(&mut self, sent: &Message) {
         let is_same = |own: &Message| own.method == sent.method && own.target == sent.target && own.body == sent.body;
         if let Some(&id) = self.waiting.iter().find(|id| is_same(&self.requests[*id].request)) {
             self.forget(id);
@@ -152,7 +152,7 @@ impl OwnServers {
         self.answered
     }
 
-    /// Gives `cases` the requests of the application, and returns the rest.
+    /// Adds the requests of the application to `cases`, and returns the rest as omitted.
     pub(super) fn finish(self, cases: &mut Cases) -> OmittedRequests {
         let (roles, mut omitted) = (roles::of(&self.listeners, &self.requests), OmittedRequests::default());
         for connection in self.connections.values().filter(|it| it.has_unread) {
@@ -160,17 +160,17 @@ impl OwnServers {
             if reason.weight == Weight::Gap {
                 cases.note(reason.why.clone());
             }
-            omitted.add_named(format!("a connection to {WHOM}"), reason, 1);
+            omitted.add_named(format!("a connection to {PEER}"), reason, 1);
         }
         let mut requests: Vec<ServerRequest> = self.requests.into_values().collect();
         requests.sort_by_key(|it| it.outcome.as_ref().ok().map(|response| response.tick));
-        let mut places = BTreeMap::new();
+        let mut indices = BTreeMap::new();
         for asked in requests {
             let (method, target) = (asked.request.method.clone(), asked.request.target.clone());
             let (listener, named) = (asked.listener, asked.origin.case);
             match asked.into_answered(roles[listener]) {
                 Ok(answered) => {
-                    let case = *places.entry((listener, named)).or_insert_with(|| cases.begin_part_of(named));
+                    let case = *indices.entry((listener, named)).or_insert_with(|| cases.begin_part_of(named));
                     cases.add(case, answered);
                 }
                 Err(cause) => omitted.add(&method, &target, cause),
@@ -264,7 +264,7 @@ impl OwnServers {
         let rows = cases.databases.around(&asked.origin, [&asked.request, &message]);
         let mut callers = asked.callers.clone();
         callers.retain(|caller| self.waiting.contains(caller) || cases.waiting().any(|other| other == *caller));
-        let (is_used, is_awaited, mock) = (rows.is_used, !callers.is_empty(), format!("{} of {WHOM}", asked.route()));
+        let (is_used, is_awaited, mock) = (rows.is_used, !callers.is_empty(), format!("{} of {PEER}", asked.route()));
         asked.outcome = Ok(Response { message, at_us, tick: cases.databases.tick(), rows, is_awaited });
         for caller in callers.into_iter().filter(|_| !is_used) {
             match self.requests.get_mut(&caller) {
@@ -285,14 +285,14 @@ impl OwnServers {
 }
 
 impl Connection {
-    /// Why what it carries is left out.
+    /// Why the traffic of this connection is left out.
     fn reason(&self, role: Role) -> Reason {
         match self.protocol {
             _ if self.is_nested && role != Role::Application => {
                 Reason::new(Weight::Harmless, "it is made to serve another request, as to a mock")
             }
             Protocol::Unknown => Reason::new(Weight::Named, "it carries no HTTP"),
-            protocol => Reason::new(Weight::Gap, protocol.note(WHOM)),
+            protocol => Reason::new(Weight::Gap, protocol.note(PEER)),
         }
     }
 }

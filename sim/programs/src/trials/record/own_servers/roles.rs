@@ -1,9 +1,9 @@
-//! Tells the application from the other servers of a test, by what each listener was seen to do.
+//! Distinguishes the application from the other servers of a test, by what each listener was seen to do.
 //!
-//! * A listener is a **mock** if all its requests were nested and awaited, and used no database. If the test asks servers
+//! * A listener is a **mock** if all its requests were nested and awaited, and used no database. If the test calls servers
 //!   and none uses a database, that proves nothing: the application of a parallel case looks the same.
-//! * It is the **application** if the test itself has asked it, and it has used a database for that. So is a listener that the
-//!   test has asked only for routes of such a one, as in a case in which all requests are refused.
+//! * It is the **application** if the test itself has called it, and it has used a database for that. So is a listener that the
+//!   test has called only at routes of the application, as in a case in which all requests are refused.
 //! * A route that both kinds have proves nothing for either.
 //! * All others are **unproven**: the mock of a background job, an application without SQL, a case that overlaps with
 //!   others. The real service decides on those.
@@ -27,9 +27,9 @@ struct Signs {
     routes: BTreeSet<String>,
     requests: usize,
     nested: usize,
-    /// Those that are nested, were awaited, and used no database.
+    /// How many requests are nested, were awaited, and used no database.
     as_mock: usize,
-    /// Those that are not nested, and used a database.
+    /// How many requests are not nested, and used a database.
     as_application: usize,
     changes_rows: bool,
 }

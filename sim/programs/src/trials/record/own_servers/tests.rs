@@ -77,7 +77,7 @@ fn fixtures(exchanges: &[Exchange]) -> Vec<String> {
 }
 
 #[test]
-fn a_new_listener_or_a_change_of_rows_begins_a_scene() {
+fn a_new_listener_or_a_change_of_rows_begins_a_test_case() {
     let mut suite = Suite::default();
     suite.jar(1, "5").ask(1, "/a").jar(1, "6").answer(1).ask(1, "/b").answer(1);
     suite.jar(1, "9").ask(1, "/c").answer(1);
@@ -124,7 +124,7 @@ fn an_endless_stream_makes_no_mock_and_is_counted_as_tls_and_http2_are() {
 fn a_request_that_a_hook_tells_before_its_body_is_whole_is_not_recorded_again() {
     let mut suite = Suite::default();
     suite.send(1, 0, "POST /api/jars?a=1 HTTP/1.1\r\ncontent-length: 2\r\n\r\n{");
-    suite.servers.cede("POST", "/jars?a=1");
+    suite.servers.hand_over("POST", "/jars?a=1");
     suite.send(1, 0, "}").answer(1).ask(1, "/next").answer(1);
     let (all, rest) = suite.finish();
     assert_eq!((fixtures(&all), rest), (vec!["/next".to_owned()], Vec::new()));

@@ -1,4 +1,4 @@
-//! Each version of each key of Redis while a test runs, and each command that uses keys.
+//! Records each version of each Redis key while a test runs, and each command that uses keys.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,11 +7,11 @@ use std::{
 
 use crate::tables::redis::{Address, Changes, Command, Content, Key, Usage};
 
-/// What a history may take in memory, and about what an entry takes besides its name and value.
+/// The memory limit of a history, and roughly what an entry takes besides its name and value.
 pub(super) const BYTES_MAX: usize = 512 << 20;
 const ENTRY_BYTES: usize = 96;
 
-/// A place in [`History::keys`].
+/// An index into [`History::keys`].
 pub(super) type KeyId = usize;
 
 /// A server, and the number of one of its databases.
@@ -22,7 +22,7 @@ pub(super) struct History {
     pub(super) keys: Vec<KeyHistory>,
     /// In the order of their times.
     pub(super) uses: Vec<Use>,
-    /// When a dump has found which key changed, likewise.
+    /// Each change of a key with the time of the dump that found it, in the order of those times.
     changes: Vec<(u64, KeyId)>,
     ids: BTreeMap<(Address, Key), KeyId>,
     first_dumps_us: BTreeMap<Address, u64>,
@@ -43,7 +43,7 @@ pub(super) struct Version {
     pub(super) content: Option<Content>,
 }
 
-/// A command.
+/// A Redis command that uses keys.
 #[derive(Debug)]
 pub(super) struct Use {
     pub(super) at_us: u64,
@@ -51,7 +51,7 @@ pub(super) struct Use {
     pub(super) keys: Vec<KeyId>,
     pub(super) usage: Usage,
     pub(super) may_write: bool,
-    /// It may read keys of which it names none.
+    /// It may read keys that it does not name.
     pub(super) is_search: bool,
     pub(super) is_of_test: bool,
 }
@@ -62,9 +62,9 @@ impl History {
             return;
         }
         let keys: Vec<KeyId> = command.keys().map(|key| self.id(server, key)).collect();
-        let Command { database, usage, may_write, reaches_further, .. } = *command;
+        let Command { database, usage, may_write, uses_unnamed_keys, .. } = *command;
         // Scripts are meant to name their keys, and nearly all do.
-        let is_search = reaches_further && (keys.is_empty() || usage != Usage::Take);
+        let is_search = uses_unnamed_keys && (keys.is_empty() || usage != Usage::Take);
         self.bytes += ENTRY_BYTES;
         self.uses.push(Use {
             at_us,
@@ -94,7 +94,7 @@ impl History {
         }
     }
 
-    /// Notes on the keys of the test that it lacks.
+    /// Notes on the test's keys that the history lacks.
     pub(super) fn gaps(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (server, why) in &self.failures {
@@ -162,7 +162,7 @@ impl KeyHistory {
         (self.server.clone(), self.key.database)
     }
 
-    /// Whether it has never been anything else than a list, a sorted set or a stream.
+    /// Whether the key has only ever been a list, a sorted set or a stream.
     pub(super) fn is_sequence(&self) -> bool {
         self.versions.iter().flat_map(|it| &it.content).all(Content::is_sequence)
     }

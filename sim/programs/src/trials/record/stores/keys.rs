@@ -1,14 +1,14 @@
-//! Decides which keys of Redis are in which fixture. Suites roll their rows back and leave their keys, so most keys are stale.
+//! Decides which Redis keys go into which fixture. Suites roll their rows back but leave their keys, so most keys are stale.
 //!
-//! * A test that changes keys between two requests begins a scene.
-//! * A scene of a test client has the keys that its requests use, and the latest that the test has set itself. If a request
-//!   searches a database, the scene has all keys of that. A scene of a test from outside always has all.
-//! * No fixture has a *queue*, or a worker would run the jobs of earlier requests in a trial. That is a list, a sorted set or a
-//!   stream from which a service takes items unasked, or to which requests only add.
+//! * A test that changes keys between two requests begins a new test case.
+//! * A case of a test client gets the keys that its requests use, and the latest that the test has set itself. If a request
+//!   searches a database, the case gets all keys of that database. A case of a test from outside always gets all keys.
+//! * No fixture has a *queue*, or a worker would run the jobs of earlier requests in a trial. A queue is a list, a sorted set or a
+//!   stream from which a service takes items in the background, or to which requests only add.
 //! * No fixture has the keys that only the services' background work uses, such as a heartbeat.
-//! * Nothing tells which number a service will select. So the keys of a test client go to all numbers, apart from those in which
-//!   the suite would notice them.
-//! * A test gets no keys if it needs none: if it changes none itself, and either speaks HTTP or has no rows.
+//! * It is unknown which database number a service will select. So the keys of a test client go to all numbers, apart from those
+//!   in which the suite would notice them.
+//! * A test gets no keys if it needs none: if it changes none itself, and either uses HTTP or has no rows.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -28,16 +28,16 @@ use crate::{
     },
 };
 
-/// A scene has so many keys that the test has set, and that its own requests do not use. A request of another case may.
+/// A case also gets this many of the latest keys that the test has set. Its requests may not use them, but another case's may.
 pub(super) const SEEDS_MAX: usize = 32;
 
 /// How many databases a server has by default.
 const DATABASES: u32 = 16;
 
-/// A time to live counts down in so many steps, so that fixtures can share a key.
+/// A time to live is rounded to this many steps, so that fixtures can share a key.
 const TTL_STEPS: u64 = 100;
 
-/// What the whole recording shows about its keys. Names are without their databases, which suite and service need not share.
+/// What the whole recording shows about its keys. Names omit their databases, since suite and service may use different ones.
 #[derive(Default)]
 struct Roles<'a> {
     queues: BTreeSet<&'a [u8]>,
@@ -47,24 +47,25 @@ struct Roles<'a> {
     searched: BTreeSet<&'a Database>,
 }
 
-/// Makes the tables of fixtures.
+/// Builds the tables that hold the keys in fixtures.
 struct Builder<'a> {
     history: &'a History,
     roles: Roles<'a>,
     /// The tables that all fixtures have.
     common: Rows,
-    /// By the key, the time of its version, and its time to live.
+    /// A cache of tables by the key, the time of its version, and its time to live.
     tables: BTreeMap<(KeyId, u64, Option<u64>), Arc<TableRows>>,
-    has_cut_scene: bool,
+    has_cut_test_case: bool,
 }
 
-/// Adds keys to the fixtures of a recording, and begins further scenes. Returns notes.
+/// Adds keys to the fixtures of a recording, and begins further test cases where needed. Returns notes.
 pub(super) fn attach(history: &History, exchanges: &mut [Exchange]) -> Vec<String> {
     if !history.uses.iter().any(|it| it.is_of_test) {
         return Vec::new();
     }
     let roles = Roles::of(history, exchanges);
-    let mut builder = Builder { history, roles, common: Rows::new(), tables: BTreeMap::new(), has_cut_scene: false };
+    let mut builder =
+        Builder { history, roles, common: Rows::new(), tables: BTreeMap::new(), has_cut_test_case: false };
     let (mut inside, mut outside): (Vec<_>, Vec<_>) = exchanges.iter_mut().partition(|it| it.context.client.is_some());
     // A test from outside may run a mock.
     if !outside.is_empty() && inside.iter().all(|it| it.context.unproven.is_some()) {
@@ -103,7 +104,7 @@ impl<'a> Roles<'a> {
         roles
     }
 
-    /// The other numbers that get the keys of a database.
+    /// The other database numbers that get copies of a database's keys.
     fn copies(&self, own @ (server, number): &Database) -> impl Iterator<Item = u32> {
         (0..DATABASES).filter(move |other_number| {
             let other = (server.clone(), *other_number);
@@ -130,16 +131,16 @@ impl Builder<'_> {
         if !has_rows && seeded.iter().all(Vec::is_empty) {
             return;
         }
-        self.make_common_tables(true);
+        self.build_common_tables(true);
         let mut seeds = VecDeque::new();
-        for (scene, own) in exchanges.chunk_by_mut(|_, next| next.context.fixture.is_none()).zip(seeded) {
+        for (test_case, own) in exchanges.chunk_by_mut(|_, next| next.context.fixture.is_none()).zip(seeded) {
             let exists =
-                |id: &KeyId| self.history.version_at(*id, scene[0].sent_us).is_some_and(|it| it.content.is_some());
+                |id: &KeyId| self.history.version_at(*id, test_case[0].sent_us).is_some_and(|it| it.content.is_some());
             seeds.extend(own.into_iter().filter(exists));
             seeds.drain(..seeds.len().saturating_sub(SEEDS_MAX));
-            let mut keys: BTreeSet<KeyId> = scene.iter().flat_map(|exchange| self.used_by(exchange)).collect();
+            let mut keys: BTreeSet<KeyId> = test_case.iter().flat_map(|exchange| self.used_by(exchange)).collect();
             keys.extend(&seeds);
-            for exchange in scene {
+            for exchange in test_case {
                 self.add_keys(exchange, &keys);
             }
         }
@@ -155,9 +156,9 @@ impl Builder<'_> {
             }
         }
         let Some(first) = exchanges.first_mut().filter(|_| has_changed) else { return };
-        // The keys that it makes would otherwise count as those with which the services begin.
+        // Without a first fixture, the keys that the test creates would count as those with which the services begin.
         first.context.fixture.get_or_insert_default();
-        self.make_common_tables(false);
+        self.build_common_tables(false);
         let all = (0..self.history.keys.len()).collect();
         for exchange in exchanges.iter_mut().filter(|it| it.context.fixture.is_some()) {
             self.add_keys(exchange, &all);
@@ -178,7 +179,7 @@ impl Builder<'_> {
         if !queues.is_empty() {
             notes.push(format!("these keys of Redis count as queues, and are in no fixture: {}", listed(queues)));
         }
-        if self.has_cut_scene {
+        if self.has_cut_test_case {
             notes.push(format!("a fixture has only the latest {ROWS_MAX} keys of Redis"));
         }
         notes
@@ -211,7 +212,7 @@ impl Builder<'_> {
         keys
     }
 
-    fn make_common_tables(&mut self, with_copies: bool) {
+    fn build_common_tables(&mut self, with_copies: bool) {
         for database @ (server, number) in self.roles.used.keys().filter(|(server, _)| self.history.is_read(server)) {
             self.common.push(server.spared_table(*number, &self.roles.of_background).into());
             if with_copies {
@@ -222,7 +223,7 @@ impl Builder<'_> {
 
     fn add_keys(&mut self, exchange: &mut Exchange, keys: &BTreeSet<KeyId>) {
         let mut tables: Rows = keys.iter().filter_map(|id| self.table(*id, exchange)).collect();
-        self.has_cut_scene |= tables.len() > ROWS_MAX;
+        self.has_cut_test_case |= tables.len() > ROWS_MAX;
         tables.drain(..tables.len().saturating_sub(ROWS_MAX));
         let context = &mut exchange.context;
         for rows in context.fixture.iter_mut().chain(context.client.as_mut().map(|client| &mut client.rows)) {
@@ -230,7 +231,7 @@ impl Builder<'_> {
         }
     }
 
-    /// A key as a request has found it.
+    /// The table that holds a key in the state in which a request found it.
     fn table(&mut self, id: KeyId, exchange: &Exchange) -> Option<Arc<TableRows>> {
         // A request of a test client may itself cause the first dump.
         let earliest_us = if exchange.context.client.is_some() { self.history.first_dump_us(id) } else { 0 };

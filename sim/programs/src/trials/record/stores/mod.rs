@@ -1,4 +1,4 @@
-//! What a test keeps outside of SQL. It is collected with its times, and joined with the requests when the test has ended.
+//! Tracks what a test stores outside of SQL. Events are collected with their times, and joined with the requests when the test ends.
 //!
 //! | module | content |
 //! |---|---|
@@ -33,7 +33,7 @@ pub(super) struct OtherStores {
 }
 
 impl OtherStores {
-    /// `is_serving` says whether the test's own process serves a request.
+    /// Processes a line from the supervisor. `is_serving` says whether the test's own process is serving a request.
     pub(super) fn take(&mut self, line: &Line, hosts: &[HostSpec], is_serving: bool) {
         match line {
             Line::Packet(at_us, packet) => {
@@ -41,7 +41,7 @@ impl OtherStores {
                 if caller.is_test {
                     self.evidence.take_packet(*at_us, packet, listener, is_serving);
                 }
-                for command in self.clients.take(packet).into_iter().filter(|_| !listener.is_test) {
+                for command in self.clients.feed(packet).into_iter().filter(|_| !listener.is_test) {
                     let server = Address { host: listener.name.to_string(), port: packet.ports[1] as u16 };
                     self.redis.extend(caller.is_test.then(|| format!("{}:{}", listener.service, server.port)));
                     self.history.take_command(*at_us, &server, &command, caller.is_test);
@@ -57,8 +57,8 @@ impl OtherStores {
     }
 
     /// Whether fixtures repeat what the test writes to a service and port, such as `cache:6379`.
-    pub(super) fn follows(&self, whom: &str) -> bool {
-        self.redis.contains(whom) && self.history.gaps().is_empty() && !self.history.has_job_of_test()
+    pub(super) fn follows(&self, peer: &str) -> bool {
+        self.redis.contains(peer) && self.history.gaps().is_empty() && !self.history.has_job_of_test()
     }
 
     /// Completes the fixtures and contexts of a recording. Returns notes on what they lack.

@@ -114,7 +114,7 @@ impl Suite {
 }
 
 #[test]
-fn a_scene_has_what_the_test_has_set_and_only_those_leftovers_that_it_uses() {
+fn a_test_case_has_what_the_test_has_set_and_only_those_leftovers_that_it_uses() {
     let mut suite = Suite::new();
     suite.command(TEST, "SET ann");
     suite.request(true, &["GET ann", "SET page"]);

@@ -3,10 +3,10 @@
 //! | store | evidence |
 //! |---|---|
 //! | a server | the test has written to it outside of any request, and this request uses it |
-//! | a file | the test has made it outside of any request, and this request reads it |
-//! | the test's memory | a hook says that this request has found there what the test has put in |
+//! | a file | the test has created it outside of any request, and this request reads it |
+//! | the test's memory | a hook reports that this request has found there what the test has put in |
 //!
-//! The evidence is strong if what was written has a credential of the request, such as the id of its session.
+//! The evidence is strong if what was written contains a credential of the request, such as the id of its session.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,15 +20,15 @@ use crate::{
     trials::record::Exchange,
 };
 
-/// A credential is known by the end of a long word, since stores put prefixes before it.
+/// A credential is identified by this many bytes at the end of a long word, since stores put prefixes before it.
 const TOKEN_BYTES: usize = 16;
 
-/// So many tokens of a server are kept, so many readings of the whole test, and so many stores of a request.
+/// The limits for the tokens of one server, the readings of the whole test, and the stores of one request.
 const TOKENS_MAX: usize = 200_000;
 const READINGS_MAX: usize = 1_000_000;
 const STORES_MAX: usize = 4;
 
-/// How a hook begins the line that names a store in memory.
+/// The prefix of a hook's line that names a store in memory.
 const MEMORY_EVENT: &str = r#"{"dacapo_test":"memory""#;
 
 const MONGODB: &str = "MongoDB";
@@ -43,7 +43,7 @@ type Token = [u8; TOKEN_BYTES];
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Store {
-    /// Without a service, the test has started it itself.
+    /// `service` is `None` if the test has started the server itself.
     Server {
         product: Option<String>,
         service: Option<String>,
@@ -66,7 +66,7 @@ pub(super) struct Evidence {
     /// What the test has written to each server outside of any request.
     servers: BTreeMap<Store, BTreeSet<Token>>,
     files: BTreeSet<String>,
-    /// What requests of a test client have used, in the order of the times.
+    /// What the requests of a test client have used, in order of time.
     readings: Vec<(u64, StoreUse)>,
 }
 
@@ -105,7 +105,7 @@ impl Evidence {
         }
     }
 
-    /// A file was made, by the test itself or by a request.
+    /// Records that a file was created, by the test itself or by a request.
     pub(super) fn set_file(&mut self, path: &str, is_of_test: bool) {
         if is_of_test {
             self.files.insert(path.to_owned());
@@ -121,7 +121,7 @@ impl Evidence {
         }
     }
 
-    /// A file has turned out to be one of SQLite, which reads it right before it locks it.
+    /// Forgets a file that has turned out to be an SQLite database, and the read that SQLite makes right before locking it.
     pub(super) fn forget_database(&mut self, path: &str) {
         self.files.remove(path);
         self.readings.pop_if(|(_, last)| matches!(&last.store, Store::File(own) if own == path));
@@ -166,7 +166,7 @@ fn tokens(bytes: &[u8]) -> impl Iterator<Item = Token> {
     words.filter_map(|word| word.last_chunk().copied())
 }
 
-/// Tells from the first packet of a connection whether it leads to a store that is in no fixture.
+/// Decides from the first packet of a connection whether it leads to a store that is in no fixture.
 fn server_of(packet: &Packet, listener: &HostSpec) -> Option<Store> {
     let (bytes, mut conversation) = (&packet.bytes, Conversation::default());
     conversation.feed(packet.way, bytes);
@@ -185,7 +185,7 @@ fn server_of(packet: &Packet, listener: &HostSpec) -> Option<Store> {
     Some(Store::Server { product: product.map(str::to_owned), service })
 }
 
-/// Drivers also greet their servers and watch them. In an unknown protocol, that cannot be told from a write.
+/// Whether a message may be a write. Drivers also send greetings and heartbeats, which in an unknown protocol count as writes.
 fn may_write(store: &Store, bytes: &[u8]) -> bool {
     let Store::Server { product: Some(product), .. } = store else { return true };
     let has_field = |name: &&str| bytes.windows(name.len()).any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
