@@ -27,14 +27,10 @@ pub fn is_traceparent(text: &str) -> bool {
     let parts: Vec<&str> = text.split('-').collect();
     match parts[..] {
         [version, trace, span, flags, ..] => {
-            is_hex(version, 2)
-                && version != "ff"
-                && (version != "00" || parts.len() == 4)
-                && is_hex(trace, 32)
-                && !is_zero(trace)
-                && is_hex(span, 16)
-                && !is_zero(span)
-                && is_hex(flags, 2)
+            let is_id = |part: &str, digits: usize| is_hex(part, digits) && !is_zero(part);
+            // The version `ff` is forbidden, and only versions after `00` may have further parts.
+            let has_valid_version = is_hex(version, 2) && version != "ff" && (version != "00" || parts.len() == 4);
+            has_valid_version && is_id(trace, 32) && is_id(span, 16) && is_hex(flags, 2)
         }
         _ => false,
     }
@@ -126,9 +122,9 @@ impl Attributes {
             }
         }
         let counted = all.iter().filter(|(name, _)| !UNCOUNTED.contains(&name.as_str()));
-        if counted.map(|(name, value)| name.len() + value.len()).sum::<usize>() > ATTRIBUTE_BYTES_MAX
-            || UNCOUNTED.iter().any(|name| all.get(*name).is_some_and(|value| value.len() > UNCOUNTED_BYTES_MAX))
-        {
+        let counted_bytes: usize = counted.map(|(name, value)| name.len() + value.len()).sum();
+        let is_too_long = |name: &&str| all.get(*name).is_some_and(|value| value.len() > UNCOUNTED_BYTES_MAX);
+        if counted_bytes > ATTRIBUTE_BYTES_MAX || UNCOUNTED.iter().any(is_too_long) {
             return Err(AttributeError::TooMany);
         }
         Ok(Self((!all.is_empty()).then(|| Arc::new(all))))

@@ -143,6 +143,7 @@ impl Hasher for LastingHasher {
         for chunk in whole {
             self.mix(word(*chunk));
         }
+        // The last word holds the up to 7 remaining bytes in little-endian order, and the length in its top byte.
         let last = rest.iter().rev().fold(0, |last, byte| last << 8 | u64::from(*byte));
         self.mix(last ^ (bytes.len() as u64) << 56);
     }

@@ -472,6 +472,7 @@ pub enum Refusal {
 
 impl Serialize for Refusal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // This is no recursion: `remote = "Self"` has derived inherent functions with the names of the traits' methods.
         Self::serialize(self, serializer)
     }
 }

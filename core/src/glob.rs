@@ -67,6 +67,7 @@ fn glob_match(pattern: &str, text: &str, allows_any_char: bool) -> bool {
                 pattern_at += 1;
                 text_at += text[text_at..].chars().next().map_or(1, char::len_utf8);
             }
+            // A literal byte. A wildcard `?` in the middle of a character is none, and so leads to backtracking.
             Some(byte) if *byte == bytes[text_at] && !(allows_any_char && *byte == b'?') => {
                 pattern_at += 1;
                 text_at += 1;

@@ -158,6 +158,7 @@ thread_local! {
 
 /// Returns the invocations that `work` makes on this thread, until its first simulated run has ended.
 pub fn collecting<T>(work: impl FnOnce() -> T) -> (T, Vec<Invocation>) {
+    // The state of an enclosing call is put aside, and restored at the end.
     let (was_collecting, outer) = (IS_COLLECTING.replace(true), ENDED.take());
     let returned = work();
     IS_COLLECTING.set(was_collecting);

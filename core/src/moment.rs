@@ -64,6 +64,7 @@ impl Moment {
                 let read = Read::Key { key: key.clone(), after, types: Vec::new(), limit: 1 };
                 let Page::Key { events, head, .. } = log.read(&read)? else { unreachable!("a key was read") };
                 match events.first() {
+                    // Version 0 is the moment just before the key's first event.
                     Some(first) if *version == Version::ZERO => Ok(Position(first.position.0 - 1)),
                     Some(event) => Ok(event.position),
                     None => unknown(format!("{key} is at version {head}; check the key, or name an earlier version")),
@@ -79,6 +80,7 @@ impl FromStr for Moment {
     fn from_str(text: &str) -> Result<Self, MomentError> {
         let text = text.trim();
         let version = || {
+            // In `v7`, the key is empty.
             let (key, version) = text.rsplit_once('@').or_else(|| Some(("", text.strip_prefix('v')?)))?;
             let key = if key.is_empty() { None } else { Some(Key::new(key.to_owned()).ok()?) };
             Some(Self::Version(key, Version(parse_number(version)?)))
@@ -106,7 +108,7 @@ impl fmt::Display for Moment {
     }
 }
 
-/// Parses a number that consists only of digits, and is small enough for a store.
+/// Parses a number that consists only of digits, and is small enough for a store: 18 digits always fit into an `i64`.
 fn parse_number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.len() <= 18 && text.bytes().all(|byte| byte.is_ascii_digit()))
 }

@@ -100,6 +100,7 @@ fn describe(what: &What) -> String {
         What::OperationUnknown { operation, error, .. } => {
             format!("does not learn the outcome of operation {operation}: {error}")
         }
+        // An operation names itself as the reason if it has waited for an event in vain.
         What::OperationSkipped { operation, because } if operation == because => {
             format!("skips operation {operation}, since the event that it waits for has not come")
         }

@@ -76,6 +76,7 @@ impl Notice {
                  takes it, or run `dacapo types {service} --give-up {0}`",
                 field("type")
             ),
+            // Only `$TypesChanged` is left. It comes from a move, from an instance (then it has `added`), or from an administrator.
             _ if data["by"] == crate::streams::MOVED_BY => {
                 format!("{service} has moved to {}; what it has done is not delivered again", field("from_beginning"))
             }

@@ -14,5 +14,6 @@ pub(crate) const RESUMED: &str = "$Resumed";
 /// Given the head of a service's reserved key, returns the version of the `$Paused` that is in force, if any.
 pub fn of_head(head: &KeyHead) -> Option<Version> {
     let last = |name: &str| head.by_type.iter().find(|(it, _)| it.as_str() == name).map(|(_, version)| *version);
+    // `None` is less than any version, so a pause that was never resumed is in force.
     last(PAUSED).filter(|paused| Some(*paused) > last(RESUMED))
 }

@@ -24,6 +24,7 @@ pub fn readable(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
+/// Whether this is a control character, or one that embeds, overrides or isolates a reading direction.
 fn is_special(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -31,7 +32,7 @@ fn is_special(letter: char) -> bool {
 /// Skips the escape sequence whose `ESCAPE` was just read. Of an unterminated one, only the first character is skipped.
 fn skip_sequence(rest: &str) -> &str {
     match rest.as_bytes().first() {
-        // CSI, for colours and the cursor: numbers, then a letter.
+        // CSI, for colours and the cursor: numbers, then a letter. `end` does not count the `[`.
         Some(b'[') => match rest[1..].find(|letter| ('@'..='~').contains(&letter)) {
             Some(end) => &rest[end + 2..],
             None => &rest[1..],
@@ -42,6 +43,7 @@ fn skip_sequence(rest: &str) -> &str {
             Some(end) => &rest[end + 1..],
             None => &rest[1..],
         },
+        // Any other sequence is taken to have one character.
         Some(letter) if letter.is_ascii() && !letter.is_ascii_control() => &rest[1..],
         _ => rest,
     }

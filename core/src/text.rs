@@ -23,6 +23,7 @@ pub(crate) struct Text {
 }
 
 impl Text {
+    /// Returns one of the three words of `head`. It is big-endian, so words are ordered as their bytes are.
     #[inline]
     fn word(&self, index: usize) -> u64 {
         u64::from_be_bytes(self.head.as_chunks().0[index])
@@ -64,7 +65,9 @@ impl Ord for Text {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let cmp_word = |index| self.word(index).cmp(&other.word(index));
-        cmp_word(0).then_with(|| cmp_word(1)).then_with(|| cmp_word(2)).then_with(|| match (&self.long, &other.long) {
+        let by_head = cmp_word(0).then_with(|| cmp_word(1)).then_with(|| cmp_word(2));
+        // Equal heads include equal lengths, so either both texts are short and the same, or both are long.
+        by_head.then_with(|| match (&self.long, &other.long) {
             (Some(one), Some(other)) if !ArcStr::ptr_eq(one, other) => one.cmp(other),
             _ => Ordering::Equal,
         })

@@ -92,6 +92,7 @@ impl SetTimer {
     /// Refuses a time that is plausible only if it is read as seconds or milliseconds. Such a timer would be due at once.
     pub(crate) fn check_unit(&self, now: WallTime) -> Result<(), String> {
         const YEAR_2001_SECONDS: u64 = 1_000_000_000;
+        // Read as microseconds, a time below a hundredth of `now` is in 1970. Times in seconds and milliseconds are below that.
         match self.at {
             Some(WallTime(at)) if (YEAR_2001_SECONDS..now.0 / 100).contains(&at) => {
                 Err(format!("`at` is {at}, which is in 1970; give it in microseconds"))
@@ -179,7 +180,8 @@ impl Change {
     /// Returns what `event` does to a timer, or `None` if it has nothing to do with timers.
     pub fn of(event: &Event) -> Option<Self> {
         let is_local = || event.attributes.get(IMPORTED).is_none();
-        let (name, due) = if event.id.as_str().starts_with(ID_PREFIX) && is_local() {
+        let has_fired = event.id.as_str().starts_with(ID_PREFIX) && is_local();
+        let (name, due) = if has_fired {
             (event.attributes.get(NAME)?.to_owned(), None)
         } else if !is_request(&event.event_type) {
             return None;
@@ -207,7 +209,7 @@ pub struct NextTimers {
 }
 
 impl NextTimers {
-    /// Encodes the request as a read. A limit of 0 means the largest page.
+    /// Encodes the request as a read, whose position `after` carries the time `until`. A limit of 0 means the largest page.
     pub fn read(until: WallTime, limit: usize) -> Read {
         Read::Undone { service: ServiceName::of(INDEX), after: Position(until.0), types: Vec::new(), limit }
     }

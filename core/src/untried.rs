@@ -38,14 +38,19 @@ pub struct UntriedCalls {
 
 impl UntriedCalls {
     pub(crate) fn new(service: ServiceName, term: Term, after: Position, in_doubt: &BTreeSet<Position>) -> Self {
+        // `unlisted` is the newest call in doubt that does not fit into the list.
         let after = in_doubt.iter().nth_back(EXCEPTIONS_MAX).map_or(after, |unlisted| after.max(*unlisted));
         Self { service, term, after, except: in_doubt.range(after.next()..).copied().collect() }
     }
 
     /// The query for the last record on a courier's key. `None` if there is no record, or the courier was resumed since.
     pub fn read(key: &Key, head: &KeyHead) -> Option<Read> {
-        let last = |name: &str| head.by_type.iter().find(|(it, _)| it.as_str() == name).map(|(_, version)| *version);
-        let version = last(CALLS_UNTRIED).filter(|record| Some(*record) > last(RESUMED))?;
+        let latest_version_of =
+            |name: &str| head.by_type.iter().find(|(it, _)| it.as_str() == name).map(|(_, version)| *version);
+        let version = latest_version_of(CALLS_UNTRIED)?;
+        if latest_version_of(RESUMED).is_some_and(|resumed| resumed >= version) {
+            return None;
+        }
         Some(Read::Key { key: key.clone(), after: Version(version.0 - 1), types: Vec::new(), limit: 1 })
     }
 

@@ -42,18 +42,21 @@ impl Grant {
         let covers = |glob: &Glob| {
             glob.matches(event_type.as_str()) && (!event_type.is_reserved() || glob.to_string().starts_with('$'))
         };
-        self.read_types.is_empty()
-            || self.read_types.iter().any(covers)
-            || event_type.as_str().strip_prefix(CALL_REQUESTED).is_some_and(|courier| self.covers_service(courier))
+        let is_own_call =
+            || event_type.as_str().strip_prefix(CALL_REQUESTED).is_some_and(|courier| self.covers_service(courier));
+        self.read_types.is_empty() || self.read_types.iter().any(covers) || is_own_call()
     }
 
     /// Whether it may see an event. Its services also need their own events, and the bus's events about them.
     pub fn shows(&self, event: &Event) -> bool {
-        self.names(&event.event_type)
-            || (self.covers_service(event.source.as_str())
+        let is_by_own_service = || {
+            self.covers_service(event.source.as_str())
                 && !event.key.is_reserved()
-                && self.rights.may_publish(&event.event_type, &event.key))
-            || event.key.as_str().strip_prefix("$service/").is_some_and(|service| self.covers_service(service))
+                && self.rights.may_publish(&event.event_type, &event.key)
+        };
+        let is_about_own_service =
+            || event.key.as_str().strip_prefix("$service/").is_some_and(|service| self.covers_service(service));
+        self.names(&event.event_type) || is_by_own_service() || is_about_own_service()
     }
 
     fn covers_service(&self, service: &str) -> bool {

@@ -158,7 +158,9 @@ impl Speaker {
 
     /// Judges a frame before the state machine gets it. A token in a `hello` becomes the speaker's identity from then on.
     pub fn hear(&mut self, book: &TokenBook, frame: &ToBus, now: WallTime) -> Judgement {
-        if let (ToBus::Hello(Hello { bearer: Some(shown), .. }), false) = (frame, *self == Self::Anyone) {
+        if let ToBus::Hello(Hello { bearer: Some(shown), .. }) = frame
+            && *self != Self::Anyone
+        {
             match Self::of(book, Some(&shown.hash()), now) {
                 Ok(speaker) => *self = speaker,
                 Err(denied) => return Judgement::End(denied.to_frame(None)),
@@ -230,6 +232,7 @@ fn forbidden_type(rights: &Rights, event: &NewEvent) -> Option<EventType> {
         // A token that may publish a type may also declare which of its fields are personal.
         rights.publish.iter().any(|right| right.types.matches(rule.event_type.as_str()))
     } else if let Some(reporter) = TickFailed::reporter(event).or_else(|| read_model::reporter(event)) {
+        // Only a service itself may report on its ticks and its read models.
         rights.may_be(&reporter)
     } else {
         rights.may_publish(&event.event_type, &event.key)

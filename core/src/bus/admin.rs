@@ -49,6 +49,7 @@ impl Bus {
             Admin::Pause { service } => self.set_paused(&service, true, by.as_ref()),
             Admin::Resume { service } => self.set_paused(&service, false, by.as_ref()),
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
+            // With no courier to serve it, the call may not be in memory, so it is read from the log.
             Admin::Skip { service, key } if self.lacks_courier(&service, &key) => {
                 return self.read_first_call(conn, service, key, None, by);
             }
@@ -56,6 +57,7 @@ impl Bus {
                 self.park_for_skip(&service, &key);
                 return self.read_parked(conn, service, key, true, by);
             }
+            // The two arms after this one need a service that exists.
             Admin::SkipCall { service, .. } | Admin::SkipUnreadable { service, .. }
                 if !self.services.contains_key(&service) =>
             {
@@ -110,6 +112,7 @@ impl Bus {
         let Page::Undone { events, .. } = page else { panic!("a lane read was answered with {page:?}") };
         let first = events.into_iter().next();
         let action = match &first {
+            // A call is given up, which writes its response first and unparks the lane afterwards.
             Some(call) if skip && self.begin_give_up(conn, name, call, by) => return,
             Some(call) if skip && is_call_of(&call.event.event_type, name) => {
                 Unpark::SkipWithoutResponse("its data is not that of a call")
@@ -159,6 +162,7 @@ impl Bus {
             let Some(lane) = service.lanes.existing_mut(key) else { return };
             debug_assert!(lane.pending.is_empty(), "a parked lane holds nothing");
             let position = first.event.position;
+            // A parked lane holds no events. The skipped one is put back, so that it ends as a delivered one would.
             lane.pending.push_back(super::service::Pending {
                 event: first.event,
                 previous: first.previous,
@@ -240,6 +244,7 @@ pub(super) fn instance_statuses(service: &Service) -> Vec<InstanceStatus> {
 
 fn lane_statuses(service: &Service, only_parked: bool, after: Option<&Key>, limit: usize) -> Vec<LaneStatus> {
     let limit = if limit == 0 { PAGE_EVENTS_MAX } else { limit.min(PAGE_EVENTS_MAX) };
+    // Without `after`, the page begins with the first key, since `None` is less than any `Some`.
     let wanted = service.lanes.sorted_where(|key, lane| Some(key) > after && (!only_parked || lane.parked.is_some()));
     wanted.into_iter().take(limit).map(|(key, lane)| lane_status(service, key, lane)).collect()
 }

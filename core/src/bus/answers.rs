@@ -27,7 +27,11 @@ impl Bus {
             return;
         };
         // The delivery has been answered, so its deadline no longer applies.
-        let was_open = self.open_delivery(&service, &instance, &complete).map(|open| open.judging = true).is_some();
+        let open = self.open_delivery(&service, &instance, &complete);
+        let was_open = open.is_some();
+        if let Some(open) = open {
+            open.judging = true;
+        }
         self.wait_for_judgement(conn, Message::Complete { service, instance, complete, was_open }, 0);
     }
 
@@ -43,6 +47,7 @@ impl Bus {
         let lanes = &mut self.services.get_mut(service)?.lanes;
         let key = self.open_keys.get(&(service.clone(), complete.position))?;
         let lane = lanes.get_mut(key).filter(|lane| lane.owner.as_ref() == Some(instance))?;
+        // A lane's open deliveries are those of its first pending events, in the same order.
         let index = lane.pending.iter().take(lane.open.len()).position(|it| it.event.position == complete.position)?;
         lane.open.get_mut(index).filter(|open| open.token == complete.token)
     }
@@ -83,6 +88,7 @@ impl Bus {
             return;
         }
         let (epoch, attempt) = (token.epoch, token.attempt);
+        // Without events and guards, there is nothing to judge.
         if complete.events.is_empty() && complete.guards.is_empty() {
             let ending = Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &[] };
             self.finish_event(service, &key, position, ending);
@@ -134,11 +140,8 @@ impl Bus {
         was_open: bool,
     ) -> Option<Key> {
         let key = self.open_keys.get(&(service.clone(), complete.position))?.clone();
-        let accepts_old = self.config.planted.is(Bug::OldEpochAccepted);
-        if was_open && self.open_delivery(service, instance, complete).is_some() || accepts_old {
-            return Some(key);
-        }
-        None
+        let is_still_open = was_open && self.open_delivery(service, instance, complete).is_some();
+        (is_still_open || self.config.planted.is(Bug::OldEpochAccepted)).then_some(key)
     }
 
     fn reject(
@@ -217,7 +220,8 @@ impl Bus {
     pub(super) fn handle_extend(&mut self, conn: ConnId, extend: &Extend) {
         let Some((service, key)) = self.answered_lane(conn, extend.position, extend.token) else { return };
         if self.lane_mut(&service, &key).is_none_or(|lane| lane.pending[0].event.position != extend.position) {
-            return; // Behind the first its time has not begun; and the first must not gain any by it.
+            // Only the first delivery of a lane has a deadline, and extending a later one must not renew it.
+            return;
         }
         self.mark(marks::EXTENDED);
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;

@@ -83,7 +83,8 @@ impl Bus {
             }
             only.types.contains(event_type)
         };
-        read < head.version && !head.by_type.iter().any(|(event_type, last)| *last > read && counts(event_type))
+        let has_newer_that_counts = || head.by_type.iter().any(|(event_type, last)| *last > read && counts(event_type));
+        read < head.version && !has_newer_that_counts()
     }
 
     /// Judges a batch and, if it is valid, adds all of its events to the next commit.
@@ -94,8 +95,10 @@ impl Bus {
         facts: &Facts,
         origin: &Origin<'_>,
     ) -> Outcome {
+        // The guards may include an `Only`: for its keys, only events of its types make a version that was read stale.
         let only = LazyCell::new(|| Only::of(guards));
         let guards = Only::guards(guards);
+        // A completion may have guards and no events, but a publish may not.
         if events.is_empty() && origin.cause.is_none() {
             return refused(Refusal::EmptyBatch, "the batch has no event; send at least one");
         }
@@ -142,7 +145,8 @@ impl Bus {
             {
                 // An expectation counts the batch's earlier events, as if they followed the version that was read.
                 let before = self.head_of(&event.key, facts);
-                let read = expected.0.checked_sub(head.version.0 - before.version.0).map(Version);
+                let added_by_batch = head.version.0 - before.version.0;
+                let read = expected.0.checked_sub(added_by_batch).map(Version);
                 if !read.is_some_and(|read| self.has_only_other_types(only.as_ref(), &event.key, &before, read)) {
                     return Outcome::Stale { key: event.key.clone(), head: before };
                 }
@@ -212,7 +216,8 @@ impl Bus {
         let mut origins: Vec<(Source, CorrelationId, Option<EventId>)> = Vec::with_capacity(events.len());
         let mut index_by_id: BTreeMap<&EventId, usize> = BTreeMap::new();
         for (index, event) in events.iter().enumerate() {
-            if (event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved())
+            let has_reserved_name = event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved();
+            if has_reserved_name
                 && !self.is_imported(event, events, facts)?
                 && !self.may_use_reserved_names(event, events, origin)?
             {
@@ -263,8 +268,9 @@ impl Bus {
                     (correlation.clone(), Some(cause.clone()))
                 }
                 (None, Some(cause)) => {
+                    // The cause is an earlier event of this batch, or is in the log.
                     let inherited = match index_by_id.get(cause) {
-                        Some(index_by_id) => Some(origins[*index_by_id].1.clone()),
+                        Some(earlier) => Some(origins[*earlier].1.clone()),
                         None => self.known_event(cause, facts).map(|event| event.correlation.clone()),
                     };
                     let Some(correlation) = inherited else {
@@ -316,6 +322,7 @@ impl Bus {
         if let Some(reporter) = TickFailed::reporter(event).or_else(|| read_model::reporter(event)) {
             return Ok(origin.service == Some(&reporter));
         }
+        // A service may change the book of personal fields by a publish, but not in a completion, which has a cause.
         let is_service = origin.service.is_some() && origin.cause.is_none();
         Ok(self.changes_book(batch, origin.is_bus, is_service)? || origin.is_bus)
     }
@@ -326,11 +333,13 @@ impl Bus {
         let is_marked = |attributes: &Attributes| attributes.get(timer::IMPORTED).is_some();
         let is_copy = is_marked(&event.attributes) && !event.key.is_reserved() && !event.event_type.is_reserved();
         let Some(cause) = event.causation.as_ref().filter(|_| is_copy) else { return Ok(false) };
+        // A bus writes two kinds of events for a service: that of a timer, and the response of a call that was given up.
         if event.id != derived_id(timer::ID_PREFIX, cause) {
             return Ok(event.id == derived_id(GIVEN_UP_ID_PREFIX, cause));
         }
         let in_batch = batch.iter().find(|it| it.id == *cause).map(|it| &it.attributes);
         let request = self.known_event(cause, facts).map(|it| &it.attributes).or(in_batch);
+        // A timer that was set in this log, and has not fired yet, is for this bus to fire.
         if request.is_none_or(is_marked) || self.known_event(&event.id, facts).is_some() {
             return Ok(true);
         }

@@ -53,6 +53,7 @@ impl Bus {
         let (now, mut blank) = (self.now.wall, CallHistory::default());
         let is_inherited = deliver.event.position <= self.position_at_start;
         let Some(lane) = self.lane_mut(name, &deliver.event.key) else { return };
+        // Only the first call of a lane keeps a history. A later one starts from nothing at each delivery.
         let history = if is_first_of_lane { &mut lane.call } else { &mut blank };
         let since = history.counted_until.replace(now).unwrap_or(deliver.event.time);
         // The clock may have been set back.
@@ -67,8 +68,9 @@ impl Bus {
             history.untried_through = Some(attempt - 1);
         }
         // A courier knows by itself that the first delivery of a new call is untried.
+        let is_obvious = attempt <= 1 && !is_inherited;
         if history.untried_through == Some(attempt - 1)
-            && (attempt > 1 || is_inherited)
+            && !is_obvious
             && let Ok(attributes) = deliver.event.attributes.clone().with(UNTRIED, &attempt.to_string())
         {
             Arc::make_mut(&mut deliver.event).attributes = attributes;
@@ -81,6 +83,7 @@ impl Bus {
         let Some(lane) = self.lane_mut(name, key).filter(|lane| lane.call.counted_until.is_some()) else { return };
         let (Some(first), Some(open)) = (lane.pending.front(), lane.open.front()) else { return };
         let held = now.monotonic.since(open.since);
+        // What the courier held it for beyond the timeout was waiting. The coming pause is not, so counting resumes after it.
         lane.call.waited += held.saturating_sub(timeout_of(&first.event).unwrap_or(held));
         lane.call.counted_until = Some(WallTime(now.wall.0.saturating_add(pause.as_micros() as u64)));
     }

@@ -102,7 +102,8 @@ impl Bus {
     }
 
     pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, nack: &Nack, pause: Duration) {
-        let (pause, gives_back) = (pause.min(PAUSE_MAX), nack.gives_back() && self.has_call_history);
+        let pause = pause.min(PAUSE_MAX);
+        let gives_back = nack.gives_back() && self.has_call_history;
         if !gives_back {
             self.record_attempt(name, key, pause);
         }
@@ -194,6 +195,7 @@ impl Bus {
             return self.respond(conn, error(ErrorCode::NotFound, message, help));
         }
         let Some(service) = self.services.existing_mut(&name) else { return };
+        // The service has not read the log as far as this call, so the lane that is to be parked may not exist yet.
         if is_unserved(service) && makes_calls(service) && call.event.position > service.loaded {
             service
                 .lanes
@@ -213,11 +215,8 @@ impl Bus {
             .front()
             .is_some_and(|open| self.now.monotonic.since(open.since) > self.config.limits.delivery_deadline);
         let is_held_up = lane.paused.is_some() || is_overdue || is_unserved(service);
-        if !is_held_up
-            || lane.parked.is_some()
-            || lane.awaited_type.is_some()
-            || lane.open.iter().any(|open| open.judging)
-        {
+        let is_being_completed = lane.open.iter().any(|open| open.judging);
+        if !is_held_up || lane.parked.is_some() || lane.awaited_type.is_some() || is_being_completed {
             return;
         }
         let sent = self.sent_deliveries(name, key);

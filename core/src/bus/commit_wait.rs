@@ -72,7 +72,7 @@ impl CommitWait {
     /// Ends a round and begins the next.
     pub(super) fn on_commit(&mut self, now: Timestamp, commit: &Commit) {
         if let Some(Round { answered, returned, .. }) = self.round.take() {
-            // A few stragglers do not spoil the round: they go into the following commit.
+            // Three quarters of the publishers suffice: a few stragglers go into the following commit.
             let has_paid_off = returned * 4 >= answered * 3;
             self.score = if has_paid_off { SCORE_MAX.min(self.score + 1) } else { self.score.saturating_sub(2) };
         }
@@ -80,6 +80,7 @@ impl CommitWait {
         let elapsed = now.since(submitted);
         let measured = sync_share(commit, elapsed);
         let has_many_rows = measured < elapsed;
+        // A moving average in which the new time weighs an eighth, and which is never above that time.
         let sync = self.sync_time.map_or(measured, |sync| measured.min((sync * 7 + measured) / 8));
         self.sync_time = Some(sync);
         let is_alone = answered + self.next_publishes < 2;
@@ -136,7 +137,10 @@ impl Bus {
     #[doc(hidden)]
     pub fn commit_waits_until(&self) -> Option<Timestamp> {
         let wait = self.commit_wait.as_ref().filter(|wait| wait.score >= SCORE_TO_WAIT && !self.draining)?;
-        let round = wait.round.as_ref().filter(|it| it.returned < it.answered && self.now.monotonic < it.until)?;
+        let round = wait.round.as_ref()?;
+        if round.returned >= round.answered || self.now.monotonic >= round.until {
+            return None;
+        }
         let commit = &self.group_commit.commit;
         let has_room = commit.events.len() + commit.completions.len() < self.config.limits.commit_events_max;
         (has_room && !commit.is_empty() && !self.group_commit.is_in_flight()).then_some(round.until)
@@ -145,10 +149,11 @@ impl Bus {
     /// Whether the next commit should wait. The first wait in each round is marked in the trace.
     pub(super) fn should_commit_wait(&mut self) -> bool {
         let waits = self.commit_waits_until().is_some();
-        if let Some(round) = self.commit_wait.as_mut().and_then(|wait| wait.round.as_mut())
-            && waits
-            && !std::mem::replace(&mut round.has_waited, true)
+        if waits
+            && let Some(round) = self.commit_wait.as_mut().and_then(|wait| wait.round.as_mut())
+            && !round.has_waited
         {
+            round.has_waited = true;
             self.mark(marks::COMMIT_WAITED);
         }
         waits

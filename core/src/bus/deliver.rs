@@ -1,4 +1,8 @@
 //! Deliveries: which instance gets an event, in which order, and what happens when it fails.
+//!
+//! A lane's `pending` are its events in memory, and `open` has the deliveries of the first of them, in the same order. A
+//! *spilled* lane has further events only in the log, and a *listed* one is recorded in the store as behind. A lane is a
+//! *suspect* if its first event may be crashing instances. A delivery is *held* until the commit `held_by` is durable.
 
 use std::time::Duration;
 
@@ -77,7 +81,9 @@ impl Bus {
         if lane.awaits_match() {
             return self.schedule_match(name, key);
         }
-        if lane.queued || !(lane.wants_delivery(window) || (lane.spilled && lane.pending.is_empty())) {
+        let needs_read = lane.spilled && lane.pending.is_empty();
+        let has_work = lane.wants_delivery(window) || needs_read;
+        if lane.queued || !has_work {
             return;
         }
         if lane.is_blocked() || lane.reading.is_some() || lane.awaited_type.is_some() {
@@ -96,7 +102,8 @@ impl Bus {
             // A lane with open deliveries keeps its owner, and is queued again when they end.
             if lane.open.is_empty() {
                 awaiting_type.entry(next.event.event_type.clone()).or_default().in_memory.push_back(key.clone());
-                (lane.awaited_type, lane.owner) = (Some(next.event.event_type.clone()), None);
+                lane.awaited_type = Some(next.event.event_type.clone());
+                lane.owner = None;
             }
             return;
         }
@@ -114,6 +121,7 @@ impl Bus {
 
     /// Sends every delivery of a service that is ready and has credit.
     pub(super) fn deliver_ready(&mut self, name: &ServiceName) {
+        // A courier also waits until the previous bus's record of untried calls has been read.
         if self.draining || self.services.existing(name).is_some_and(|it| it.is_paused || it.in_doubt.awaits_record) {
             return;
         }
@@ -218,6 +226,7 @@ impl Bus {
             let pending = &mut lane.pending[index];
             pending.attempts += 1;
             let token = Token { term, session: owner.session, epoch: lane.epoch, attempt: pending.attempts };
+            // Up to `widened_at`, `previous` may not know of types that were added since, so the version just before is sent.
             // Too high a version costs the instance a read. Too low a one would leave an event out of its state.
             let is_exact = pending.event.position > *widened_at;
             let previous = if is_exact { pending.previous } else { Version(pending.event.version.0 - 1) };
@@ -280,6 +289,7 @@ impl Bus {
         lane.deadline = None;
         let Some(first) = existing(lane.open.front(), "the delivery of a deadline") else { return };
         let held = first.held_by.is_some_and(|sequence| sequence > self.knowledge.durable_sequence);
+        // The owner is not late if it has answered already, or has not been sent the delivery yet.
         if first.judging || held {
             let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
             self.arm_deadline(name, key, Some(deadline));
@@ -336,8 +346,10 @@ impl Bus {
                 self.outbox.remove_held_delivery(pending.event.position, open.token);
             }
         }
-        let first = lane.pending.front().filter(|_| !is_sent(&open[0]));
-        let untried = first.filter(|it| lane.call.untried_through == Some(it.attempts)).map(|it| it.event.position);
+        // A call that was untried stays so if its delivery was never sent.
+        let first_if_unsent = lane.pending.front().filter(|_| !is_sent(&open[0]));
+        let untried =
+            first_if_unsent.filter(|it| lane.call.untried_through == Some(it.attempts)).map(|it| it.event.position);
         let lost_by_disconnect = reason == WithdrawalReason::Disconnected && open.front().is_some_and(is_sent);
         let was_suspect = lane.is_suspect(window);
         if lost_by_disconnect {
@@ -360,11 +372,13 @@ impl Bus {
         if lost_by_disconnect && was_suspect {
             self.clear_suspects(name);
         }
-        if too_many && reason == WithdrawalReason::Disconnected && key.is_reserved() {
-            self.skip_system_event(name, key);
-        } else if too_many && reason == WithdrawalReason::Disconnected {
-            self.mark(marks::PARKED_BY_DISCONNECTS);
-            self.park(name, key, "its instances disconnected too often while they handled its first event");
+        if too_many && reason == WithdrawalReason::Disconnected {
+            if key.is_reserved() {
+                self.skip_system_event(name, key);
+            } else {
+                self.mark(marks::PARKED_BY_DISCONNECTS);
+                self.park(name, key, "its instances disconnected too often while they handled its first event");
+            }
         }
     }
 
@@ -374,6 +388,7 @@ impl Bus {
         let Some((service, lane)) = found else { return SentDeliveries(None, Vec::new()) };
         let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn);
         let durable = Some(self.knowledge.durable_sequence);
+        // A delivery that was never held has `None`, which is less than any `Some`.
         let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
         SentDeliveries(conn, sent.map(|(pending, open)| (pending.event.position, open.token)).collect())
     }
@@ -434,6 +449,7 @@ impl Bus {
         self.spill(name, key);
     }
 
+    /// Doubles with each failure, up to the limit. The cap on the exponent only keeps the shift from overflowing.
     fn backoff_duration(&self, failures: u32) -> Duration {
         let limits = &self.config.limits;
         limits.backoff_first.saturating_mul(1 << failures.saturating_sub(1).min(20)).min(limits.backoff_max)
@@ -557,10 +573,8 @@ impl Bus {
         service.resumed.remove(key);
         lane.attempts.remove(&first.event.version);
         self.open_keys.remove(&(name.clone(), position));
-        let closed = lane.open.pop_front();
-        if let (Some(_), Some(owner)) =
-            (&closed, lane.owner.as_ref().and_then(|owner| service.instances.get_mut(owner)))
-        {
+        let was_open = lane.open.pop_front().is_some();
+        if was_open && let Some(owner) = lane.owner.as_ref().and_then(|owner| service.instances.get_mut(owner)) {
             owner.open -= 1;
         }
         self.knowledge.record_completion(name, position, ending.produced, self.group_commit.commit.sequence);

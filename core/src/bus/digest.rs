@@ -156,6 +156,7 @@ fn outbox_digest(outbox: &Outbox, base: &Base<'_>, to: &mut StableHasher) {
 fn output_digest(queued: &QueuedOutput, base: &Base<'_>, to: &mut StableHasher) {
     let QueuedOutput { output, delivery } = queued;
     delivery.hash(to);
+    // The numbers only keep the variants apart in the hash.
     match output {
         Output::Commit(commit) => commit_digest(commit, base, to),
         Output::LookUp { id: _, look_up } => (1, look_up).hash(to),
@@ -214,6 +215,7 @@ fn inbox_digest(inbox: &Inbox, is_cache_tight: bool, base: &Base<'_>, to: &mut S
     let Inbox { waiting, bytes, next_look_up, next_look_up_id, in_flight } = inbox;
     (waiting.len(), bytes, next_look_up, in_flight.is_some()).hash(to);
     for QueuedMessage { conn, message, look_up, durable_at_arrival, facts, bytes } in waiting {
+        // Of the look-up that it waits for, only this counts: whether it is the next one, or the one in flight.
         let awaits = look_up.map(|look_up| look_up == *next_look_up_id);
         (conn, message, awaits, facts, bytes).hash(to);
         if is_cache_tight {

@@ -44,15 +44,16 @@ impl CommitImpact {
     /// Whether a delivery of this lane has to wait for the commit. It may pass the lane's completions of `epoch`.
     fn blocks(&mut self, commit: &Commit, lane: &(ServiceName, Key), epoch: Option<u64>) -> bool {
         let Commit { events, completions, lanes, services, .. } = commit;
-        let seen = std::mem::replace(&mut self.scanned, [events.len(), completions.len(), lanes.len()]);
-        self.affects_all |= !services.is_empty() || events[seen[0]..].iter().any(|event| event.key.is_reserved());
-        for completion in &completions[seen[1]..] {
+        let [events_seen, completions_seen, lanes_seen] = self.scanned;
+        self.scanned = [events.len(), completions.len(), lanes.len()];
+        self.affects_all |= !services.is_empty() || events[events_seen..].iter().any(|event| event.key.is_reserved());
+        for completion in &completions[completions_seen..] {
             self.first_epochs.entry((completion.service.clone(), completion.key.clone())).or_insert(completion.epoch);
             if completion.ended != Ended::Completed || completion.attempt > 1 {
                 self.failing_services.insert(completion.service.clone());
             }
         }
-        for change in &lanes[seen[2]..] {
+        for change in &lanes[lanes_seen..] {
             if let LaneChange::Put(record) = change
                 && (record.failures > 0 || record.parked.is_some())
             {
@@ -92,12 +93,15 @@ impl Bus {
     }
 
     fn may_go_early(&self, lane: &Lane, owner: &Instance) -> bool {
-        let (limits, durable) = (&self.config.limits, Some(self.knowledge.durable_sequence));
+        let limits = &self.config.limits;
+        let is_released =
+            |barrier: Option<u64>| barrier.is_none_or(|sequence| sequence <= self.knowledge.durable_sequence);
+        let conn = owner.conn.and_then(|conn| self.conns.get(&conn));
+        let is_conn_clear = conn.is_some_and(|conn| conn.is_early && is_released(conn.barrier));
+        let are_earlier_sent = lane.open.back().is_none_or(|last| is_released(last.held_by));
+        let is_first_attempt = lane.pending.get(lane.open.len()).is_some_and(|next| next.attempts == 0);
         // Without this limit, a stalled disk would let a whole backlog pile up, and a crash would repeat all of it.
         let ahead_max = limits.commit_events_max.min(limits.send_queue_bytes_max / BYTES_PER_ANSWER);
-        owner.conn.and_then(|conn| self.conns.get(&conn)).is_some_and(|conn| conn.is_early && conn.barrier <= durable)
-            && lane.open.back().is_none_or(|last| last.held_by <= durable)
-            && lane.pending.get(lane.open.len()).is_some_and(|next| next.attempts == 0)
-            && self.group_commit.commit.completions.len() < ahead_max
+        is_conn_clear && are_earlier_sent && is_first_attempt && self.group_commit.commit.completions.len() < ahead_max
     }
 }

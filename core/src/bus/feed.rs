@@ -1,6 +1,9 @@
 //! Feeds events into lanes, in three ways: live from commits, by reading the log when a service is behind, and key by key
 //! for lanes that have *spilled*, which means that some of their events are only in the log and not in memory.
 //!
+//! A service has looked at the log up to its `loaded`. Its *frontier*, up to which a restart need not read again, is held
+//! back by its `outstanding` events: those that are loaded, not done, and in no lane that the store *lists* as behind.
+//!
 //! Each read covers the log *up to a position*, and events that are committed meanwhile are buffered. So reading meets
 //! the live events without gap or overlap.
 
@@ -45,14 +48,16 @@ impl LiveBuffer {
 }
 
 impl Bus {
-    /// Hands the events of a durable commit to the services that take them.
+    /// Hands the events of a durable commit to the services that take them. For each event, `before` has the last version
+    /// of each type on its key before it. `durable_before` is where the log ended before the commit.
     pub(super) fn feed_commit(&mut self, commit: &Commit, before: &[ByType], durable_before: Position) {
         let types: BTreeSet<&EventType> = commit.events.iter().map(|event| &event.event_type).collect();
         let mut affected = Vec::new();
         // With many services, most are not affected by a commit.
         for (name, service) in &mut self.services {
             let is_up_to_date = service.loaded == durable_before && service.reading.is_none();
-            if is_up_to_date && service.lanes.is_empty() && types.iter().all(|it| service.since(it).is_none()) {
+            let takes_none = || types.iter().all(|it| service.since(it).is_none());
+            if is_up_to_date && service.lanes.is_empty() && takes_none() {
                 service.loaded = self.knowledge.durable;
             } else if is_up_to_date || service.reading.is_some() || !service.instances.is_empty() {
                 affected.push(name.clone());
@@ -114,6 +119,7 @@ impl Bus {
             return; // The lane was read from the log beyond what the service had looked at.
         }
         let pending = Pending { event, previous, attempts: 0, verdict: MoveVerdict::Deliver };
+        // The event stays in the log. If the lane is being read, the read may miss it, so it is buffered.
         if lane.spilled {
             if let Some(reading) = &mut lane.reading {
                 if reading.overflowed || reading.arriving.len() >= limits.lane_pending_max {
@@ -186,6 +192,7 @@ impl Bus {
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         service.loaded = service.loaded.max(through);
+        // If the read has reached the end of the log, the events that were committed meanwhile follow on from it.
         if !more && !arriving.overflowed {
             for unhandled in arriving.events {
                 let Some(service) = self.services.existing_mut(name) else { return };
@@ -218,10 +225,12 @@ impl Bus {
         // Only events that were delivered before may lie further ahead, as after a restart.
         let page_size = limits.lane_pending_max.min(limits.read_page_events);
         let (through, limit) = if lane.paused.is_some() || lane.probe.is_in_flight() {
+            // Only the event that was paused, or is being probed, is tried again.
             (durable, 1)
         } else if service.loaded == durable || self.config.planted.is(Bug::LanesReadAhead) {
             (durable, page_size)
         } else if lane.failures > 0 || !lane.attempts.is_empty() {
+            // Only the events that were delivered before are read.
             (durable, lane.attempts.len().clamp(1, page_size))
         } else {
             (service.loaded, page_size)
@@ -263,6 +272,7 @@ impl Bus {
         }
         let knowledge = &self.knowledge;
         loaded.retain(|pending| knowledge.done(name, pending.event.position).is_none());
+        // If a probe caused this read, it has succeeded: nothing is left that could fail.
         if loaded.is_empty() && caught_up {
             self.probe_succeeded(name, key, None);
         }

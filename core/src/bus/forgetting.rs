@@ -167,9 +167,11 @@ impl Bus {
         for (name, service) in &mut self.services {
             for (key, lane) in service.lanes.sorted_mut() {
                 lane.parked.iter_mut().for_each(hide_reason);
+                // Only the first events of a lane have open deliveries, but all of them lose their forgotten values.
                 let mut was_exposed = false;
                 for (index, pending) in lane.pending.iter_mut().enumerate() {
-                    was_exposed |= hide_forgotten(book, &mut pending.event) && index < lane.open.len();
+                    let had_forgotten_values = hide_forgotten(book, &mut pending.event);
+                    was_exposed |= had_forgotten_values && index < lane.open.len();
                 }
                 if !was_exposed {
                     continue;
@@ -178,6 +180,7 @@ impl Bus {
                 let Some(conn) = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn) else {
                     continue;
                 };
+                // A delivery that is still held behind a commit was never sent. `None`, for never held, is less than any `Some`.
                 let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
                 fenced.extend(sent.map(|(pending, open)| (conn, pending.event.position, open.token)));
             }
@@ -201,5 +204,7 @@ pub fn hide_reason(reason: &mut String) {
 
 /// Removes forgotten values from an event, and returns whether there were any.
 fn hide_forgotten(book: &Book, event: &mut Arc<Event>) -> bool {
-    book.hidden(event).map(|hidden| *event = Arc::new(hidden)).is_some()
+    let Some(hidden) = book.hidden(event) else { return false };
+    *event = Arc::new(hidden);
+    true
 }

@@ -43,7 +43,7 @@ impl GroupCommit {
         }
     }
 
-    /// The commits that are not durable.
+    /// The commits that are not durable, each with its impact: first the next one, then the one in flight, if any.
     pub(super) fn undurable(&mut self) -> impl Iterator<Item = (&Commit, &mut CommitImpact)> {
         [&self.commit].into_iter().chain(self.in_flight.as_ref().map(|(commit, _)| &**commit)).zip(&mut self.impacts)
     }
@@ -58,6 +58,7 @@ impl GroupCommit {
             Commit { sequence: self.commit.sequence + 1, term: self.commit.term, completions, ..Commit::default() };
         let commit = Arc::new(std::mem::replace(&mut self.commit, next));
         self.in_flight = Some((Arc::clone(&commit), std::mem::take(&mut self.before)));
+        // The submitted commit keeps its impact, and the new next commit reuses the other one.
         self.impacts.swap(0, 1);
         self.impacts[0].clear();
         Some(commit)

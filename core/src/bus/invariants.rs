@@ -59,6 +59,7 @@ impl Bus {
                 lane.queued || !service.suspects.contains(key),
                 "{name}/{key}: a lane that stands among the suspects stands in line"
             );
+            // The lane has work, but is not in a line, not delivered, not blocked and not being read.
             let idle = !lane.queued && lane.open.is_empty() && !lane.is_blocked() && lane.reading.is_none();
             assert!(
                 lane.awaited_type.is_none() || (idle && lane.owner.is_none()),

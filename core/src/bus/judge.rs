@@ -26,6 +26,9 @@ use crate::{
     wire::{Complete, Only, Produced, Publish, Receipts},
 };
 
+/// What each event counts for in the queue's bytes, apart from its data and its attributes.
+const EVENT_OVERHEAD_BYTES: usize = 256;
+
 /// Messages that wait to be judged, and what is being looked up for them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Inbox {
@@ -96,6 +99,7 @@ impl Inbox {
     /// so that a publisher that keeps the queue full does not lock the others out.
     fn has_room(&self, conn: ConnId, bytes: usize, limits: &Limits) -> bool {
         let (count_max, bytes_max) = (limits.publishes_waiting_max, limits.publishes_waiting_bytes_max);
+        // An empty queue takes a publish of any size.
         let fits =
             |count_max, bytes_max| self.len() < count_max && (self.len() == 0 || self.bytes + bytes <= bytes_max);
         let with_reserve = |limit: usize| limit.saturating_add(limit / PUBLISHES_RESERVE_DIVISOR);
@@ -120,8 +124,8 @@ impl Inbox {
 
 impl Bus {
     pub(super) fn handle_publish(&mut self, conn: ConnId, publish: Publish) {
-        let bytes: usize =
-            publish.events.iter().map(|event| event.data.as_str().len() + event.attributes.bytes() + 256).sum();
+        let bytes_of = |event: &NewEvent| event.data.as_str().len() + event.attributes.bytes() + EVENT_OVERHEAD_BYTES;
+        let bytes: usize = publish.events.iter().map(bytes_of).sum();
         let is_throttled = self.throttled.contains(&conn) || !self.inbox.has_room(conn, bytes, &self.config.limits);
         let Some(state) = self.conns.existing_mut(&conn) else { return };
         if is_throttled {
@@ -158,6 +162,7 @@ impl Bus {
                 needs_look_up = true;
             }
         }
+        // If its delivery is not open, the event may have been completed before.
         if let Message::Complete { service, complete, .. } = &message
             && !self.open_keys.contains_key(&(service.clone(), complete.position))
         {
@@ -201,6 +206,7 @@ impl Bus {
             self.mark(marks::HEAD_ASKED_OF_STORE);
         }
         let durable = self.knowledge.durable_sequence;
+        // Whether a commit has become durable while one of these messages waited. This matters only for the mark.
         let mut overtaken = false;
         for waiting in self.inbox.waiting.iter_mut().filter(|waiting| waiting.look_up == Some(id)) {
             overtaken |= waiting.durable_at_arrival < durable;
@@ -234,6 +240,7 @@ impl Bus {
     /// Judges the messages at the front of the queue whose facts are known. Returns whether there were any.
     pub(super) fn judge_ready_messages(&mut self) -> bool {
         let mut any = false;
+        // Nothing is judged while the book of personal fields is read, or while the store is asked whether it keeps timers.
         let knows_enough = self.personal.deferred_reads.is_none() && !self.key_timers.awaits_store();
         while knows_enough && self.group_commit.commit.events.len() < self.config.limits.commit_events_max {
             self.pair_next_calls();
@@ -252,8 +259,10 @@ impl Bus {
         if self.group_commit.commit.events.len() >= self.config.limits.commit_events_max && self.inbox.len() > 0 {
             self.mark(marks::COMMIT_FULL);
         }
-        let low = self.config.limits.publishes_waiting_max / 2;
-        if any && self.inbox.len() <= low && self.inbox.bytes <= self.config.limits.publishes_waiting_bytes_max / 2 {
+        let limits = &self.config.limits;
+        let is_half_empty = self.inbox.len() <= limits.publishes_waiting_max / 2
+            && self.inbox.bytes <= limits.publishes_waiting_bytes_max / 2;
+        if any && is_half_empty {
             self.resume_throttled();
         }
         any

@@ -81,6 +81,7 @@ pub(super) struct Firing {
 impl KeyTimers {
     pub(super) fn new(some_may_wait: bool) -> Self {
         if some_may_wait {
+            // The earliest time makes a round begin at once, which finds out when the next timer is due.
             Self { support: Support::Supported, next_due: Some(WallTime(0)), ..Self::default() }
         } else {
             Self::default()
@@ -143,6 +144,7 @@ impl Bus {
     pub(super) fn ask_for_timer_support(&mut self, events: &[NewEvent]) {
         if self.key_timers.support == Support::Unknown && events.iter().any(|it| timer::is_request(&it.event_type)) {
             self.key_timers.support = Support::Asked;
+            // This read is only a test: the kind of page that answers it shows whether the store keeps timers.
             self.begin_read(NextTimers::read(WallTime(0), 1), Purpose::TimerSupport);
         }
     }
@@ -216,6 +218,7 @@ impl Bus {
         let remaining = round.remaining - 1;
         let has_changed = round.changed.contains(&firing.timer) && !self.config.planted.is(Bug::TimerOutlivesCancel);
         round.is_postponed |= !is_due;
+        // A timer that has changed since its page was requested does not fire now. A later round reads it anew, if it waits.
         if round.is_postponed {
             self.key_timers.recheck_by(firing.due);
         } else if !has_changed {

@@ -27,6 +27,7 @@ pub(super) struct Knowledge {
     pub(super) durable: Position,
     /// The last commit that is durable.
     pub(super) durable_sequence: u64,
+    /// The head of each cached key, with the sequence number of its commit. That number is an entry's *age* below.
     pub(super) heads: Unordered<Key, (KeyHead, u64)>,
     pub(super) heads_by_age: BTreeSet<(u64, Key)>,
     pub(super) ids_by_age: VecDeque<(u64, EventId)>,

@@ -99,7 +99,8 @@ use service::{Lane, Service};
 use sessions::Conn;
 use timers::{Timer, Timers};
 
-/// For each page of events, about this many frontiers of idle services are written.
+/// For each page of events, about this many frontiers of idle services are written. A service's *frontier* is the
+/// position up to which each of its events is done, or is in a lane that the store lists as behind.
 const FRONTIERS_PER_PAGE: usize = 16;
 
 /// How a bus is set up.
@@ -172,7 +173,9 @@ impl Bus {
         for record in recovered.services {
             let head = heads.remove(&service_key(&record.name)).unwrap_or_default();
             let mut service = Service::new(record, head);
-            service.is_paused &= !config.planted.is(Bug::PauseLostAtStart);
+            if config.planted.is(Bug::PauseLostAtStart) {
+                service.is_paused = false;
+            }
             services.insert(service.name.clone(), service);
         }
         let mut timers = Timers::default();
@@ -210,6 +213,7 @@ impl Bus {
             apart: Vec::new(),
             reported_sizes: SizesTold::default(),
         };
+        // The book of personal fields and forgettings is read only if the log has one.
         if heads.contains_key(&crate::personal::key()) {
             bus.read_book(crate::Version::ZERO);
         }
@@ -259,6 +263,7 @@ impl Bus {
             Input::Admin { conn, admin, by } => self.handle_admin(conn, admin, by),
             Input::Committed { sequence } => self.handle_committed(sequence),
             Input::CommitFailed { error, .. } => self.handle_commit_failed(&error),
+            // Look-ups for moves have ids of their own, above those for queued messages.
             Input::LookedUp { id, found: Ok(found) } if id >= moves::LOOK_UPS_FROM => self.on_causes_found(id, &found),
             Input::LookedUp { id, found: Ok(found) } => self.on_looked_up(id, &found),
             Input::LookedUp { found: Err(error), .. } => self.stop(&format!("a look-up failed: {error}")),
@@ -351,6 +356,7 @@ impl Bus {
                 Timer::Deadline(service, key) => self.deadline_passed(&service, &key),
                 Timer::Backoff(service, key) => self.backoff_passed(&service, &key),
                 Timer::Probe(service) => self.on_probe_due(&service),
+                // A suspect lane has waited long enough. The next pass over the dirty services may deliver it.
                 Timer::Suspects(service) => {
                     self.dirty_services.insert(service);
                 }
@@ -400,7 +406,8 @@ impl Bus {
         let checks_all = commit.sequence.is_multiple_of(pages as u64);
         for (name, service) in self.services.iter_mut().filter(|(name, _)| checks_all || active.contains(name)) {
             let frontier = if is_bug_planted { service.loaded } else { service.current_frontier() };
-            if frontier > service.frontier && (frontier.0 - service.frontier.0 >= lag_max || active.contains(name)) {
+            let lag = frontier.0.saturating_sub(service.frontier.0);
+            if lag > 0 && (lag >= lag_max || active.contains(name)) {
                 service.frontier = frontier;
                 commit.frontiers.push((name.clone(), frontier));
             }
@@ -448,6 +455,8 @@ impl Bus {
         self.stop(&format!("a commit failed: {error}"));
     }
 
+    /// A damaged event fails only the client's request that read it, and the bus can start without the two records below.
+    /// Any other failure stops the bus.
     fn handle_read_failed(&mut self, id: u64, error: &StoreError) {
         let purpose = self.reads.get(&id).map(|read| read.purpose.clone());
         let damaged = matches!(error, StoreError::Damaged(_));
@@ -464,7 +473,7 @@ impl Bus {
             }
             _ => return self.stop(&format!("a read failed: {error}")),
         };
-        // A damaged event fails only the request that read it. The bus continues.
+        // A client had asked for the read: either for one page, or for a stream.
         self.reads.remove(&id);
         if !is_page {
             self.streams.remove(&(conn, request));
@@ -497,6 +506,7 @@ impl Bus {
     /// Sends a frame once everything decided so far is durable.
     fn send(&mut self, conn: ConnId, frame: impl Into<FromBus>) {
         let frame = self.without_forgotten(frame.into());
+        // While this frame waits for its commit, no early delivery may pass it on this connection.
         if !early::may_be_overtaken(&frame)
             && let Some(state) = self.conns.get_mut(&conn)
         {

@@ -54,13 +54,17 @@ impl Bus {
         let Some(handled) = self.next_version_with_calls() else { return };
         let emitter = handled.source.as_str();
         let others: Vec<&ServiceName> = self.services.keys().filter(|it| may_disagree(emitter, it.as_str())).collect();
+        if others.is_empty() {
+            return;
+        }
         let Some(QueuedMessage { message: Message::Complete { service, complete, .. }, facts, look_up, .. }) =
-            self.inbox.waiting.front_mut().filter(|_| !others.is_empty())
+            self.inbox.waiting.front_mut()
         else {
             return;
         };
         let (results, next_look_up) = (facts.paired_calls.get_or_insert_default(), &mut self.inbox.next_look_up);
         let mut search = Search { knowledge: &self.knowledge, results, next_look_up, needs_look_up: false };
+        // The calls that the service made for the other versions, each with its *subject*: its key, apart from the version.
         let mut earlier_calls = Vec::new();
         for version in search.other_versions(&handled, &others) {
             for call in search.produced(service, version.position) {
@@ -86,7 +90,10 @@ impl Bus {
         else {
             return None;
         };
-        complete.events.iter().find(|event| event.attributes.get(PLACE).is_some())?;
+        // Only a call with a default idempotency key has the attribute `PLACE`.
+        if !complete.events.iter().any(|event| event.attributes.get(PLACE).is_some()) {
+            return None;
+        }
         let key = self.open_keys.get(&(service.clone(), complete.position))?;
         let handled = &self.services.get(service)?.lanes.get(key)?.pending.front()?.event;
         (handled.position == complete.position && handled.attributes.get(FACT).is_some()).then(|| Arc::clone(handled))
@@ -107,6 +114,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// The events that `emitters` produced from the cause of `handled`, and that share its `FACT`.
     fn other_versions(&mut self, handled: &Event, emitters: &[&ServiceName]) -> Vec<Arc<Event>> {
         let Some(cause) = handled.causation.as_ref().and_then(|id| self.event(id)) else { return Vec::new() };
         let emitted = emitters.iter().flat_map(|emitter| self.produced(emitter, cause.position));
@@ -142,6 +150,7 @@ impl Search<'_> {
     }
 }
 
+/// Whether two calls have the same type, method and path, and the same `PLACE`: their rank among like calls of a step.
 fn is_same_call(call: &NewEvent, earlier: &Event) -> bool {
     let ordinal = call.attributes.get(PLACE);
     if ordinal.is_none() || ordinal != earlier.attributes.get(PLACE) || call.event_type != earlier.event_type {
@@ -156,6 +165,7 @@ fn adopt_key(call: &mut NewEvent, earlier: &Event) {
     let in_request = request_of(&earlier.data).idempotency_key;
     let key = earlier.attributes.get(FACT).unwrap_or(&in_request);
     let own = request_of(&call.data).idempotency_key;
+    // The key goes where the call has its own: into the attribute `FACT`, or into the text of its data.
     if own.is_empty() {
         if let Ok(attributes) = call.attributes.clone().with(FACT, key) {
             call.attributes = attributes;
@@ -165,6 +175,7 @@ fn adopt_key(call: &mut NewEvent, earlier: &Event) {
     {
         call.data = data;
     }
+    // The call is marked as a repeat, since `earlier` may have taken effect.
     if let Some(marked) = with_time(&call.attributes, REPEATS, repeats_since(earlier).unwrap_or(earlier.time)) {
         call.attributes = marked;
     }

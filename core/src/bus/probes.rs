@@ -68,6 +68,7 @@ impl Probe {
 }
 
 impl Lane {
+    /// Whether failures of its handler have parked the lane. One that crashes or a move have parked has fewer failures.
     fn may_be_probed(&self, limits: &Limits) -> bool {
         self.parked.is_some() && self.failures >= limits.failures_max.max(1)
     }
@@ -128,7 +129,8 @@ impl Bus {
         let (now, limits) = (self.now.monotonic, &self.config.limits);
         let mut at = now + gap(limits, now.since(probing.changed_at));
         if probing.has_success {
-            at = at.min(probing.sweep_from.max(now + gap(limits, Duration::ZERO)));
+            let sweep_at = probing.sweep_from.max(now + gap(limits, Duration::ZERO));
+            at = at.min(sweep_at);
         }
         if probing.next_at.is_some_and(|armed| armed <= at) {
             return;
@@ -151,8 +153,10 @@ impl Bus {
         }
         let now = self.now.monotonic;
         if service.probing.has_success && service.probing.sweep_from <= now {
+            // The next such sweep waits for the usual gap, or for the time that this many probes are allowed, if that is longer.
             let for_lanes = (gap(limits, Duration::ZERO) / SWEPT_PER_GAP).saturating_mul(parked.len() as u32);
-            service.probing.sweep_from = now + for_lanes.max(gap(limits, now.since(service.probing.changed_at)));
+            let usual_gap = gap(limits, now.since(service.probing.changed_at));
+            service.probing.sweep_from = now + for_lanes.max(usual_gap);
             self.sweep(name);
             return self.arm_probe(name);
         }
@@ -225,6 +229,7 @@ impl Bus {
     }
 }
 
+/// The time between two probes, this long after the last change. With zero, it is the shortest gap.
 fn gap(limits: &Limits, since_change: Duration) -> Duration {
     let (shortest, longest) = limits.probe_gaps();
     (since_change / GAP_DIVISOR).clamp(shortest, longest)

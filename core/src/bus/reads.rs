@@ -97,6 +97,7 @@ impl Bus {
     }
 
     pub(super) fn on_read_done(&mut self, id: u64, page: Page) {
+        // While the book is read after a start, the results of all other reads wait for it.
         if let Some(waiting) = &mut self.personal.deferred_reads
             && self.reads.get(&id).is_some_and(|read| read.purpose != Purpose::Book)
         {
@@ -235,7 +236,8 @@ impl Bus {
         let limit = self.config.limits.read_page_events;
         let durable = self.knowledge.durable;
         let Some(stream) = self.streams.existing_mut(&(conn, request)) else { return };
-        if stream.reading.is_some() || stream.credit == 0 || (stream.rebuilt && stream.sent >= durable) {
+        let is_caught_up = stream.rebuilt && stream.sent >= durable;
+        if stream.reading.is_some() || stream.credit == 0 || is_caught_up {
             return;
         }
         let read = StoreRead::Log { after: stream.sent, types: stream.types.clone(), limit };
@@ -313,12 +315,13 @@ impl Bus {
         let mut behind = Vec::new();
         let mut fell_behind = false;
         for ((conn, request), stream) in &mut self.streams {
+            let was_caught_up = stream.rebuilt && stream.sent == durable_before;
             if let Some((_, arriving)) = &mut stream.reading {
                 for event in &commit.events {
                     let unhandled = UnhandledEvent { event: Arc::clone(event), previous: crate::names::Version::ZERO };
                     arriving.push(unhandled, events_max);
                 }
-            } else if fits_one_page && stream.rebuilt && stream.sent == durable_before && stream.credit > 0 {
+            } else if was_caught_up && fits_one_page && stream.credit > 0 {
                 stream.sent = last;
                 stream.credit -= 1;
                 // A page without events still reports the stream's position.
@@ -327,7 +330,7 @@ impl Bus {
                 frames.push((*conn, frame));
             } else {
                 behind.push((*conn, *request));
-                fell_behind |= stream.rebuilt && stream.sent == durable_before;
+                fell_behind |= was_caught_up;
             }
         }
         if fell_behind {

@@ -34,9 +34,10 @@ impl Bus {
     /// The attributes of a new event, with the mark if it needs one; or why it cannot be stored.
     pub(super) fn with_rerun_mark(&self, event: &NewEvent, origin: &Origin<'_>) -> Result<Attributes, String> {
         let own = &event.attributes;
-        let Some(time) = earliest_time_in_lost_log(self.term, origin).filter(|_| own.get(REPEATS).is_none()) else {
+        if own.get(REPEATS).is_some() {
             return Ok(own.clone());
-        };
+        }
+        let Some(time) = earliest_time_in_lost_log(self.term, origin) else { return Ok(own.clone()) };
         with_time(own, mark_name(event, origin), time).ok_or_else(|| {
             format!(
                 "{} may repeat an event that a restore has lost, and its attributes have no room for the mark that \
@@ -66,11 +67,14 @@ fn earliest_time_in_lost_log(term: Term, origin: &Origin<'_>) -> Option<WallTime
     {
         earliest = earliest.max(timer.due(earliest));
     }
-    (earliest < WallTime(term.0.saturating_mul(1_000))).then_some(earliest)
+    let restored_at = WallTime(term.0.saturating_mul(1_000));
+    (earliest < restored_at).then_some(earliest)
 }
 
-/// The name of the attribute in which an event gets that time.
+/// The attribute in which an event gets that time: `REPEATS`, which couriers act on, or `OWN_KEYS_REPEAT`, which only
+/// passes it on. The latter is for a response without a status and for what follows from it, except calls with own keys.
 fn mark_name(event: &NewEvent, origin: &Origin<'_>) -> &'static str {
+    // Only a call with a default idempotency key has the attribute `PLACE`.
     let has_own_key = event.event_type.as_str().starts_with(CALL_REQUESTED) && event.attributes.get(PLACE).is_none();
     let Some(cause) = origin.handled.as_ref().filter(|_| !has_own_key) else { return REPEATS };
     let is_response = origin.service.is_some_and(|service| is_call_of(&cause.event_type, service));

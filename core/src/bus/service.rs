@@ -175,18 +175,20 @@ impl Service {
     /// Drops the events beyond the window after the last instance has left. They are read again for the next instance.
     /// What the log does not record stays in memory: how often an event was delivered, and what a lane waits for.
     pub(super) fn fall_behind(&mut self, limits: &Limits) {
-        let mut beyond = self.outstanding.keys().skip(self.window(limits) - 1);
-        let (Some(last), Some(_)) = (beyond.next(), beyond.next()) else { return };
+        let mut from_last = self.outstanding.keys().skip(self.window(limits) - 1);
+        let (Some(last_in_window), Some(_)) = (from_last.next(), from_last.next()) else { return };
+        // The last event that each lane must keep: one that was delivered, or the one whose type the lane waits for.
         let remembered = self.lanes.sorted_where(|_, lane| !lane.listed).into_iter().filter_map(|(_, lane)| {
             let tried = lane.pending.iter().rfind(|pending| pending.attempts > 0);
             tried.or(lane.pending.front().filter(|_| lane.awaited_type.is_some()))
         });
-        self.loaded = remembered.map(|pending| pending.event.position).fold(*last, Position::max);
+        self.loaded = remembered.map(|pending| pending.event.position).fold(*last_in_window, Position::max);
         self.reading = None;
         // The events buffered for open lane reads would arrive a second time.
         for reading in self.lanes.sorted_mut().into_iter().filter_map(|(_, lane)| lane.reading.as_mut()) {
             reading.overflowed = true;
         }
+        // Each entry after `loaded` stands for one event at the end of its lane.
         for key in self.outstanding.split_off(&self.loaded.next()).values() {
             let Some(lane) = self.lanes.existing_mut(key) else { continue };
             lane.pending.pop_back();
@@ -269,13 +271,15 @@ impl Instance {
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Pending {
     pub(super) event: Arc<Event>,
+    /// The last version of its key before this one that is of the service's types.
     pub(super) previous: Version,
     /// How often it was delivered. A delivery that was withdrawn before it was sent does not count.
     pub(super) attempts: u32,
+    /// What a [move](super::moves) between types has decided about it. Without a move, it is delivered.
     pub(super) verdict: MoveVerdict,
 }
 
-/// The limits on a lane's open deliveries.
+/// The limits on a lane's open deliveries. This is not the service's window, which limits its events in memory.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
     open_max: usize,
@@ -459,7 +463,8 @@ impl IdleLanes {
         let mut moved = 0;
         for (owner, its_epoch, _) in self.lanes.sorted_mut().into_values() {
             let owned = lane_counts.get(owner).copied().unwrap_or_default();
-            if moved + lane_counts.get(newcomer).copied().unwrap_or_default() >= share || moved >= moved_max {
+            let owned_by_newcomer = moved + lane_counts.get(newcomer).copied().unwrap_or_default();
+            if owned_by_newcomer >= share || moved >= moved_max {
                 break;
             }
             if owner != newcomer && owned > share {

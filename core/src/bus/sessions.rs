@@ -67,7 +67,7 @@ impl Bus {
         }
         let Some((service, name)) = closed.instance else { return };
         let until = self.now.monotonic + self.config.limits.grace;
-        let durable = Some(self.knowledge.durable_sequence);
+        let durable = self.knowledge.durable_sequence;
         let Some(instance) =
             self.services.existing_mut(&service).and_then(|service| service.instances.existing_mut(&name))
         else {
@@ -83,11 +83,9 @@ impl Bus {
         self.mark(marks::INSTANCE_AWAY);
         // Deliveries that were held behind a commit will never reach the instance, and are withdrawn without blame.
         for key in self.lanes_of(&service, &name) {
-            if self
-                .lane_mut(&service, &key)
-                .and_then(|lane| lane.open.front())
-                .is_some_and(|first| first.held_by > durable)
-            {
+            let first = self.lane_mut(&service, &key).and_then(|lane| lane.open.front());
+            let is_held = first.and_then(|first| first.held_by).is_some_and(|sequence| sequence > durable);
+            if is_held {
                 self.withdraw(&service, &key, WithdrawalReason::Disconnected);
                 self.enqueue(&service, &key);
             }
@@ -131,7 +129,7 @@ impl Bus {
         match self.apply_types(conn, &mut hello) {
             Ok(true) if lists_types => self.log_types(&hello),
             Ok(true) => {}
-            Ok(false) => return,
+            Ok(false) => return, // The `hello` waits for a move.
             Err((code, message, help)) => {
                 self.send_error(conn, code, &message, &help, None);
                 return self.close(conn, "the hello was refused");
@@ -144,6 +142,7 @@ impl Bus {
         let Some(service) = self.services.existing_mut(&name) else { return };
         let known = service.instances.get(&instance_name).map(|known| (known.incarnation, known.conn, known.grace));
         match known {
+            // The same process has reconnected: within its grace, or while its old connection still seems open.
             Some((old, old_conn, grace)) if old == incarnation => {
                 if let Some(instance) = service.instances.existing_mut(&instance_name) {
                     instance.conn = Some(conn);
@@ -242,6 +241,7 @@ impl Bus {
         };
         if let Some(service) = self.services.existing_mut(service) {
             service.instances.insert(name.clone(), instance);
+            // If the new instance does not take an awaited type either, that is reported again.
             service.awaiting_type.values_mut().for_each(|wanted| wanted.is_reported = false);
         }
         self.dirty_services.insert(service.clone()); // Its window may have widened.
@@ -311,7 +311,8 @@ impl Bus {
         let now = self.now.monotonic;
         let Some(service) = self.services.existing_mut(&name) else { return };
         let Some(instance) = service.instances.existing_mut(&instance_name) else { return };
-        if !std::mem::replace(&mut instance.ready, true) {
+        if !instance.ready {
+            instance.ready = true;
             instance.ready_since = now;
             let ready = service.instances.values().filter(|instance| instance.is_available()).count();
             let epoch = &mut service.epoch;

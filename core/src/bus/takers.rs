@@ -47,7 +47,9 @@ impl Bus {
             let Some(key) = wanted.in_log.pop_front().or_else(|| wanted.in_memory.pop_front()) else { return };
             let Some(lane) = service.lanes.existing_mut(&key) else { return };
             service.epoch += 1;
-            (lane.awaited_type, lane.owner, lane.epoch) = (None, Some(instance.clone()), service.epoch);
+            lane.awaited_type = None;
+            lane.owner = Some(instance.clone());
+            lane.epoch = service.epoch;
             service.last_owner = Some(instance.clone());
             self.enqueue(name, &key);
             self.deliver_to(name, &instance);
@@ -68,7 +70,8 @@ impl Bus {
         }
         let keys = std::mem::take(&mut wanted.in_memory);
         wanted.in_log.extend(keys.iter().cloned());
-        if takers().next().is_none() && !std::mem::replace(&mut wanted.is_reported, true) {
+        if takers().next().is_none() && !wanted.is_reported {
+            wanted.is_reported = true;
             let data = serde_json::json!({ "service": name, "type": event_type, "key": wanted.in_log.front() });
             self.append_system_event(name, "$TypeNotTaken", None, &data);
         }

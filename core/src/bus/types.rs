@@ -75,6 +75,7 @@ impl Bus {
         if added.is_empty() {
             return Ok(());
         }
+        // There is no `last_change` while it is still read from the store, after a start.
         let Some(last) = &mut service.last_change else {
             return Err((ErrorCode::Unavailable, RECOVERING.to_owned(), TRY_AGAIN.to_owned()));
         };
@@ -147,7 +148,9 @@ impl Bus {
     ) -> AdminAnswer {
         let Some(service) = self.services.get(name) else { return no_such_service(name) };
         let mut added: Vec<EventType> = types.iter().filter(|it| service.since(it).is_none()).cloned().collect();
-        if let (true, Some(last)) = (added.is_empty(), &service.last_change) {
+        if added.is_empty()
+            && let Some(last) = &service.last_change
+        {
             // The new release may already have added the types by its `hello`.
             added.extend(last.added.iter().filter(|it| types.contains(it)).cloned());
         }
@@ -183,11 +186,14 @@ impl Bus {
         }
         let Some(service) = self.services.existing_mut(name) else { return no_such_service(name) };
         let Some(LastChange { mut given_up, .. }) = service.last_change.take() else { return recovering_error() };
+        // What it took so far and does not take any more joins what was given up. Only the latest of those are remembered.
         given_up.extend(service.type_names().into_iter().cloned());
         given_up.retain(|it| !types.contains(it));
         given_up.drain(..given_up.len().saturating_sub(TYPES_PER_SERVICE_MAX));
+        // A type that it takes already keeps its start, and a new one starts at the end of the log, unless its past is wanted.
         let since = |it| if from_beginning.contains(it) { Position::ZERO } else { service.since(it).unwrap_or(end) };
         let taken = types.iter().map(|it| Taken { event_type: it.clone(), since: since(it) }).collect();
+        // The service must go through the log again if it now wants past events that it did not take before.
         let rewinds = from_beginning.iter().any(|it| service.since(it) != Some(Position::ZERO));
         let mut data = serde_json::json!({
             "service": name, "types": types, "start": start, "given_up": given_up, "from_beginning": from_beginning,
@@ -216,6 +222,7 @@ impl Bus {
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         service.types = types;
+        // Lanes that the store lists as behind stay, without their events. The others come again when the log is read.
         service.lanes.retain(|lane| lane.listed);
         let mut records = Vec::new();
         for (key, lane) in service.lanes.sorted_mut() {
@@ -263,6 +270,7 @@ fn recovering_error() -> AdminAnswer {
     error(ErrorCode::Unavailable, RECOVERING.to_owned(), TRY_AGAIN)
 }
 
+/// Returns the error with which an edit is refused, if there is one.
 fn validate_edit(service: &Service, last: &LastChange, edit: &TypesEdit) -> Option<AdminAnswer> {
     let (name, TypesEdit { add, give_up, from_beginning }) = (&service.name, edit);
     if *edit == TypesEdit::default() {

@@ -98,7 +98,9 @@ impl Bus {
             return false;
         }
         let Some(Service { in_doubt, .. }) = self.services.existing_mut(name) else { return false };
-        event.position > in_doubt.through.unwrap_or(self.position_at_start) && in_doubt.later.insert(event.position)
+        let is_in_doubt_from_start = event.position <= in_doubt.through.unwrap_or(self.position_at_start);
+        // `insert` returns false if an earlier delivery has put the call in doubt.
+        !is_in_doubt_from_start && in_doubt.later.insert(event.position)
     }
 
     /// Schedules a courier's record of untried calls, if deliveries to it have stopped.

@@ -17,7 +17,9 @@ impl Bus {
         let service = self.services.get(name)?;
         let lane = service.lanes.get(&key);
         let idle = service.idle.owner(&key).map(|(owner, epoch, _)| (owner.clone(), *epoch));
-        let owner = lane.and_then(|lane| lane.owner.clone().map(|owner| (owner, lane.epoch))).or(idle);
+        let busy = lane.and_then(|lane| lane.owner.clone().map(|owner| (owner, lane.epoch)));
+        // The owner with its epoch. It is remembered even for a lane that has no work.
+        let owner = busy.or(idle);
         let live = Live {
             owner: owner.as_ref().map(|(owner, _)| owner.clone()),
             epoch: owner.map_or(0, |(_, epoch)| epoch),

@@ -37,6 +37,7 @@ pub fn parse(text: &str) -> Option<ParsedTime> {
         let time = WallTime(text.parse().ok()?);
         return Some(ParsedTime { time, rounded_up: time, form: TimeForm::Microseconds });
     }
+    // The parts of `2026-03-01T12:00:00.25+01:00`: date `2026-03-01`, clock `12:00:00`, fraction `25`, sign `+`, offset `01:00`.
     let (date, rest) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00Z"));
     let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-'])?);
     let (clock, fraction) = clock.split_once('.').map_or((clock, None), |(clock, fraction)| (clock, Some(fraction)));
@@ -47,6 +48,7 @@ pub fn parse(text: &str) -> Option<ParsedTime> {
     let utc = match sign {
         "+" => local.checked_sub(parse_clock(offset)?)?,
         "-" => local + parse_clock(offset)?,
+        // The sign is `Z`, for UTC.
         _ if offset.is_empty() => local,
         _ => return None,
     };

@@ -34,6 +34,7 @@ pub struct Diagnosis {
     pub sources: Vec<Source>,
     /// The sentences that name the pattern and its remedy.
     pub pattern: Option<String>,
+    /// The name of the mistake, which begins the title.
     mistake: Option<String>,
     /// Whether evidence is missing: a step with a role has no source, or it is unknown which read a write acts on.
     is_partial: bool,
@@ -117,6 +118,7 @@ impl Diagnosis {
                 diagnosis.suspect(Suspect { role, source: outermost(source).clone() });
             }
         }
+        // A stale write that is the only suspect lacks the read that it acts on.
         diagnosis.is_partial |= matches!(diagnosis.suspects[..], [Suspect { role: Role::StaleWrite, .. }]);
         let title = match (&diagnosis.mistake, finding) {
             (Some(mistake), Some(finding)) => Some(format!("{mistake} in {}", finding.route)),
@@ -137,7 +139,8 @@ impl Diagnosis {
         let has_same_mistake = self.mistake.is_some() && self.mistake == other.mistake;
         let is_certain = has_same_mistake || !(self.is_partial || other.is_partial);
         let has_same_suspects = !self.suspects.is_empty() && self.suspects == other.suspects;
-        is_certain && (has_same_suspects || !self.sources.is_empty() && self.source_lines() == other.source_lines())
+        let has_same_sources = || !self.sources.is_empty() && self.source_lines() == other.source_lines();
+        is_certain && (has_same_suspects || has_same_sources())
     }
 
     /// Adds a less likely suspect, if it is new and there is room.

@@ -144,7 +144,7 @@ impl Name {
     /// Whether both are the same name. Equal masked texts count too: an acceptance has only those, and a token may be replaced.
     pub fn is(&self, other: &Self) -> bool {
         let is_masked = self.digest.is_some() || other.digest.is_some();
-        self.text == other.text || is_masked && self.true_digest() == other.true_digest()
+        self.text == other.text || (is_masked && self.true_digest() == other.true_digest())
     }
 
     /// Its text, which may be masked.

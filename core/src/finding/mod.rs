@@ -93,6 +93,7 @@ impl Finding {
         }
         differs.sort_by_cached_key(|value| value.iter().map(Location::to_string).collect::<Vec<_>>());
         let fields: BTreeSet<String> = differs.iter().flatten().map(Location::part_of_id).collect();
+        // The id is the upper half of the digest.
         let id = (digest_of(digest_of(0, &verdict.name()), &(route, fields)) >> 32) as u32;
         let (host, summary, harm, statuses, story) = Default::default();
         Self { id, verdict, severity, route: route.to_owned(), kind, host, differs, summary, harm, statuses, story }

@@ -8,6 +8,7 @@ pub(super) fn for_finding(finding: &Finding) -> String {
     match verdict {
         Verdict::CreatedTwice => format!("Object created twice by a race in {route}"),
         Verdict::OneIsRefused => format!("Two requests that exclude each other both succeed in {route}"),
+        // The status 0 stands for no response.
         Verdict::NoErrorInRace if finding.statuses.contains(&0) => format!("No response after a race in {route}"),
         Verdict::NoErrorInRace => format!("Server error after a race in {route}"),
         Verdict::NoErrorInTurn if *kind != TrialKind::Swapped => format!("Server error without any fault in {route}"),

@@ -179,6 +179,9 @@ fn scan_flaws(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlF
 }
 
 /// The length of the escape sequence at the start of `bytes`, and whether it is an unpaired surrogate.
+///
+/// An escape such as `\n` has 2 bytes, and `\u00e9` has 6. A high surrogate (`D800` to `DBFF`) and a low one after it
+/// (`DC00` to `DFFF`) form one character, and count as one escape of 12 bytes.
 fn measure_escape(bytes: &[u8]) -> (usize, bool) {
     match code_unit(bytes) {
         None => (2, false),
@@ -191,7 +194,7 @@ fn measure_escape(bytes: &[u8]) -> (usize, bool) {
     }
 }
 
-/// The UTF-16 code unit of the `\uXXXX` escape at the start of `bytes`, if there is one.
+/// The UTF-16 code unit of an escape such as `\u00e9` at the start of `bytes`, if there is one.
 fn code_unit(bytes: &[u8]) -> Option<u16> {
     let digits = bytes.strip_prefix(b"\\u")?.first_chunk::<4>()?;
     digits.iter().try_fold(0, |number, digit| Some(number << 4 | char::from(*digit).to_digit(16)? as u16))

@@ -9,8 +9,12 @@ pub fn pretty(text: &str) -> String {
     while let Some(ch) = chars.next() {
         if in_string {
             output.push(ch);
-            in_string = is_escaped || ch != '"';
-            is_escaped = ch == '\\' && !is_escaped;
+            match ch {
+                _ if is_escaped => is_escaped = false,
+                '\\' => is_escaped = true,
+                '"' => in_string = false,
+                _ => {}
+            }
             continue;
         }
         match ch {

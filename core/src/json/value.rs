@@ -230,8 +230,8 @@ impl<'a> Parser<'a> {
 fn unescape(sequence: &[u8], length: usize, text: &mut Vec<u8>) -> Option<()> {
     let Some(first) = code_unit(sequence) else {
         text.push(match sequence.get(1)? {
-            b'b' => 8,
-            b'f' => 12,
+            b'b' => b'\x08',
+            b'f' => b'\x0C',
             b'n' => b'\n',
             b'r' => b'\r',
             b't' => b'\t',
@@ -240,6 +240,7 @@ fn unescape(sequence: &[u8], length: usize, text: &mut Vec<u8>) -> Option<()> {
         });
         return Some(());
     };
+    // An escape of 12 bytes is a surrogate pair: two `\u` escapes of 6 bytes, each with 10 bits of a character above U+FFFF.
     let code = match sequence.get(6..).and_then(code_unit).filter(|_| length == 12) {
         Some(second) => 0x1_0000 + ((u32::from(first) & 0x3FF) << 10 | u32::from(second) & 0x3FF),
         None => u32::from(first),

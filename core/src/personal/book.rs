@@ -1,4 +1,7 @@
 //! The *book*: the fold of the events on the key `$personal`. It says which fields are personal, and who is forgotten.
+//!
+//! A *copy* is a field in which Dacapo itself repeats a service's data, such as a cached request or a call. It is stored
+//! under a *handle*, a key that acts as one more of its persons.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,6 +39,7 @@ pub(super) struct UncoveredField<'a> {
 
 #[derive(Debug, Clone, Copy)]
 struct Forgotten {
+    /// The position of the forgetting. Values from before it stay hidden even if it is lifted.
     at: Position,
     is_lifted: bool,
 }
@@ -181,12 +185,14 @@ impl Book {
         handled: Option<&Arc<Event>>,
         salts: &mut Salts,
     ) {
+        // The events whose personal values a later copy may repeat.
         let mut sources = Vec::from_iter(handled.cloned());
         for event in batch {
             let mut to_separate = self.fields_of(event);
             persons.extend(to_separate.iter().flat_map(|(_, about)| about).cloned());
             persons.extend(self.is_person(&event.key).then(|| event.key.clone()));
             for (fields, handle) in copies::in_event(event) {
+                // `persons_in` looks at the copy's first field, which is the only one unless it is a cached response.
                 let mut about = if event.event_type.as_str() == REQUEST_ANSWERED {
                     &persons | &self.persons_of_request(event)
                 } else {
@@ -212,6 +218,7 @@ impl Book {
             return None;
         }
         let hidden = self.hidden(request);
+        // The request has the same fields as its timer's event, under their `timer_paths`.
         let held = parts::parts(hidden.as_ref().unwrap_or(request));
         let lost: Vec<&String> = held.iter().filter(|part| part.value().is_none()).map(|part| &part.field).collect();
         parts::without_parts(event, |part| self.timer_paths.get(&part.field).is_some_and(|field| lost.contains(&field)))
@@ -232,13 +239,15 @@ impl Book {
         if self.is_empty() {
             return None;
         }
+        // A timer has the fields of the event that it holds.
         let timer = SetTimer::read(&event.event_type, &event.data);
         let (event_type, data) =
             timer.as_ref().map_or((&event.event_type, &event.data), |it| (&it.event_type, &it.data));
-        let (data, rules) =
-            (data.as_str(), self.rules().filter(|rule| rule.applies_to(event_type, event.key.as_str())));
-        let mut rules = rules.filter(|rule| rule.fields.iter().any(|field| fields::find(data, field).is_some()));
-        rules.find_map(|rule| rule.named_in(data).err())
+        let data = data.as_str();
+        let has_field_of = |rule: &Rule| rule.fields.iter().any(|field| fields::find(data, field).is_some());
+        self.rules()
+            .filter(|rule| rule.applies_to(event_type, event.key.as_str()) && has_field_of(rule))
+            .find_map(|rule| rule.named_in(data).err())
     }
 
     /// Whether a key is named like the persons of some rule.

@@ -118,6 +118,7 @@ impl Rule {
         let may_overlap =
             self.applies_to(&other.event_type, &other.prefix) || other.applies_to(&self.event_type, &self.prefix);
         let Some(about) = other.about.as_ref().filter(|_| may_overlap) else { return Ok(()) };
+        // A field covers `about` if it is the same path, or an object that contains it.
         if self.fields.iter().any(|field| format!("{about}.").starts_with(&format!("{field}."))) {
             return Err(format!(
                 "{about} names the person, so it cannot be forgotten itself; name the person by an id"
@@ -161,7 +162,9 @@ impl Rule {
                  an object with such an id, or a list of up to {PERSONS_OF_EVENT_MAX} of them"
             )
         };
-        let (values, kinds, mut names) = (fields::get_all(data, about), self.person_kinds(), Vec::new());
+        let values = fields::get_all(data, about);
+        let kinds = self.person_kinds();
+        let mut names = Vec::new();
         if values.len() > PERSONS_OF_EVENT_MAX {
             return Err(invalid());
         }
@@ -173,6 +176,7 @@ impl Rule {
             if id.is_empty() {
                 continue;
             }
+            // The id `7` names `7`, and also `user-7` for each kind of person, unless it has such a prefix already.
             let prefixes = || kinds.iter().map(|kind| format!("{kind}-"));
             if !prefixes().any(|prefix| id.starts_with(&prefix)) {
                 names.extend(prefixes().filter_map(|prefix| Key::new(prefix + &id).ok()));
@@ -211,7 +215,10 @@ impl Change {
             #[serde(default)]
             prefix: String,
         }
-        let Said { mut change, prefix } = (key.as_str() == KEY).then(|| data.to().ok())??;
+        if key.as_str() != KEY {
+            return None;
+        }
+        let Said { mut change, prefix } = data.to::<Said>().ok()?;
         if let Self::Declared(rule) = &mut change {
             rule.prefix = prefix;
         }

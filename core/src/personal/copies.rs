@@ -40,7 +40,10 @@ pub(super) fn in_event(event: &Event) -> impl Iterator<Item = (&'static [&'stati
         _ if is_call_response(event) => &[&["body"], &["about"]],
         _ => &[],
     };
-    copies.iter().map(|fields| (*fields, Key::of(format!("{HANDLE}{:016x}", digest_of(0, &(&event.id, fields[0]))))))
+    copies.iter().map(|fields| {
+        let digest = digest_of(0, &(&event.id, fields[0]));
+        (*fields, Key::of(format!("{HANDLE}{digest:016x}")))
+    })
 }
 
 /// Whether this is the response to a call. Its service chose the type, but its source is a courier, whose name has a dot.
@@ -52,7 +55,10 @@ fn is_call_response(event: &Event) -> bool {
 /// The persons whose values from `sources` occur in a field of an event.
 pub(super) fn persons_in<'a>(event: &Event, field: &str, sources: impl Iterator<Item = &'a Event>) -> BTreeSet<Key> {
     let mut parts = sources.flat_map(parts::parts).peekable();
-    let Some(text) = parts.peek().and_then(|_| fields::get(event.data.as_str(), field)) else { return BTreeSet::new() };
+    if parts.peek().is_none() {
+        return BTreeSet::new();
+    }
+    let Some(text) = fields::get(event.data.as_str(), field) else { return BTreeSet::new() };
     let readings = Decodings::of(text);
     let occurs = |value: &str| fields::leaves(value).iter().any(|leaf| readings.contain(&Words::of(leaf)));
     let about = parts.filter(|part| part.value().is_some_and(occurs)).flat_map(|part| &part.about);
@@ -71,6 +77,7 @@ pub(super) struct RuleMatch<'a> {
 pub(super) fn match_rules<'a>(answer: &Event, rules: impl Iterator<Item = &'a Rule>) -> Vec<RuleMatch<'a>> {
     let inputs = ["request.body", "request.parameters"].map(|field| fields::get(answer.data.as_str(), field));
     let objects: Vec<&str> = inputs.into_iter().flatten().flat_map(fields::objects).collect();
+    // A request may be nested otherwise than the event, so the last name of a field's path counts in any of its objects.
     let has =
         |field: &&str| objects.iter().any(|it| fields::get(it, field.rsplit('.').next().unwrap_or(field)).is_some());
     let match_rule = |rule: &'a Rule| RuleMatch {

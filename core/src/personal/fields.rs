@@ -61,7 +61,7 @@ pub(super) fn get_all<'a>(text: &'a str, path: &str) -> Vec<&'a str> {
     }
     let members = members(text);
     let last_named = |wanted: &str| members.iter().rfind(|(name, _)| name == wanted).map(|(_, value)| value.get());
-    // A member's own name may have a dot.
+    // A member's own name may have a dot, so the whole path is tried as a name before it is split.
     let (value, rest) = match (last_named(path), path.split_once('.')) {
         (None, Some((first, rest))) => (last_named(first), rest),
         (value, _) => (value, ""),
@@ -71,12 +71,17 @@ pub(super) fn get_all<'a>(text: &'a str, path: &str) -> Vec<&'a str> {
 
 /// The objects in a value, at any depth.
 pub(super) fn objects(value: &str) -> Vec<&str> {
-    let within = items(value).unwrap_or_else(|| members(value).into_iter().map(|(_, value)| value.get()).collect());
-    value.starts_with('{').then_some(value).into_iter().chain(within.into_iter().flat_map(objects)).collect()
+    let children = items(value).unwrap_or_else(|| members(value).into_iter().map(|(_, value)| value.get()).collect());
+    let itself = value.starts_with('{').then_some(value);
+    itself.into_iter().chain(children.into_iter().flat_map(objects)).collect()
 }
 
+/// The items of a list; `None` for any other value.
 fn items(value: &str) -> Option<Vec<&str>> {
-    let items: Vec<&RawValue> = value.starts_with('[').then(|| serde_json::from_str(value).ok())??;
+    if !value.starts_with('[') {
+        return None;
+    }
+    let items: Vec<&RawValue> = serde_json::from_str(value).ok()?;
     Some(items.into_iter().map(RawValue::get).collect())
 }
 
@@ -137,10 +142,11 @@ fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) 
     let Ok(members) = serde_json::Deserializer::from_str(value).deserialize_map(Members) else {
         return (value != "null").then_some((value, false));
     };
-    // A member's own name may have a dot.
+    // A member's own name may have a dot, so the path is split only if no member has all of it as its name.
     let split = path.split_once('.').filter(|_| members.iter().all(|(name, _)| name != path));
     let first = split.map_or(path, |(first, _)| first);
     let mut values = members.into_iter().filter(|(name, _)| name == first).map(|(_, value)| value.get());
+    // Of several members with one name, the last counts, and overrides the others.
     let last = values.next_back()?;
     values.for_each(&mut *overridden);
     match split {

@@ -35,7 +35,8 @@ impl LeaveOut {
 
     /// Strips the next event of the log.
     pub fn event(&mut self, event: &Event) -> Event {
-        if self.correlation.replace(event.correlation.clone()).as_ref() != Some(&event.correlation) {
+        if self.correlation.as_ref() != Some(&event.correlation) {
+            self.correlation = Some(event.correlation.clone());
             self.values.clear();
         }
         let mut text = event.data.as_str().to_owned();
@@ -51,6 +52,7 @@ impl LeaveOut {
                 let value = self.strip_text(&text[range.clone()]);
                 text = fields::spliced(&text, [(range, value.as_str())]);
             }
+            // The `hash` is a digest of the request, and so could confirm a guess of what was stripped.
             if text != event.data.as_str() {
                 text = fields::replaced(text, "hash", |_| Kind::String.placeholder());
             }
@@ -69,6 +71,7 @@ impl LeaveOut {
         if value == before { text.to_owned() } else { value.to_string() }
     }
 
+    /// Replaces the values that were seen in this correlation, and all values within a member that `is_personal` by its name.
     fn strip(&self, value: &mut Value, is_personal: bool) {
         match value {
             Value::String(text) if is_personal || self.values.contains(text) => STAND_IN.clone_into(text),

@@ -136,14 +136,15 @@ pub fn shown(stored: Event, values: impl IntoIterator<Item = (u16, String)>) -> 
     let unreadable = || damaged("has personal fields that cannot be decoded");
     let mut parts: Vec<Part> = serde_json::from_str(listed).map_err(|_| unreadable())?;
     let text = stored.data.as_str();
-    if !parts.is_sorted_by(|one, next| one.range().end <= next.at)
-        || parts.iter().any(|it| text.get(it.range()).is_none())
-    {
+    let are_in_order = parts.is_sorted_by(|one, next| one.range().end <= next.at);
+    let are_within_text = parts.iter().all(|it| text.get(it.range()).is_some());
+    if !are_in_order || !are_within_text {
         return Err(unreadable());
     }
     for (number, salted) in values {
         let part = parts.get_mut(usize::from(number)).filter(|part| text[part.range()] == hash(&salted));
-        part.ok_or_else(|| damaged("has a personal value that does not match its hash"))?.salted = Some(salted);
+        let Some(part) = part else { return Err(damaged("has a personal value that does not match its hash")) };
+        part.salted = Some(salted);
     }
     assemble(&stored, stored.data.clone(), parts).ok_or_else(unreadable)
 }
@@ -166,16 +167,20 @@ pub(super) fn without_parts(event: &Event, is_forgotten: impl Fn(&Part) -> bool)
 pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut Salts) -> Option<Event> {
     let text = event.data.as_str().to_owned();
     let text = wanted.iter().fold(text, |text, (field, _)| fields::without_overridden(text, field));
+    // Each field as its path, its persons, and whether its value still exists. `found` pairs it with its range in the text.
     let existing = parts(event).iter().map(|part| (part.field.as_str(), &part.about, part.salted.is_some()));
     let all = existing.chain(wanted.iter().map(|(field, about)| (*field, about, true)));
     let mut found: Vec<_> = all.filter_map(|it| Some((fields::find(&text, it.0)?, it))).collect();
     if found.is_empty() && text == event.data.as_str() {
         return None;
     }
+    // In the order of the text, and a field before those that are nested in it.
     found.sort_by_key(|(range, _)| (range.start, Reverse(range.end)));
 
+    // The stored text is built from left to right. `end` is how far `text` has been copied or replaced.
     let (mut stored, mut end, mut parts) = (String::new(), 0, Vec::<Part>::new());
     for (range, (field, about, has_value)) in found {
+        // A field within the previous part gets no part of its own. That part is then about its persons too.
         if let Some(outer) = parts.last_mut().filter(|_| range.start < end) {
             outer.about.extend_from_slice(about);
             outer.about.sort_unstable();

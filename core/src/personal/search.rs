@@ -1,5 +1,8 @@
 //! Searches a log for the values of some persons. It finds Dacapo's own copies of them, which are forgotten with the persons,
 //! and the places where they occur in clear text, which a forgetting does not reach.
+//!
+//! A *copy* is a cached request, a call or an error text, and is forgotten by its *handle*, a key of its own. A *namesake*
+//! is another person who has the same value.
 
 use std::collections::BTreeSet;
 
@@ -103,10 +106,12 @@ impl Search {
     /// Takes the store's answer.
     pub fn take(&mut self, page: &QueryPage) {
         let Some(query) = self.next_query.take() else { return };
+        // The first pass reads only the types with personal fields, and the second reads all events.
         let is_first_pass = !query.types.is_empty();
         for event in &page.events {
             if is_first_pass { self.collect_values(event) } else { self.scan_event(event) }
         }
+        // After the first pass, a value that is also in a declared field no longer counts as uncovered.
         if is_first_pass && page.next.is_none() {
             let declared: BTreeSet<&Words> = self.values.iter().map(|(words, ..)| words).collect();
             self.uncovered.retain(|(words, ..)| !declared.contains(words));
@@ -119,6 +124,7 @@ impl Search {
 
     /// What it has found.
     pub fn findings(mut self) -> Findings {
+        // A doubtful copy is the person's after all if its value is long and nobody else's. The others are only reported.
         let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
         let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
         self.findings.copies.extend(theirs.map(|(handle, ..)| handle.clone()));
@@ -130,6 +136,7 @@ impl Search {
         self.findings
     }
 
+    /// Reports the persons' values that are in clear text because their rule holds only on other keys, and keeps them.
     fn collect_uncovered(&mut self, event: &Event) {
         for UncoveredField { rule, path, persons } in self.book.uncovered_fields_of(event) {
             let Some(person) = persons.iter().find(|person| self.persons.contains(*person)) else { continue };
@@ -149,6 +156,7 @@ impl Search {
         }
     }
 
+    /// The first pass: counts and keeps the persons' values in an event, and reports those that forgetting would not delete.
     fn collect_values(&mut self, event: &Event) {
         self.collect_uncovered(event);
         let is_theirs = |about: &[Key]| about.iter().any(|person| self.persons.contains(person));
@@ -172,6 +180,7 @@ impl Search {
         }
     }
 
+    /// The second pass: looks for the values in what would be left of an event after the forgetting.
     fn scan_event(&mut self, original: &Event) {
         if original.key.as_str() == KEY {
             return;
@@ -227,7 +236,8 @@ impl Search {
         }
     }
 
-    /// The event's data without declared fields. The first pass has seen the persons' own, and the rest belong to others.
+    /// The event's data with `0` for each declared field. The first pass has seen the persons' own, and the rest belong to
+    /// others. A sought value that another person has too is recorded in `shared`.
     fn without_declared(&mut self, event: &Event) -> String {
         let mut data = event.data.as_str().to_owned();
         for (field, about) in self.book.fields_of(event) {
@@ -290,8 +300,10 @@ impl Findings {
     fn report(&mut self, place: Place) {
         if self.places.len() >= PLACES_NAMED_MAX {
             self.more_places += 1;
-        } else if !self.places.iter().rev().take_while(|known| known.position == place.position).any(|it| *it == place)
-        {
+            return;
+        }
+        let mut of_same_event = self.places.iter().rev().take_while(|known| known.position == place.position);
+        if !of_same_event.any(|known| *known == place) {
             self.places.push(place);
         }
     }
@@ -304,6 +316,7 @@ impl Place {
     }
 }
 
+/// Whether a field is stored with its value, and not as a salted hash.
 fn is_in_clear(event: &Event, field: &str) -> bool {
     let stored = parts::stored(event);
     let text = stored.data.as_str();

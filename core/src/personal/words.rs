@@ -28,15 +28,16 @@ impl Words {
         Self { joined, bounds }
     }
 
+    /// Whether a value occurs with a word boundary at both of its ends.
     fn contain(&self, Self { joined: value, .. }: &Self) -> bool {
         let is_bound = |at: usize| {
             let (before, after) = self.joined.split_at(at);
             let is_unspaced = |letter: char| letter >= UNSPACED_FROM;
+            let is_beside_digits = before.ends_with(char::is_numeric) != after.starts_with(char::is_numeric);
             self.bounds.binary_search(&at).is_ok()
                 || before.ends_with(is_unspaced)
                 || after.starts_with(is_unspaced)
-                || (value.len() >= DISTINCT_BYTES
-                    && before.ends_with(char::is_numeric) != after.starts_with(char::is_numeric))
+                || (value.len() >= DISTINCT_BYTES && is_beside_digits)
         };
         !value.is_empty()
             && self.joined.contains(value)
@@ -82,6 +83,10 @@ fn unescaped(mut text: &str) -> String {
 }
 
 /// Parses the escape at the start of a text. Returns its value and the rest of the text.
+///
+/// The forms, in the order below: `%41` and `\x41`; `\u{e9}`; `\u00e9`, or a surrogate pair of these; Lua's decimal `\65`,
+/// white space such as `\n`, and `\"`; `&#233;` and `&#xe9;`; and named entities such as `&lt;`. Those are all read as `&`,
+/// since any punctuation only separates words.
 fn parse_escape(text: &str) -> Option<(EscapeValue, &str)> {
     let byte = |(number, rest)| Some((EscapeValue::Byte(u8::try_from(number).ok()?), rest));
     let letter = |number, rest| Some((EscapeValue::Letter(char::from_u32(number)?), rest));

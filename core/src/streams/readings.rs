@@ -31,6 +31,7 @@ pub struct Reading {
 }
 
 impl Reading {
+    /// Records that it was read at `time`. If it is public and no write to the log is planned, this plans one in `write_at`.
     fn renew(&mut self, time: WallTime, write_at: &mut Option<WallTime>) {
         self.time = time;
         if !self.is_private {

@@ -15,6 +15,7 @@ pub const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
 /// A call's key, with marks in the place of what differs between the versions of the public event that causes it.
 pub fn in_any_version(key: &str, public: &Event) -> String {
     let own = public.key.as_str();
+    // The event's key may differ between versions. It is marked as a whole key, or as a part of one if it has a version.
     let key = if key == own || has_version(own) { key.replace(own, OWN_KEY) } else { key.to_owned() };
     mark_version(&key, &public.event_type)
 }

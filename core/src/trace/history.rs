@@ -132,10 +132,10 @@ impl fmt::Display for Operation {
         let Entry { f: function, key, value, .. } = &self.invoked;
         write!(f, "{} → ", describe_call(function, key.as_deref(), value))?;
         let Some((ended, _)) = &self.ended else { return f.write_str("no answer") };
+        // An operation with an argument often only echoes it, or returns nothing. Such a result is not worth showing.
+        let is_result_shown = value == NULL || (ended.value != NULL && ended.value != *value);
         match ended.entry_type {
-            EntryType::Ok if value == NULL || ![NULL, value].contains(&&*ended.value) => {
-                f.write_str(&told(&ended.value))
-            }
+            EntryType::Ok if is_result_shown => f.write_str(&told(&ended.value)),
             EntryType::Ok => f.write_str("ok"),
             EntryType::Fail => f.write_str("failed"),
             EntryType::Invoke | EntryType::Info => f.write_str("unknown"),
@@ -222,7 +222,10 @@ impl History {
 
 /// A JSON array of entries in Jepsen's format: processes are numbers, and a number is not reused after an unknown outcome.
 fn export<'a>(operations: impl Iterator<Item = &'a Operation>) -> String {
-    let (mut numbers, mut count, mut entries) = (BTreeMap::new(), 0_u64, Vec::new());
+    let mut numbers = BTreeMap::new();
+    let mut count = 0_u64;
+    // Each entry as its moment, the number of its process, its operation, its type and its value.
+    let mut entries = Vec::new();
     for operation in operations {
         let process = (&operation.client, &operation.invoked.process);
         let number = numbers.remove(&process).unwrap_or_else(|| {

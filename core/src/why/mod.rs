@@ -214,6 +214,7 @@ impl LaneFacts {
     pub fn read_earlier(&self, read: &Read, page: &Page) -> Option<Read> {
         let (Read::Lane { after, .. }, Page::Undone { events, .. }) = (read, page) else { return None };
         let previous = events.first()?.previous;
+        // Nothing earlier can wait if the lane's start is known, or if the event has no predecessor or the read covered it.
         if self.next_version.is_some() || previous == Version::ZERO || previous > *after {
             return None;
         }
@@ -225,6 +226,7 @@ impl LaneFacts {
             service: self.service.clone(),
             key: self.key.clone(),
             after: Version(version),
+            // No limit: the largest position that a store's signed integers hold.
             through: Position(u64::MAX >> 1),
             types: self.types.clone(),
             limit: WAITING_EVENTS_MAX,

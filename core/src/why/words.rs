@@ -236,6 +236,7 @@ fn diagnose_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, Str
         return (Cause::Rebuilding, why, help.to_owned());
     }
     let first = ground.waiting.first().map(|event| event.position).unwrap_or_default();
+    // Without a `next_version`, the bus has no lane for this key yet.
     if facts.next_version.is_none() && first > live.loaded {
         let why = format!(
             "{service} is catching up: it has read the log up to position {}, and the log ends at {}.",

@@ -52,7 +52,8 @@ fn write_value(out: &mut Vec<u8>, prefix: &str, value: &impl Serialize) {
 #[inline]
 fn write_text(out: &mut Vec<u8>, prefix: &str, text: &str) {
     // Without an early exit, the compiler can vectorise this check.
-    if text.bytes().fold(false, |any, byte| any | matches!(byte, ..b' ' | b'"' | b'\\')) {
+    let needs_escapes = text.bytes().fold(false, |any, byte| any | matches!(byte, ..b' ' | b'"' | b'\\'));
+    if needs_escapes {
         return write_value(out, prefix, &text);
     }
     out.extend_from_slice(prefix.as_bytes());

@@ -66,16 +66,20 @@ impl ToBus {
         let parts = if is_array { serde_json::from_str::<Vec<&RawValue>>(text).ok() } else { None };
         let mut refused = Vec::new();
         let mut has_unnumbered = false;
+        // Errors without a number cannot be told apart, so only the first of them is kept.
         let mut refuse = |error: Error, asked: Asked| {
-            if asked != Asked::default() || !std::mem::replace(&mut has_unnumbered, true) {
+            let is_unnumbered = asked == Asked::default();
+            if !(is_unnumbered && has_unnumbered) {
                 refused.push(asked.answer(error));
             }
+            has_unnumbered |= is_unnumbered;
         };
         if let Some(parts) = parts {
             for part in parts {
                 let asked = scan_numbers(part.get()).first().copied().unwrap_or_default();
                 match Self::decode_one(part.get()) {
                     Err(error) => refuse(error.to_frame(), asked),
+                    // Nobody waits for a response to this valid frame.
                     Ok(_) if asked == Asked::default() => {}
                     Ok(_) => refuse(sibling_error(why), asked),
                 }

@@ -77,6 +77,7 @@ impl Steps {
         let mut workflows: BTreeMap<usize, Workflow> = BTreeMap::new();
         for (index, step) in self.all().iter().enumerate() {
             let workflow = workflows.entry(sets.find(index)).or_default();
+            // If its first step is on a key of its own whose earlier events were not read, the workflow began before them.
             let began_earlier = !shared.contains_key(&&step.key) && self.read_from_start.get(&step.key) == Some(&false);
             workflow.is_partial |= step.lacks_cause || (began_earlier && workflow.steps.is_empty());
             workflow.steps.push(index);
@@ -107,13 +108,17 @@ impl Steps {
     fn partition(&self, shared: &Unordered<&Key, ()>) -> (Partition, Unordered<&Key, usize>) {
         let mut sets = Partition::new(self.all().len());
         let mut owners: Unordered<&Key, usize> = Unordered::default();
+        // For each workflow, the other workflows on whose keys it has written.
         let mut written_to: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
         for (index, step) in self.all().iter().enumerate() {
+            // A step's `root` is the first step of its correlation.
             let origin = step.cause.unwrap_or(step.root);
             let owner = if shared.contains_key(&&step.key) { index } else { *owners.entry(&step.key).or_insert(index) };
-            sets.join(index, if owner == index { origin } else { owner });
+            let is_on_shared_or_new_key = owner == index;
+            sets.join(index, if is_on_shared_or_new_key { origin } else { owner });
             let (writer, written) = (sets.find(origin), sets.find(index));
-            // A batch that begins on an older key may be a job, whose keys have nothing to do with each other.
+            // A step without a cause counts only if its request began a workflow. A batch that begins on an older key may be a
+            // job, whose keys have nothing to do with each other.
             if writer != written && (step.cause.is_some() || writer == step.root) {
                 written_to.entry(writer).or_default().insert(written);
             }

@@ -19,6 +19,7 @@ pub(super) struct RequestKeys<'a> {
     log: &'a Steps,
     /// The keys of each request besides its first.
     other_keys: Unordered<usize, Vec<&'a Key>>,
+    /// For each key, the number of types that requests write on it without writing on any other key.
     solo_type_counts: Unordered<&'a Key, usize>,
     leading_types: Unordered<&'a EventType, ()>,
 }
@@ -27,6 +28,7 @@ impl<'a> RequestKeys<'a> {
     pub(super) fn among(log: &'a Steps, steps: impl Iterator<Item = &'a Step> + Clone) -> Self {
         let (other_keys, solo_type_counts, leading_types) = Default::default();
         let mut keys = Self { log, other_keys, solo_type_counts, leading_types };
+        // These are the steps that requests have written themselves. A step's `root` is the first step of its request.
         let published = steps.clone().filter(|step| step.kind == StepKind::Published);
         for step in published.clone().filter(|step| step.key != log.all()[step.root].key) {
             keys.other_keys.entry(step.root).or_default().push(&step.key);

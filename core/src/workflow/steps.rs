@@ -92,8 +92,10 @@ impl Step {
 impl Steps {
     /// Takes the next event, and returns the index of its step if it is one.
     pub fn push(&mut self, event: &Event) -> Option<usize> {
+        // `None` if the cause was not read, and `Some(None)` if it is a bookkeeping event that no step has led to.
         let known_cause = event.causation.as_ref().and_then(|id| self.causes.get(id)).copied();
         let cause = known_cause.flatten();
+        // The events that instances write for their own bookkeeping say nothing about where a key begins.
         if !is_bookkeeping(&event.event_type) || event.event_type.is_reserved() {
             self.read_from_start.entry(event.key.clone()).or_insert(event.version.0 == 1);
         }
@@ -164,6 +166,7 @@ fn result_of(response: &Event) -> CallResult {
         in_doubt: bool,
     }
     match response.data.to() {
+        // 408 is a timeout and 429 a rate limit: like a server's error, neither is a decision about the request.
         Ok(Outcome { status: 200..300, .. }) => CallResult::Done,
         Ok(Outcome { status: 408 | 429 | 500.., .. } | Outcome { in_doubt: true, .. }) | Err(_) => CallResult::Failed,
         Ok(_) => CallResult::Refused,

@@ -71,6 +71,7 @@ impl Bus {
         for event in &events {
             check.emitters.entry(event.event_type.clone()).or_default().insert(event.source.clone());
         }
+        // The page was read only to learn the emitter of an unseen type.
         if check.unseen.pop().is_some() {
             return self.continue_check(name);
         }
@@ -94,6 +95,7 @@ impl Bus {
             return;
         }
         let Some(check) = self.moves.checks.existing(name) else { return };
+        // The first event of either type of a move that prevents it, with that move and the reason.
         let flaw = causes.events.iter().find_map(|event| {
             let mut moves = check.moves.iter().filter(|it| [&it.old, &it.new].contains(&&event.event_type));
             moves.find_map(|it| Some((it, self.find_flaw(check, it, event, causes.cause_of(event))?)))
@@ -122,6 +124,7 @@ impl Bus {
             return Some(format!("{id} ({event_type} at {position}) was not emitted by the handler of a cause"));
         };
         let (olds, news) = (cause.effects_of(old).len(), cause.effects_of(new).len());
+        // The emitters of the type that has fewer events. The missing ones may still come if one has yet to handle the cause.
         let emitters = check.emitters.existing(if olds < news { old } else { new })?;
         let will_handle = |source: &Source| {
             let service = self.services.get(source.as_str());
@@ -138,6 +141,7 @@ impl Bus {
             verdict.and_then(|()| self.apply_moves(name, &moves)).err().map(|why| (name.clone(), (moves, why)));
         for (conn, hello) in waiting {
             if self.conns.contains_key(&conn) {
+                // A `hello` takes the refusal out of `refused` when it is handled, so it is put back for each one, and once more below.
                 self.moves.refused.extend(refused.clone());
                 self.handle_hello(conn, hello);
             }

@@ -27,6 +27,7 @@ pub(in crate::bus) const UNMATCHED: &str = "its former version may have been han
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::bus) enum MoveVerdict {
     Deliver,
+    /// It waits for a look-up.
     Unknown,
     /// Its old-type version was completed or skipped.
     Done,
@@ -71,10 +72,14 @@ impl Matching {
         let mut verdict = MoveVerdict::Deliver;
         for Move { new, old, since, .. } in self.moves_to(event) {
             let olds = cause.effects_of(old);
+            // The service never took the old type up to `since`, so those events count as done.
             let is_done = |old: &Position| old <= since || causes.ended.contains(old);
-            match news.iter().position(|it| *it == event.position).filter(|_| olds.len() == news.len()) {
+            // Events are paired by their index, which needs as many of one type as of the other.
+            let index = news.iter().position(|it| *it == event.position).filter(|_| olds.len() == news.len());
+            let is_retried = self.retried.get(&event.key) == Some(&event.position);
+            match index {
                 Some(index) if is_done(&olds[index]) => return MoveVerdict::Done,
-                None if olds.iter().any(is_done) && self.retried.get(&event.key) != Some(&event.position) => {
+                None if olds.iter().any(is_done) && !is_retried => {
                     verdict = MoveVerdict::Mismatch(format!("{UNMATCHED}{}", cause.describe_mismatch(old, new)).into());
                 }
                 _ => {}
@@ -101,6 +106,7 @@ impl Bus {
             let Some(cause) = &event.causation else { continue };
             // Long after a move, nearly every cause is recent, and needs no look-up.
             let cached = if forgets { Some(&*event) } else { self.knowledge.event(cause) };
+            // Only a cause from before a move can have led to an old-type event that was ended.
             let may_be_done = |it: &Move| cached.is_none_or(|cached| cached.position <= it.until);
             if matching.moves.is_none() || matching.moves_to(event).any(may_be_done) {
                 *verdict = MoveVerdict::Unknown;

@@ -72,6 +72,7 @@ impl Bus {
         if let Some((_, refusal)) = self.moves.refused.remove(&hello.service).filter(|(refused, _)| *refused == to_do) {
             return Err(refusal);
         }
+        // The moves were taken out of the `hello`'s types. They are put back, since it will be handled again.
         let mut hello = hello.clone();
         hello.types.extend(requested.iter().map(Instead::entry));
         self.check_move(conn, hello, to_do);
@@ -82,17 +83,19 @@ impl Bus {
     fn pending_moves(&self, hello: &Hello, asked: &[Instead]) -> Result<Vec<Instead>, Refusal> {
         let name = &hello.service;
         let Some(service) = self.services.existing(name).filter(|_| !asked.is_empty()) else { return Ok(Vec::new()) };
+        // Either is `None` while it is still read from the store. A service that has never moved has no `Matching`.
         let made = self.moves.matching.get(name).map_or(Some(&[][..]), |matching| matching.moves.as_deref());
         let (Some(made), Some(last)) = (made, &service.last_change) else {
             return Err((ErrorCode::Unavailable, RECOVERING.to_owned(), TRY_AGAIN.to_owned()));
         };
-        // Such a `hello` is refused, and must not end the release that works.
+        // A `hello` with a type that was given up is refused later. Its move must not end the release that works.
         if hello.types.iter().any(|it| last.given_up.contains(it)) {
             return Ok(Vec::new());
         }
         let takes = |event_type: &EventType| service.type_names().contains(&event_type);
         let is_made = |it: &Instead| made.iter().any(|made| made.new == it.new && made.old == it.old);
         let to_do: Vec<Instead> = asked.iter().filter(|it| takes(&it.old) && !is_made(it)).cloned().collect();
+        // A move from a type that was given up is harmless only if its new type is taken already, or comes by another move.
         let is_reached = |new: &EventType| takes(new) || to_do.iter().any(|it| it.new == *new);
         if let Some(Instead { new, old }) =
             asked.iter().find(|it| last.given_up.contains(&it.old) && !is_reached(&it.new))
