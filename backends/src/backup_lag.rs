@@ -42,7 +42,8 @@ impl LatestBackup {
 
     /// The time since `complete_at`. The distance is absolute, so that a clock that was set back cannot hide a dead follower.
     pub fn lag(&self, now: WallTime) -> Duration {
-        Duration::from_millis(now.0.abs_diff(self.complete_at.0) / 1_000)
+        let micros = now.0.abs_diff(self.complete_at.0);
+        Duration::from_millis(micros / 1_000)
     }
 
     /// Whether the lag is long enough to need an operator's attention.

@@ -48,6 +48,7 @@ pub fn copy(from: &Path, to: &Path, go_on: &mut dyn FnMut(Position, Position) ->
     let mut target = Target::with_mode(to, standing.term.next(), location::mode(from))?;
     let mut completions = 0;
     thread::scope(|scope| {
+        // One thread reads the next commits while this one writes.
         let (sender, commits) = mpsc::sync_channel(1);
         scope.spawn(move || source.try_for_each(|commit| sender.send(commit).ok()));
         for commit in commits {
@@ -128,8 +129,11 @@ impl Source {
     }
 
     fn next_commit(&mut self) -> Result<Commit, StoreError> {
-        let (mut commit, mut bytes, end) = (Commit::default(), 0, self.head.position);
-        while self.read < end && commit.events.len() + commit.completions.len() < COMMIT_ROWS && bytes < COMMIT_BYTES {
+        let end = self.head.position;
+        let mut commit = Commit::default();
+        let mut bytes = 0;
+        let rows = |commit: &Commit| commit.events.len() + commit.completions.len();
+        while self.read < end && rows(&commit) < COMMIT_ROWS && bytes < COMMIT_BYTES {
             let read = Read::Log { after: self.read, types: Vec::new(), limit: (end.0 - self.read.0) as usize };
             let Page::Log { events, .. } = self.store.reader().read(&read)? else { unreachable!("the log was read") };
             let lost = || StoreError::Damaged(format!("its log ended at {end}, and now ends at {}", self.read));
@@ -148,7 +152,15 @@ impl Iterator for Source {
     type Item = Result<Commit, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        (self.read < self.head.position).then(|| self.next_commit().inspect_err(|_| self.read = self.head.position))
+        if self.read >= self.head.position {
+            return None;
+        }
+        let commit = self.next_commit();
+        if commit.is_err() {
+            // An error is the last item.
+            self.read = self.head.position;
+        }
+        Some(commit)
     }
 }
 

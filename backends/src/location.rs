@@ -33,7 +33,8 @@ pub fn is_address(location: &Path) -> bool {
 /// The permissions for a file that is derived from this store: only those who may read the store may read the file.
 /// For a database, only the file's owner may.
 pub fn mode(location: &Path) -> u32 {
-    fs::metadata(location).map_or(0o600, |store| store.mode() & 0o666 | 0o600)
+    // The store's own bits for reading and writing, and always those of the owner.
+    fs::metadata(location).map_or(0o600, |store| (store.mode() & 0o666) | 0o600)
 }
 
 /// Creates or truncates the file at `path` for data from the store at `location`, with the store's [`mode`].
@@ -142,6 +143,7 @@ impl StoreReader {
             AnyReader::File(_) => visible_end,
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(reader) => {
+                // Both of these read from the primary. `Shown` ends where no failover can lose events, `End` at the last commit.
                 *reader = reader.seeing(Sight::Shown);
                 reader.seeing(Sight::End).query(&last)?.read_at
             }

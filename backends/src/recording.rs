@@ -38,12 +38,14 @@ pub fn proof_of(commit: &Commit) -> Option<LookUp> {
 /// Whether the store's last commit, whose outcome is unknown, survived recovery. `proof` answers the look-up of `proof_of`.
 #[doc(hidden)]
 pub fn is_in(commit: &Commit, recovered: &Recovered, proof: Option<Found>) -> bool {
+    // A commit is atomic, so one event or one completion shows whether all of it is there.
     if let Some(last) = commit.events.last() {
         return last.position <= recovered.position;
     }
     if let Some((first, found)) = commit.completions.first().zip(proof) {
         return found.completions.contains_key(&(first.service.clone(), first.position));
     }
+    // A commit with neither has survived if the recovered state shows each of its changes.
     let service = |name| recovered.services.iter().find(|service| service.name == name);
     let services = commit.services.iter().all(|record| service(record.name.clone()) == Some(record));
     let frontiers = commit

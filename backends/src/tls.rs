@@ -88,9 +88,10 @@ impl Certificate {
         }
         let loaded = load(&self.chain, &self.key);
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let (key_in_use, known_times) = &mut *current;
         // The times are stored even after an error, so that unusable files are reported once, not at each check.
-        current.1 = times;
-        current.0 = loaded?;
+        *known_times = times;
+        *key_in_use = loaded?;
         Ok(true)
     }
 
@@ -233,26 +234,35 @@ where
 ///
 /// This parses X.509 only as far as that field, and validates nothing. It only serves to warn people in time.
 pub fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
-    let (certificate, _) = element(certificate, 0x30)?;
-    let (mut body, _) = element(certificate, 0x30)?;
-    if let Some((_, rest)) = element(body, 0xA0) {
-        body = rest; // The version.
+    // The tags of DER.
+    const INTEGER: u8 = 0x02;
+    const UTC_TIME: u8 = 0x17;
+    const GENERALIZED_TIME: u8 = 0x18;
+    const SEQUENCE: u8 = 0x30;
+    const EXPLICIT_VERSION: u8 = 0xA0;
+
+    let (certificate, _) = element(certificate, SEQUENCE)?;
+    let (mut body, _) = element(certificate, SEQUENCE)?;
+    // Skip the optional version, then the serial number, the algorithm and the issuer.
+    if let Some((_, rest)) = element(body, EXPLICIT_VERSION) {
+        body = rest;
     }
-    for tag in [0x02, 0x30, 0x30] {
-        body = element(body, tag)?.1; // Serial number, algorithm, issuer.
+    for tag in [INTEGER, SEQUENCE, SEQUENCE] {
+        body = element(body, tag)?.1;
     }
-    let (validity, _) = element(body, 0x30)?;
-    let (_, _, after) = any_element(validity)?;
-    let (tag, time, _) = any_element(after)?;
+    // The validity holds two times: not before, and not after.
+    let (validity, _) = element(body, SEQUENCE)?;
+    let (_, _, not_after) = any_element(validity)?;
+    let (tag, time, _) = any_element(not_after)?;
     let text = std::str::from_utf8(time).ok()?;
-    // 0x17 is `UTCTime`, with a two-digit year. 0x18 is `GeneralizedTime`.
+    // A year of two or of four digits is followed by `MMDDhhmmss`.
     let (year, rest) = match tag {
-        0x17 => {
+        UTC_TIME => {
             let (year, rest) = text.split_at_checked(2)?;
             let year: u64 = year.parse().ok()?;
             (if year < 50 { 2_000 + year } else { 1_900 + year }, rest)
         }
-        0x18 => {
+        GENERALIZED_TIME => {
             let (year, rest) = text.split_at_checked(4)?;
             (year.parse().ok()?, rest)
         }
@@ -273,6 +283,7 @@ fn element(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
 fn any_element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, bytes) = bytes.split_first()?;
     let (&length, bytes) = bytes.split_first()?;
+    // A byte below 0x80 is the length itself. Otherwise its low seven bits say how many bytes of length follow.
     let (length, bytes) = if length < 0x80 {
         (usize::from(length), bytes)
     } else {

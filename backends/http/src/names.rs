@@ -29,9 +29,11 @@ pub fn origin(text: &str) -> Result<String, Misnamed> {
     // Suggest a scheme, unless the text has `//`: then it has a wrong scheme, and what was meant is unknown.
     let schemeless = Some(text).filter(|text| !text.contains("//"));
     let wanted = schemeless.and_then(|text| Url::parse(&format!("https://{text}")).ok()).and_then(|mut url| {
-        let is_ip_or_local = url.host().is_some_and(|host| !matches!(host, Host::Domain(name) if name != "localhost"));
         // Suggest `http` for an IP address or `localhost`, since nobody has a certificate for those.
-        (!is_ip_or_local || url.set_scheme("http").is_ok()).then(|| format_origin(&url))?
+        if matches!(url.host(), Some(Host::Ipv4(_) | Host::Ipv6(_) | Host::Domain("localhost"))) {
+            url.set_scheme("http").ok()?;
+        }
+        format_origin(&url)
     });
     Err(Misnamed(match wanted {
         Some(wanted) => format!("{text:?} is not an origin, since it has no scheme; write {wanted}"),
@@ -84,7 +86,8 @@ pub fn is_ours(header: &str, hosts: &[String]) -> bool {
 pub fn is_own_page(origin: &str, host: &str) -> bool {
     let endpoint = |url: &Url| Some((host_name(url)?, url.port_or_known_default()));
     let Ok(origin) = Url::parse(origin) else { return false };
-    endpoint(&origin).is_some_and(|page| parse_host(origin.scheme(), host).as_ref().and_then(endpoint) == Some(page))
+    let Some(page) = endpoint(&origin) else { return false };
+    parse_host(origin.scheme(), host).as_ref().and_then(endpoint) == Some(page)
 }
 
 /// The URL's host in lower case, without a dot at its end.

@@ -107,9 +107,9 @@ impl<D: Database + ?Sized> Blocking<D> {
         self.call(|_| {
             Box::pin(async move {
                 let first = database.row().await?;
-                for _ in (0..silence.as_millis() / POLL.as_millis())
-                    .take_while(|_| first.leader.is_some() && first.lost.is_none())
-                {
+                let may_have_leader = first.leader.is_some() && first.lost.is_none();
+                let polls = if may_have_leader { silence.as_millis() / POLL.as_millis() } else { 0 };
+                for _ in 0..polls {
                     sleep(POLL).await;
                     let row = database.row().await?;
                     if row != first {
@@ -165,6 +165,7 @@ impl<D: Database + ?Sized> Blocking<D> {
         match written {
             Ok(true) => self.row = Some(next),
             Err(StoreError::Io(_)) => self.row = None,
+            // Too late, or refused: nothing was written.
             _ => {}
         }
         written
@@ -208,6 +209,7 @@ impl<D: Database + ?Sized> Store for Blocking<D> {
         {
             return Ok(());
         }
+        // Nothing was written. The current term says why.
         let (mine, current) = (commit.term, self.call(Database::row)?.tenure.term);
         Err(match mine.cmp(&current) {
             std::cmp::Ordering::Less => StoreError::Fenced { mine, current },
@@ -243,7 +245,8 @@ impl RuntimeThread {
     fn start() -> Result<Arc<Self>, StoreError> {
         let failed = |error| StoreError::Io(format!("cannot start a thread for the database: {error}"));
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let (handle, (alive, dropped)) = (runtime.handle().clone(), oneshot::channel());
+        let handle = runtime.handle().clone();
+        let (alive, dropped) = oneshot::channel();
         thread::Builder::new().name("database".to_owned()).spawn(move || runtime.block_on(dropped)).map_err(failed)?;
         Ok(Arc::new(Self { runtime: handle, _alive: alive }))
     }

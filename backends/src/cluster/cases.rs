@@ -1,4 +1,7 @@
 //! Checks that every [`Database`] must pass besides the store conformance suite: fencing, visibility, halting, past terms.
+//!
+//! One [`Row`] says who leads, and a write succeeds only if it is still what the writer saw. `beaten`, `committed`,
+//! `taken_over` and `given_up` give the row that follows a heartbeat, a commit, a takeover and a resignation.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -66,7 +69,8 @@ impl<D: Database + ?Sized> Case<D> {
     fn a_deposed_leader_writes_nothing(&mut self) {
         let [first, late, ..] = &history();
         self.take_over(1);
-        let (deposed, before) = (self.commit(first), read_all(&mut self.0));
+        let deposed = self.commit(first);
+        let before = read_all(&mut self.0);
         let row = self.take_over(2);
         assert_eq!(self.write(&deposed, &deposed.committed(late), Some(late)), Ok(Written::TooLate));
         assert_eq!(read_all(&mut self.0), before);
@@ -93,6 +97,7 @@ impl<D: Database + ?Sized> Case<D> {
         assert_eq!(self.row(), row);
     }
 
+    /// Only `Sight::End` has the last commit. The others see it after the next write, unless that is a takeover.
     fn each_sight_ends_where_it_should(&mut self) {
         let mut model = MemoryStore::new();
         model.recover().expect("recovers");
@@ -123,6 +128,7 @@ impl<D: Database + ?Sized> Case<D> {
         }
     }
 
+    /// `halt` records a loss only if the tenure is the one that was seen, and the row lacks what was acknowledged.
     fn only_a_loss_halts(&self) {
         let halt = |seen: &Row, lost| self.0.call(|database| database.halt(seen.clone(), lost));
         let seen = self.take_over(1);
@@ -156,6 +162,7 @@ impl<D: Database + ?Sized> Case<D> {
         self.0.call(|database| database.write(seen.clone(), next.clone(), commit.cloned().map(Arc::new)))
     }
 
+    /// Replaces the current row with `next`, which must succeed.
     fn advance(&self, next: Row, commit: Option<&Commit>) -> Row {
         assert_eq!(self.write(&self.row(), &next, commit), Ok(Written::Acknowledged));
         assert_eq!(self.row(), next);
@@ -207,7 +214,9 @@ fn history() -> [Commit; 3] {
 
 /// Runs every kind of read on the data of `history`, and returns the answers as text.
 fn read_all(reader: &mut dyn Reader) -> Vec<String> {
-    let (service, key, moved) = (ServiceName::of("service"), Key::of("b"), vec![EventType::of("Moved")]);
+    let service = ServiceName::of("service");
+    let key = Key::of("b");
+    let moved = vec![EventType::of("Moved")];
     let positions: Vec<_> = (1..=6).map(Position).collect();
     let look_up = LookUp {
         ids: (1..=6).map(event_id).collect(),
@@ -219,6 +228,7 @@ fn read_all(reader: &mut dyn Reader) -> Vec<String> {
         reads.push(Read::Key { key: key.clone(), after: Version::ZERO, types: types.clone(), limit: 0 });
         reads.push(Read::Log { after: Position::ZERO, types, limit: 0 });
     }
+    // Each subscription has two types, each with the position after which the service takes it.
     for taken in
         [[("Moved", 0), ("Opened", 0)], [(EVERY_TYPE, 1), ("Closed", 6)], [(system_types::EVERY, 0), ("Closed", 0)]]
     {

@@ -62,7 +62,8 @@ impl ClockReading {
         let bus_is_ahead = bus_time > latest + MAX_SKEW;
         let by_ms = bus_time.abs_diff(earliest).as_micros().div_ceil(1_000) as u64;
         let delays_timers = bus_is_ahead && !ignores_database_clock;
-        (bus_is_ahead || bus_time + MAX_SKEW < earliest).then_some(ClockSkew { by_ms, bus_is_ahead, delays_timers })
+        let bus_is_behind = bus_time + MAX_SKEW < earliest;
+        (bus_is_ahead || bus_is_behind).then_some(ClockSkew { by_ms, bus_is_ahead, delays_timers })
     }
 }
 

@@ -29,9 +29,12 @@ impl Node {
     /// Leads from this acknowledged row on, until the tenure ends.
     pub(super) async fn lead(&self, mut row: Row, commands: &mut mpsc::UnboundedReceiver<Command>) {
         let reason = loop {
-            // Standbys show a commit once another write has followed it.
-            let idle = if row.shown < row.end || row.writes == 0 { self.config.poll } else { self.config.beat };
+            // Standbys show a commit, or the log after a takeover, only once another write has followed. So that one comes soon.
+            let is_just_taken_over = row.writes == 0;
+            let has_unshown_commit = row.shown < row.end;
+            let idle = if has_unshown_commit || is_just_taken_over { self.config.poll } else { self.config.beat };
             let written = match timeout(idle, commands.recv()).await {
+                // No command came in that time, so write a heartbeat.
                 Err(_) => self.advance(&mut row, None).await,
                 Ok(Some(Command::Commit(commit, reply))) => {
                     debug_assert_eq!(commit.term, row.tenure.term, "a bus lives within one tenure");
@@ -61,9 +64,10 @@ impl Node {
         loop {
             match self.advance(row, Some(Arc::clone(commit))).await {
                 Err(error) if is_locked(&error) => {
-                    if let (StoreError::Io(reason), false) = (error, std::mem::replace(&mut is_reported, true)) {
+                    if !is_reported && let StoreError::Io(reason) = error {
                         tracing::warn!("commits wait, since {reason}");
                     }
+                    is_reported = true;
                     self.advance(row, None).await?;
                     sleep(self.config.poll).await;
                 }
@@ -73,6 +77,7 @@ impl Node {
     }
 
     /// Writes a commit of `bytes` bytes, with concurrent heartbeats. Those change nothing but the count of writes.
+    /// Returns `false` if the row is no longer `seen`, so that nothing was written.
     async fn write_large(&self, seen: &Row, next: &Row, commit: Arc<Commit>, bytes: usize) -> Result<bool, StoreError> {
         let deadline = self.config.call_deadline + Duration::from_millis((bytes * 1_000 / MIN_LINK_RATE) as u64);
         let writing = self.call_within(deadline, |database| database.write(seen.clone(), next.clone(), Some(commit)));
@@ -93,11 +98,16 @@ impl Node {
         self.record_write(next, &written?)
     }
 
-    /// Writes a commit, or a heartbeat if there is none, and updates `row`.
+    /// Writes a commit, or a heartbeat (`Row::beaten`) if there is none, and updates `row`.
     async fn advance(&self, row: &mut Row, commit: Option<Arc<Commit>>) -> Result<(), StoreError> {
         let mut next = commit.as_deref().map_or_else(|| row.beaten(), |commit| row.committed(commit));
-        let events = commit.iter().filter(|_| self.database.lets_beats_pass()).flat_map(|commit| &commit.events);
-        let bytes: usize = events.map(|event| crate::page::size_of_event(event)).sum();
+        // A commit counts as large only on a database that lets heartbeats overtake it.
+        let bytes: usize = match &commit {
+            Some(commit) if self.database.lets_beats_pass() => {
+                commit.events.iter().map(|event| crate::page::size_of_event(event)).sum()
+            }
+            _ => 0,
+        };
         let is_written = match commit {
             Some(commit) if bytes >= LARGE_BYTES => {
                 next.writes += WRITES_PER_LARGE_COMMIT;
@@ -117,6 +127,7 @@ impl Node {
             *row = next;
             return Ok(());
         }
+        // Somebody else has changed the row.
         let (mine, current) = (row.tenure.term, self.call(Database::row).await?.tenure.term);
         Err(if current > mine {
             StoreError::Fenced { mine, current }

@@ -51,9 +51,11 @@ impl Node {
     /// Fails unless this row continues what is known. A loss is written into the row, so that it stops all buses and
     /// outlasts this process. A former primary that still answers cannot replicate that write, so it stops nobody.
     pub(super) async fn check_for_loss(&self, row: &Row, known: Acknowledged) -> Result<(), StoreError> {
+        // Either the row has all that is known, or an operator has accepted a loss since, which starts a new generation.
         if row.covers(&known) || row.generation > known.generation {
             return Ok(());
         }
+        // If a later term has begun, what counts is the row with which the known term ended.
         if row.tenure.term > known.tenure.term {
             let last = self.call(|database| database.last_row(known.tenure.term)).await?;
             if last.row.tenure != row.tenure {

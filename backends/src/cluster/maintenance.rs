@@ -29,9 +29,9 @@ impl Node {
     pub(super) async fn check_for_maintenance(&self) {
         let Ok(is_in_doubt) = self.may_be_restored().await else { return };
         let row = self.knowledge.get().row;
-        if self.role.get() == Role::Leader(row.tenure)
-            && (!is_in_doubt || self.is_log_confirmed.load(Ordering::Relaxed))
-        {
+        let is_leading = self.role.get() == Role::Leader(row.tenure);
+        let is_trusted = !is_in_doubt || self.is_log_confirmed.load(Ordering::Relaxed);
+        if is_leading && is_trusted {
             let _ = timeout(self.config.call_deadline, self.database.vouch_for(row)).await;
         }
     }

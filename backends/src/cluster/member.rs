@@ -1,4 +1,7 @@
 //! One process of a cluster: what it knows about the log, and its writer task, which makes all of its writes.
+//!
+//! The database has one [`Row`], which every write replaces. It names the leader's *tenure* (its period as the leader), and
+//! how much of the log is *shown* (safe to read). Its *generation* counts the losses of commits that operators have accepted.
 
 use std::{
     fmt,
@@ -125,11 +128,15 @@ impl Knowledge {
 
     /// Records a new row that continues all that is known.
     pub(super) fn record(&mut self, row: Row, acknowledged: Option<Acknowledged>, now: Timestamp) {
+        // What was known before an accepted loss does not apply any more.
         self.known = self.known.filter(|known| known.generation == row.generation);
         self.learn(acknowledged);
-        (self.row, self.since, self.rows) = (row, Some(now), self.rows + 1);
+        self.row = row;
+        self.since = Some(now);
+        self.rows += 1;
     }
 
+    /// Keeps the further of `known` and `acknowledged`.
     pub(super) fn learn(&mut self, acknowledged: Option<Acknowledged>) {
         let rank = |known: &Acknowledged| (known.generation, known.tenure.term, known.extent);
         self.known = self.known.into_iter().chain(acknowledged).max_by_key(rank);
@@ -229,9 +236,11 @@ impl Node {
                         let _ = reply.send(Ok(recovered));
                         self.lead(row, &mut commands).await;
                     }
+                    // The server has stopped waiting for the lead.
                     Ok(None) => {}
                     Err(error) => drop(reply.send(Err(error))),
                 },
+                // `lead` takes the commands of a tenure, so these two have come outside of one.
                 Command::Commit(_, reply) => drop(reply.send(Err(self.deposed().await))),
                 Command::GiveUp(reply) => drop(reply.send(Ok(()))),
             }
@@ -243,10 +252,11 @@ impl Node {
         loop {
             let replication = self.call(Database::replication).await.ok();
             let missing = "a synchronous replica is missing: commits wait until it is back";
-            let concern = replication
-                .as_ref()
-                .and_then(|it| it.risk().or_else(|| (it.missing() > 0).then(|| missing.to_owned())));
-            if let Some(concern) = concern.as_ref().filter(|_| concern != reported) {
+            let concern_of = |it: &Replication| it.risk().or_else(|| (it.missing() > 0).then(|| missing.to_owned()));
+            let concern = replication.as_ref().and_then(concern_of);
+            if concern != reported
+                && let Some(concern) = &concern
+            {
                 tracing::warn!("{concern}");
             }
             reported = concern;

@@ -21,14 +21,18 @@ impl Node {
         let (planted, commit) = (self.config.planted, commit?);
         let write = |database: &dyn Database| database.write(seen.clone(), next.clone(), Some(Arc::clone(commit)));
         if planted.is(Bug::WarningIgnored) {
+            // A commit counts although the database warns that it is not replicated.
             let written = self.call(write).await;
             Some(if matches!(written, Ok(Written::Warned(_))) { Ok(Written::Acknowledged) } else { written })
         } else if planted.is(Bug::ReadBackAcknowledged) {
+            // A commit without a response counts because the primary shows it.
             let written = self.call(write).await;
             let is_there = written.is_err() && self.call(Database::row).await.as_ref() == Ok(next);
             Some(if is_there { Ok(Written::Acknowledged) } else { written })
         } else if planted.is(Bug::BeatApart) {
-            let (mut writing, mut row) = (write(&*self.database), seen.clone());
+            // Heartbeats go on beside a commit that hangs, so that nobody takes over.
+            let mut writing = write(&*self.database);
+            let mut row = seen.clone();
             loop {
                 if let Ok(written) = timeout(self.config.beat, &mut writing).await {
                     return Some(written);

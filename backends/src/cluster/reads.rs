@@ -1,4 +1,7 @@
 //! Reads in a cluster. No answer holds data that a failover could lose, or shows less of the log than an earlier answer.
+//!
+//! Each answer comes with the log's [`Row`] of the same moment. Its `end` is the last commit, and `shown` is how much no
+//! failover can lose. `before` is always what this member knew when the read began.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,11 +25,14 @@ impl Node {
         deadline: Duration,
         question: impl Fn(&dyn Database, Sight) -> Pending<Snapshot<T>> + Send + Sync + 'static,
     ) -> Pending<T> {
-        let (node, role, before) = (Arc::clone(self), self.role.get(), self.knowledge.get());
+        let node = Arc::clone(self);
+        let role = self.role.get();
+        let before = self.knowledge.get();
         Box::pin(async move {
             let question = &question;
             let ask = |deadline, sight| node.call_within(deadline, move |database| question(database, sight));
-            // Retry after a lock, and with a longer deadline after a timeout, since an answer may be large. Neither ends a tenure.
+            // The leader's read. It retries after a lock, and with a longer deadline after a timeout, since an answer may be large.
+            // Neither ends a tenure.
             let retrying = async {
                 let mut deadline = deadline;
                 loop {
@@ -57,8 +63,9 @@ impl Node {
                     }
                     let Snapshot { row, answer } = ask(deadline, Sight::Shown).await?;
                     // A new tenure is shown once a poll has found that it continues the log.
-                    let polled =
-                        node.knowledge.wait_until(|now| now.row.tenure.term >= row.tenure.term && now.can_watch(&row));
+                    let is_polled =
+                        |latest: &Knowledge| latest.row.tenure.term >= row.tenure.term && latest.can_watch(&row);
+                    let polled = node.knowledge.wait_until(is_polled);
                     let _ = timeout(node.config.call_deadline, polled).await;
                     if node.may_show(&before, &row) { Ok(answer) } else { Err(behind(before.shown().position)) }
                 }
@@ -85,18 +92,23 @@ impl Node {
         if row.tenure != tenure || row.end < before.end || row.lost.is_some() {
             return Err(not_leading());
         }
-        let now = self.knowledge.wait_until(|now| now.row.tenure != tenure || now.row.end >= row.end).await;
-        if now.row.tenure == tenure { Ok(answer) } else { Err(not_leading()) }
+        let latest = self.knowledge.wait_until(|it| it.row.tenure != tenure || it.row.end >= row.end).await;
+        if latest.row.tenure == tenure { Ok(answer) } else { Err(not_leading()) }
     }
 
     /// Whether a standby may return an answer that was read with `row`. If so, it remembers that extent, to notice its loss.
     fn may_show(&self, before: &Knowledge, row: &Row) -> bool {
-        let now = self.knowledge.get();
-        let is_checked =
-            row.tenure == now.row.tenure || (row.tenure == before.row.tenure && row.shown <= before.shown());
-        let is_same_log = row.lost.is_none() && before.row.generation == now.row.generation;
-        let may_show = is_checked && is_same_log && now.can_watch(row) && row.shown >= before.shown();
-        if may_show && row.shown > now.watched() {
+        let latest = self.knowledge.get();
+        // Polls check each new tenure for a loss. An earlier tenure is checked only as far as it was shown.
+        let is_of_latest_tenure = row.tenure == latest.row.tenure;
+        let was_shown_before = row.tenure == before.row.tenure && row.shown <= before.shown();
+        let is_checked = is_of_latest_tenure || was_shown_before;
+        // No loss is recorded, and none was accepted meanwhile.
+        let is_same_log = row.lost.is_none() && before.row.generation == latest.row.generation;
+        let would_notice_loss = latest.can_watch(row);
+        let shows_no_less = row.shown >= before.shown();
+        let may_show = is_checked && is_same_log && would_notice_loss && shows_no_less;
+        if may_show && row.shown > latest.watched() {
             self.knowledge.update(|knowledge| knowledge.learn(row.known_to_reader()));
         }
         may_show
@@ -105,10 +117,12 @@ impl Node {
     /// Waits until reads reach this position, or until it is certain that the log had not come so far. False if
     /// neither happens in time. A leader waits too: it may be deposed, and read from a former primary.
     pub(crate) async fn catch_up(&self, position: Position) -> bool {
-        let rows = self.knowledge.get().rows + ROWS_TO_CATCH_UP;
-        let caught_up = self
-            .knowledge
-            .wait_until(|now| now.shown().position >= position || (now.rows >= rows && now.row.writes > 0));
+        let enough_rows = self.knowledge.get().rows + ROWS_TO_CATCH_UP;
+        let caught_up = self.knowledge.wait_until(|latest| {
+            // The row of a takeover, which has no writes yet, shows no more than the one before it.
+            let shows_all = latest.rows >= enough_rows && latest.row.writes > 0;
+            latest.shown().position >= position || shows_all
+        });
         timeout(self.config.call_deadline, caught_up).await.is_ok()
     }
 }

@@ -42,9 +42,11 @@ impl Node {
         knowledge.row.leader.clone().filter(|leader| is_alive && *leader != self.config.address)
     }
 
+    /// Reads the row once, checks it for a loss of acknowledged commits, and takes over if the lead is to be had.
     async fn poll(&self, holder: u64) -> Result<Option<Lead>, StoreError> {
         // Copied first: the row must hold what was known before it was read, not what readers learn meanwhile.
-        let (before, asked) = (self.knowledge.get(), self.now());
+        let before = self.knowledge.get();
+        let asked = self.now();
         let row = self.call(Database::row).await?;
         if let Some(loss) = Loss::of(&row) {
             self.halt(&loss);
@@ -57,21 +59,26 @@ impl Node {
             // A reader was shown more of the previous tenure than was checked. The next poll checks that, too.
             return Ok(None);
         }
-        let since = before.since.filter(|_| before.row == row);
-        if since.is_none() {
+        let unchanged_since = before.since.filter(|_| before.row == row);
+        if unchanged_since.is_none() {
             self.knowledge.update(|knowledge| knowledge.record(row.clone(), row.known_to_reader(), self.now()));
         }
-        if before.since.is_some() && before.row.generation != row.generation {
+        // A new generation means that an operator has accepted a loss since the last row that this member saw.
+        let has_seen_a_row = before.since.is_some();
+        if has_seen_a_row && before.row.generation != row.generation {
             self.losses.update(|losses| *losses += 1);
         }
         if self.role.get() != Role::Standby {
             self.role.set(Role::Standby);
         }
-        let is_expired = since.is_some_and(|since| asked.since(since) >= self.config.lease);
-        if is_expired || row.leader.is_none() || row.tenure.holder == holder {
+        let is_expired = unchanged_since.is_some_and(|since| asked.since(since) >= self.config.lease);
+        let is_own_row = row.tenure.holder == holder;
+        if is_expired || row.leader.is_none() || is_own_row {
             return self.take_over(&row, holder).await;
         }
-        if let Some(leader) = row.leader.as_ref().filter(|_| row.tenure != before.row.tenure) {
+        if row.tenure != before.row.tenure
+            && let Some(leader) = &row.leader
+        {
             tracing::info!(term = %row.tenure.term, leader, "this bus stands by");
         }
         Ok(None)

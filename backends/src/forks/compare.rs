@@ -36,6 +36,7 @@ pub(super) struct Comparison {
     pub(super) merged: BTreeSet<Key>,
 }
 
+/// Scans the second log, and looks each of its events up in the first. Each log counts only up to its entry in `ends`.
 pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) -> Result<Comparison, StoreError> {
     let mut comparison =
         Comparison { twins: ends.map(|end| vec![Position::ZERO; end.0 as usize + 1]), ..Comparison::default() };
@@ -46,25 +47,34 @@ pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) ->
         let mut found = first.reader.look_up(&LookUp { ids, heads, ..LookUp::default() })?;
         found.ids.retain(|_, event| event.position <= ends[0]);
         for event in &events {
-            let known: Vec<_> = ids_of(event).filter_map(|id| found.ids.get(&id)).collect();
-            let twin = known.iter().find(|other| is_same(other, event));
+            let with_same_id: Vec<_> = ids_of(event).filter_map(|id| found.ids.get(&id)).collect();
+            let twin = with_same_id.iter().find(|other| is_same(other, event));
             if let Some(twin) = twin {
                 comparison.twins[0][twin.position.0 as usize] = event.position;
                 comparison.twins[1][event.position.0 as usize] = twin.position;
             }
-            // Whether the first log already has an event with this version of the key.
-            let is_taken = found.heads.get(&event.key).is_some_and(|head| head.version >= event.version);
+            let is_version_taken = found.heads.get(&event.key).is_some_and(|head| head.version >= event.version);
             if event.key.is_reserved() {
-                if !known.is_empty() && twin.is_none_or(|twin| twin.id != event.id) {
+                // One of the bus's own events. It keeps an id that the first log knows only if its twin has that very id.
+                let keeps_id = with_same_id.is_empty() || twin.is_some_and(|twin| twin.id == event.id);
+                if !keeps_id {
                     comparison.renamed.insert(event.id.clone(), join_id(event));
                 }
-                comparison.merged.extend((is_taken && twin.is_none()).then(|| event.key.clone()));
+                if is_version_taken && twin.is_none() {
+                    comparison.merged.insert(event.key.clone());
+                }
                 continue;
             }
-            if let (Some(other), None) = (known.first(), twin) {
+            if twin.is_none()
+                && let Some(other) = with_same_id.first()
+            {
                 comparison.conflicts.ids.insert(event.id.clone(), [other.position, event.position]);
             }
-            if twin.map_or(is_taken, |twin| twin.version != event.version) {
+            let key_differs = match twin {
+                Some(twin) => twin.version != event.version,
+                None => is_version_taken,
+            };
+            if key_differs {
                 comparison.conflicts.keys.entry(event.key.clone()).or_insert(event.version);
             }
         }

@@ -35,8 +35,9 @@ pub struct ForkOptions {
 /// [`StoreError::NotAStore`] for what a person can correct, such as a moment that the log does not have.
 pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> Result<Made, StoreError> {
     source.reader.check_has_values()?;
-    let (end, until) = find_cut(source, &options.at)?;
+    let (end, time_at_end) = find_cut(source, &options.at)?;
     let standing = source.reader.standing()?;
+    // The book says which fields are personal, and who is forgotten.
     let book = options.personal.then(|| Book::read(&mut source.reader)).transpose()?;
     if book.as_ref().is_some_and(Book::is_empty) {
         let message = format!("no field of {} is personal; name them with `dacapo personal` first", source.name);
@@ -50,11 +51,13 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
         services.extend(types.map(|types| ServiceRecord { types, ..current }));
     }
 
-    // As after a restore, the term tells its buses up to when the original may have made the same calls.
+    // As after a restore, the term is the time in milliseconds. It tells the fork's buses up to when the original may
+    // have made the same calls.
     let runs_again = options.redeliver || options.timers;
     let term = if runs_again { standing.term.max(Term(target.now.0 / 1_000)) } else { standing.term };
-    let (mut writer, mut scan, mut passed_over) =
-        (Writer::begin(target, term, book, source.reader.mode())?, LogScan::up_to(end), 0);
+    let mut writer = Writer::begin(target, term, book, source.reader.mode())?;
+    let mut scan = LogScan::up_to(end);
+    let mut passed_over = 0;
     while let Some(events) = scan.next_page(&mut source.reader)? {
         let mut completions: BTreeMap<Position, Vec<Completion>> = BTreeMap::new();
         for completion in source.reader.completions(&events.iter().map(|it| it.position).collect::<Vec<_>>())? {
@@ -63,13 +66,14 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
         for event in events {
             writer.append(event.clone())?;
             let mut completions = completions.remove(&event.position).unwrap_or_default();
-            completions.retain(|it| match it.produced.last() {
-                Some(last) => *last <= end,
-                // Only its time shows whether it came before the cut. Close to the cut, it must not overtake an open delivery of its lane.
-                None => {
-                    it.time < *until.start()
-                        || (until.contains(&it.time) && writer.first_open(&it.service, &it.key).is_none())
+            // Keep the completions from before the cut.
+            completions.retain(|it| {
+                if let Some(last) = it.produced.last() {
+                    return *last <= end;
                 }
+                // Without events, only its time tells. Close to the cut, it must not overtake an open delivery of its lane.
+                let is_close = time_at_end.contains(&it.time);
+                it.time < *time_at_end.start() || (is_close && writer.first_open(&it.service, &it.key).is_none())
             });
             for ServiceRecord { name, types, .. } in &services {
                 let takes = Taken::find(types, &event.event_type).is_some_and(|it| event.position > it.since);
@@ -91,8 +95,9 @@ pub fn fork(source: &mut Source, target: &Target<'_>, options: &ForkOptions) -> 
     for event in later(Book::query())? {
         writer.append(event)?;
     }
-    let changed = later(Query { types: TokenBook::types(), ..Query::default() })?;
-    writer.revoke(FORKED_BY, |name| !options.keep_tokens || changed.iter().any(|it| it.key == token_key(name)))?;
+    let token_changes = later(Query { types: TokenBook::types(), ..Query::default() })?;
+    let has_changed_since = |name: &dacapo_core::TokenName| token_changes.iter().any(|it| it.key == token_key(name));
+    writer.revoke(FORKED_BY, |name| !options.keep_tokens || has_changed_since(name))?;
     writer.register(services, standing.lanes, end);
     let holds_timers = !options.redeliver && !options.timers;
     let origin = Origin { from: vec![parent], new_chain: options.personal, passed_over, holds_timers };
@@ -105,10 +110,12 @@ fn find_cut(source: &mut Source, at: &Moment) -> Result<(Position, RangeInclusiv
         MomentError::Store(error) => error,
         error => StoreError::NotAStore(error.to_string()),
     })?;
+    // The loop ends only if there is no event at `end`, as at position 0.
     while let Some(before) = end.0.checked_sub(1) {
-        let mut after = |cursor| source.reader.query(&Query { cursor: Some(cursor), limit: 1, ..Query::default() });
-        let Some(last) = after(Position(before))?.events.pop() else { break };
-        let until = match (after(end)?.events.pop(), at) {
+        let mut event_after =
+            |cursor| source.reader.query(&Query { cursor: Some(cursor), limit: 1, ..Query::default() });
+        let Some(last) = event_after(Position(before))?.events.pop() else { break };
+        let until = match (event_after(end)?.events.pop(), at) {
             // Never cut within a batch, such as between the halves of a transfer. The events of a batch share time and source.
             (Some(next), _) if (next.time, &next.source) == (last.time, &last.source) => {
                 end = next.position;

@@ -18,10 +18,14 @@ pub(crate) const TYPES_CHANGED: &str = "$TypesChanged";
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Change {
+    /// The types that the service has given up, by this change or an earlier one.
     pub(super) given_up: Vec<EventType>,
+    /// All types that it takes after the change. A registration lists none.
     types: Vec<EventType>,
     start: Start,
+    /// Those of `types` that an instance has added when it connected.
     added: Vec<EventType>,
+    /// The types that are *rewound* to the log's beginning. If the event has no such list, `start` holds for all new types.
     from_beginning: Option<Vec<EventType>>,
 }
 
@@ -54,6 +58,7 @@ impl Change {
         if self.start == Start::Beginning && self.from_beginning.is_none() {
             Position::ZERO
         } else {
+            // The position just before the change.
             Position(position.0 - 1)
         }
     }
@@ -76,9 +81,13 @@ pub(super) fn types_at(
     // A registration does not list its types, so they are derived by undoing the first change.
     let since = registered.map_or(Position::ZERO, |event| Change::parse(&event).since(event.position));
     let first = Change::parse(&changes[0]);
-    let began_there = |it| Taken::find(&current.types, it).is_some_and(|it| it.since.next() == changes[0].position);
-    let found = first.types.iter().filter(|it| !first.added.contains(it) && !first.rewinds(it) && !began_there(it));
-    let mut types: BTreeMap<EventType, Position> = found.chain(&first.given_up).map(|it| (it.clone(), since)).collect();
+    let is_from_first_change = |event_type: &EventType| {
+        let starts_at_change = |it: &Taken| it.since.next() == changes[0].position;
+        let began_there = || Taken::find(&current.types, event_type).is_some_and(starts_at_change);
+        first.added.contains(event_type) || first.rewinds(event_type) || began_there()
+    };
+    let kept = first.types.iter().filter(|it| !is_from_first_change(it));
+    let mut types: BTreeMap<EventType, Position> = kept.chain(&first.given_up).map(|it| (it.clone(), since)).collect();
     for event in changes.iter().take_while(|event| event.position <= at) {
         types = Change::parse(event).applied_to(&types, event.position);
     }

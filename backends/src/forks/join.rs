@@ -46,6 +46,7 @@ pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Mad
     joined_services::write(sources, standings, &positions, &mut writer)?;
     // Revoke tokens that both logs have changed: one may have revoked it, and neither's holder may gain the other's name.
     writer.revoke(JOINED_BY, |name| comparison.merged.contains(&token_key(name)))?;
+    // The join keeps timers from firing only if both sources do, as a fork may.
     let mut origin = Origin { new_chain: true, holds_timers: true, ..Origin::default() };
     for (source, scan) in sources.iter_mut().zip(scans) {
         origin.from.push(source.verify(scan.head)?);
@@ -67,6 +68,7 @@ fn book_of(sources: &mut [Source; 2]) -> Result<Book, StoreError> {
     Ok(book)
 }
 
+/// Writes the events of both logs. A *side* is the index of a source, and an event's *twin* is the same event on the other side.
 fn merge(
     sources: &mut [Source; 2],
     scans: &mut [LogScan; 2],
@@ -75,24 +77,32 @@ fn merge(
 ) -> Result<PositionMap, StoreError> {
     let new = comparison.twins.each_ref().map(|twins| vec![Position::ZERO; twins.len()]);
     let mut positions = PositionMap { new, old: vec![[Position::ZERO; 2]] };
-    let (mut pages, mut side): ([VecDeque<Arc<Event>>; 2], usize) = Default::default();
+    let mut pages = [VecDeque::<Arc<Event>>::new(), VecDeque::new()];
+    let mut side: usize = 0;
     loop {
         for ((page, scan), source) in pages.iter_mut().zip(&mut *scans).zip(&mut *sources) {
             if page.is_empty() {
                 *page = scan.next_page(&mut source.reader)?.unwrap_or_default();
             }
         }
-        // Switch to the other log only if its next event is strictly earlier, so that a batch stays together.
-        if pages[side].front().is_none_or(|own| pages[1 - side].front().is_some_and(|other| other.time < own.time)) {
+        // Switch if this log has ended, or the other's next event is strictly earlier. So a batch stays together.
+        let switches = match (pages[side].front(), pages[1 - side].front()) {
+            (None, _) => true,
+            (Some(own), other) => other.is_some_and(|other| other.time < own.time),
+        };
+        if switches {
             side = 1 - side;
         }
         let Some(mut event) = pages[side].pop_front() else { return Ok(positions) };
         let at = event.position.0 as usize;
-        if positions.new[side][at] != Position::ZERO {
+        let is_written_as_twin = positions.new[side][at] != Position::ZERO;
+        if is_written_as_twin {
             continue;
         }
-        let mut old = [comparison.twins[side][at]; 2];
+        let mut old = [Position::ZERO; 2];
         old[side] = event.position;
+        old[1 - side] = comparison.twins[side][at];
+        // Only the second log's ids give way.
         if side == 1 {
             rename_ids(Arc::make_mut(&mut event), comparison);
         }

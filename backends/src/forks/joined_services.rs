@@ -1,4 +1,6 @@
 //! Merges the services of a join. Each takes the types that it took in either store, and has handled what it handled in either.
+//!
+//! An *old* position is one in a source, where 0 means that the source lacks the event. A *new* one is in the join.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +25,7 @@ use crate::Standing;
 struct Service {
     types: BTreeSet<EventType>,
     given_up: BTreeSet<EventType>,
+    /// Each says that the service has changed from taking an `old` type to taking a `new` one.
     moves: Vec<Move>,
     /// For each source, the position after which the service took each type, including types that it has moved from. Sorted.
     starts: [Vec<Taken>; 2],
@@ -47,17 +50,16 @@ pub(super) fn write(
     while let Some(events) = scan.next_page(writer.flush()?)? {
         let mut ended: BTreeMap<(Position, ServiceName), Vec<Completion>> = BTreeMap::new();
         for (side, source) in sources.iter_mut().enumerate() {
-            let old = events.iter().map(|event| positions.old[event.position.0 as usize][side]);
-            let new = |old: &Position| positions.new[side].get(old.0 as usize).copied();
-            for it in source.reader.completions(&old.filter(|old| *old != Position::ZERO).collect::<Vec<_>>())? {
+            let old_positions = events.iter().map(|event| positions.old[event.position.0 as usize][side]);
+            let old_positions: Vec<_> = old_positions.filter(|old| *old != Position::ZERO).collect();
+            let to_new = |old: &Position| positions.new[side].get(old.0 as usize).copied();
+            for completion in source.reader.completions(&old_positions)? {
                 // A position is unknown if a bus wrote it after the join began. Such a completion is ignored.
-                if let (Some(position), Some(produced)) = (new(&it.position), it.produced.iter().map(new).collect()) {
-                    ended.entry((position, it.service.clone())).or_default().push(Completion {
-                        position,
-                        produced,
-                        ..it
-                    });
-                }
+                let Some(position) = to_new(&completion.position) else { continue };
+                let produced: Option<Vec<_>> = completion.produced.iter().map(to_new).collect();
+                let Some(produced) = produced else { continue };
+                let delivery = (position, completion.service.clone());
+                ended.entry(delivery).or_default().push(Completion { position, produced, ..completion });
             }
         }
         for event in &events {
@@ -75,7 +77,8 @@ pub(super) fn write(
 
 /// Picks the completion that has done most. Returns `None` if a fork merely skipped an event that is open in the other store.
 fn best_of(ended: Vec<Completion>, old: [Position; 2]) -> Option<Completion> {
-    let is_open_in_one = ended.len() == 1 && !old.contains(&Position::ZERO);
+    let is_in_both_sources = !old.contains(&Position::ZERO);
+    let is_open_in_one = is_in_both_sources && ended.len() == 1;
     let is_real = |it: &Completion| it.instance.as_ref().is_none_or(|by| by.as_str() != FORKED_BY);
     let best = ended.into_iter().max_by_key(|it| (it.produced.len(), it.ended == Ended::Completed, is_real(it)));
     best.filter(|it| is_real(it) || !is_open_in_one)
@@ -83,23 +86,31 @@ fn best_of(ended: Vec<Completion>, old: [Position; 2]) -> Option<Completion> {
 
 impl Service {
     fn merge(name: &ServiceName, sources: &mut [Source; 2], standings: &[Standing; 2]) -> Result<Self, StoreError> {
-        let (mut service, mut sides) = (Self::default(), Vec::new());
+        let mut service = Self::default();
+        // For each source that has the service: its last change of types, its record and its moves.
+        let mut sides = Vec::new();
         for ((source, standing), starts) in sources.iter_mut().zip(standings).zip(&mut service.starts) {
             let Some(record) = standing.services.iter().find(|it| it.name == *name) else { continue };
-            let mut last =
-                |of| source.service_events(name, of).map(|all| all.into_iter().rfind(|it| it.position <= standing.end));
-            let moves = last(MOVED)?.and_then(|event| event.data.to::<Moved>().ok()).map_or(Vec::new(), |it| it.moves);
+            let mut last_event = |event_type| {
+                source
+                    .service_events(name, event_type)
+                    .map(|all| all.into_iter().rfind(|it| it.position <= standing.end))
+            };
+            let moves =
+                last_event(MOVED)?.and_then(|event| event.data.to::<Moved>().ok()).map_or(Vec::new(), |it| it.moves);
             starts.extend(moves.iter().map(|it| Taken { event_type: it.old.clone(), since: it.since }));
             starts.extend(record.types.iter().cloned());
             starts.sort_by(|one, other| one.event_type.cmp(&other.event_type));
             starts.dedup_by(|one, other| one.event_type == other.event_type);
-            sides.push((last(TYPES_CHANGED)?, record, moves));
+            sides.push((last_event(TYPES_CHANGED)?, record, moves));
         }
         // The later change wins. But only a move undoes a move, since with both types everything would be handled twice.
         sides.sort_by_key(|(change, ..)| change.as_ref().map(|it| it.time));
         for (change, record, moves) in sides {
             let is_moved = |it: &EventType| {
-                service.moves.iter().any(|one| one.old == *it) && !moves.iter().any(|one| one.new == *it)
+                let other_side_has_left_it = service.moves.iter().any(|one| one.old == *it);
+                let this_side_has_moved_to_it = moves.iter().any(|one| one.new == *it);
+                other_side_has_left_it && !this_side_has_moved_to_it
             };
             service.types.extend(record.types.iter().map(|it| it.event_type.clone()).filter(|it| !is_moved(it)));
             for given_up in change.iter().flat_map(|event| Change::parse(event).given_up) {
@@ -122,17 +133,21 @@ impl Service {
         ended: Option<Completion>,
         writer: &mut Writer<'_>,
     ) {
-        let entries = self.starts.each_ref().map(|began| Taken::find(began, &event.event_type));
-        let had = entries.iter().zip(old).filter(|(_, old)| *old != Position::ZERO);
-        // Whether the event is from before the service's start in every source that has both.
-        let was_before = had.filter_map(|(entry, old)| Some(old <= (*entry)?.since)).min().unwrap_or(false);
+        // For each source, the entry by which the service took this event's type: that of the type itself, or of a wildcard.
+        let entries = self.starts.each_ref().map(|starts| Taken::find(starts, &event.event_type));
+        let in_sources_with_event = entries.iter().zip(old).filter(|(_, old)| *old != Position::ZERO);
+        let is_before_start = in_sources_with_event.filter_map(|(entry, old)| entry.map(|entry| old <= entry.since));
+        // True if some source has both the event and an entry, and the event is before the start in all that have.
+        let was_before = is_before_start.min().unwrap_or(false);
+        // The type itself is preferred to a wildcard.
         let entry = entries.into_iter().flatten().map(|it| &it.event_type).max_by_key(|it| **it == event.event_type);
         match (ended, entry) {
             (Some(completion), _) => writer.complete(Completion { version: event.version, ..completion }),
-            // The join has one start for two logs. An event from before its own log's start that comes later is marked as skipped.
+            // The join has one start for two logs. Until it is fixed, it moves past such events. Later ones are marked as skipped.
             (None, Some(entry)) if was_before && self.begun.contains(entry) => writer.skip(name, event, JOINED_BY),
             (None, Some(entry)) if was_before => drop(self.since.insert(entry.clone(), event.position)),
             (None, Some(entry)) if self.types.contains(entry) => writer.leave_open(name, event),
+            // The service does not take this type.
             (None, _) => {}
         }
         self.begun.extend(entry.filter(|_| !was_before).cloned());

@@ -37,6 +37,7 @@ pub(super) struct Writer<'a> {
     names_keys: bool,
     /// The first event of each lane that is left open.
     open_lanes: BTreeMap<ServiceName, BTreeMap<Key, (Position, Version)>>,
+    /// The numbers of open deliveries and of copied completions, and the revoked tokens, for [`Made`].
     open: u64,
     completions: u64,
     voided: Vec<TokenName>,
@@ -75,11 +76,14 @@ impl<'a> Writer<'a> {
     /// Appends an event at the next position. On one of the bus's own keys, it also gets the next version.
     pub(super) fn append(&mut self, event: Arc<Event>) -> Result<Position, StoreError> {
         // Whether a stored response is personal depends on the events before it, so a batch stays in one commit.
-        let (waiting, mut event) = (&self.commit.events, Arc::unwrap_or_clone(event));
+        let mut event = Arc::unwrap_or_clone(event);
+        let waiting = &self.commit.events;
         let is_full = waiting.len() >= PAGE_EVENTS_MAX || self.bytes >= PAGE_BYTES_MAX;
         let is_same_batch =
             waiting.last().is_some_and(|last| (last.time, &last.correlation) == (event.time, &event.correlation));
-        if is_full && (!is_same_batch || waiting.len() >= PAGE_EVENTS_MAX + BATCH_EVENTS_MAX) {
+        let is_too_long_for_a_batch = waiting.len() >= PAGE_EVENTS_MAX + BATCH_EVENTS_MAX;
+        let may_cut_here = !is_same_batch || is_too_long_for_a_batch;
+        if is_full && may_cut_here {
             self.flush()?;
         }
         self.end = self.end.next();
@@ -162,6 +166,7 @@ impl<'a> Writer<'a> {
     pub(super) fn register(&mut self, services: Vec<ServiceRecord>, lanes: Vec<LaneRecord>, end: Position) {
         for service in services {
             let open = self.open_lanes.get(&service.name).into_iter().flat_map(BTreeMap::values);
+            // The frontier is the position up to which nothing is open.
             let frontier = open.map(|(first, _)| Position(first.0 - 1)).min().unwrap_or(end);
             self.commit.services.push(ServiceRecord { frontier, ..service });
         }

@@ -19,6 +19,7 @@ pub(super) fn is_address(text: &str) -> bool {
     if text.starts_with(['.', '/']) {
         return false;
     }
+    // The word before each `=`.
     let names =
         text.match_indices('=').filter_map(|(at, _)| text[..at].trim_end().rsplit([' ', '\t', '\n', ';']).next());
     ["postgres:/", "postgresql:/", "jdbc:"].iter().any(|start| text.starts_with(start))
@@ -44,8 +45,12 @@ fn in_url(text: &str) -> Option<std::ops::Range<usize>> {
         let (user, password) = login.split_once(':')?;
         // In `http://host:7171/keys/a@3` a port follows the colon.
         let is_port = password.split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
-        (!(user.contains('/') || is_port && text[..at].trim_end_matches('s').ends_with("http")))
-            .then(|| start + user.len() + 1..start + login.len())
+        let is_http = text[..at].trim_end_matches('s').ends_with("http");
+        let is_host_and_port = is_http && is_port;
+        if user.contains('/') || is_host_and_port {
+            return None;
+        }
+        Some(start + user.len() + 1..start + login.len())
     })
 }
 
@@ -53,20 +58,22 @@ fn in_url(text: &str) -> Option<std::ops::Range<usize>> {
 fn by_name(text: &str) -> Option<std::ops::Range<usize>> {
     text.match_indices('=').find_map(|(at, _)| {
         let before = text[..at].trim_end_matches(' ');
-        let is_before = |name: &&str| {
-            before
-                .len()
-                .checked_sub(name.len())
-                .and_then(|at| before.get(at..))
-                .is_some_and(|it| it.eq_ignore_ascii_case(name))
+        let ends_with = |name: &&str| {
+            let tail = before.len().checked_sub(name.len()).and_then(|start| before.get(start..));
+            tail.is_some_and(|tail| tail.eq_ignore_ascii_case(name))
         };
-        let value = Some(text[at + 1..].trim_start_matches(' ')).filter(|_| PASSWORD_NAMES.iter().any(is_before))?;
-        let quoted = value.chars().next().filter(|first| matches!(first, '"' | '\''));
+        if !PASSWORD_NAMES.iter().any(ends_with) {
+            return None;
+        }
+        // The value ends after its closing quote, or without quotes at whitespace. A backslash escapes the next letter.
+        let value = text[at + 1..].trim_start_matches(' ');
+        let quote = value.chars().next().filter(|first| matches!(first, '"' | '\''));
+        let quote_length = usize::from(quote.is_some());
         let mut is_escaped = false;
-        let length = value.char_indices().skip(usize::from(quoted.is_some())).find_map(|(index, letter)| {
-            let is_end = !is_escaped && quoted.map_or(letter.is_whitespace(), |quote| letter == quote);
+        let length = value.char_indices().skip(quote_length).find_map(|(index, letter)| {
+            let is_end = !is_escaped && quote.map_or(letter.is_whitespace(), |quote| letter == quote);
             is_escaped = !is_escaped && letter == '\\';
-            is_end.then_some(index + usize::from(quoted.is_some()))
+            is_end.then_some(index + quote_length)
         });
         let start = text.len() - value.len();
         Some(start..start + length.unwrap_or(value.len()))

@@ -89,18 +89,22 @@ pub(super) fn place(
 ) -> Result<Placement, StoreError> {
     let (stored, mut heads) = look_up(store, &former.events)?;
     let (listed, _) = list::of_log(|query| store.query(query))?;
-    let listed: BTreeSet<_> = listed.iter().map(|entry| identity(entry.time, &entry.change)).collect();
+    let personal_changes_in_store: BTreeSet<_> =
+        listed.iter().map(|entry| identity(entry.time, &entry.change)).collect();
     let kept = if scope == Scope::Repair { KeptSteps::find(recovered, former, &stored) } else { KeptSteps::default() };
     let selected = select(recovered, former, &stored, scope, &kept, summary);
     let mut placement = Placement { missing: Vec::new(), common: former.common, positions: BTreeMap::new(), kept };
-    let (mut end, mut previous, mut is_same_log) = (recovered.position, former.common, true);
+    let (mut end, mut previous) = (recovered.position, former.common);
+    let mut has_left_none_out = true;
     for mut event in selected {
         let old_position = event.position;
-        if Change::of(&event).is_some_and(|change| listed.contains(&identity(event.time, &change))) {
+        if Change::of(&event).is_some_and(|change| personal_changes_in_store.contains(&identity(event.time, &change))) {
             continue;
         }
-        is_same_log &= old_position == std::mem::replace(&mut previous, old_position).next();
+        has_left_none_out &= old_position == previous.next();
+        previous = old_position;
         if let Some(known) = stored.get(&event.id) {
+            // It was brought back before. So no earlier event may be missing, and its time is off by at most a microsecond.
             if !placement.missing.is_empty() || known.time.0.abs_diff(event.time.0) > 1 {
                 return Err(diverged(known));
             }
@@ -111,7 +115,8 @@ pub(super) fn place(
         (end, *head) = (end.next(), head.next());
         (event.position, event.version) = (end, *head);
         // A client whose last event is unchanged assumes that all earlier events are too. So change the time by a microsecond.
-        if !is_same_log && end == old_position && event.key.as_str() != personal::KEY {
+        let looks_unchanged = !has_left_none_out && end == old_position;
+        if looks_unchanged && event.key.as_str() != personal::KEY {
             event.time = WallTime(event.time.0.saturating_add(1));
         }
         placement.positions.insert(old_position, end);
@@ -137,12 +142,14 @@ fn select(
     for event in &former.events {
         let cause = event.causation.as_ref().and_then(|id| causes.get(id).copied());
         let comes_back = if let Some(service) = services::service_of(event) {
+            // The bus's event about a service needs that service, and the event that it names, if any.
             registered.extend((event.event_type.as_str() == services::REGISTERED).then_some(service));
             registered.contains(service) && position_named_by(event).is_none_or(|it| !left_out.contains(&it))
         } else if !is_effect(event) {
-            // A timer's event needs the request that set it.
+            // An event without a cause always comes back. A timer's event needs the request that set it.
             event.causation.is_none() || cause.is_some()
         } else if registered.contains(event.source.as_str()) {
+            // A handler's event needs its cause. It must also be in the scope, a courier's response, or of a kept step.
             match cause {
                 Some(cause) if scope == Scope::Everything || courier_of(cause) == Some(event.source.as_str()) => true,
                 Some(cause) if kept.has(event.source.as_str(), cause) => {
@@ -152,6 +159,7 @@ fn select(
                 _ => false,
             }
         } else {
+            // Its source is no service, so no handler would produce it again.
             true
         };
         if comes_back {
@@ -206,6 +214,7 @@ fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placement: &P
             None => query.cursor = page.next,
         }
     };
+    // If an export starts after the store's end, only the times can show that it continues the store.
     let is_shared = last.position <= former.common && (former.overlaps || last.time <= first.time);
     let was_brought_back = placement.positions.values().any(|position| *position == last.position);
     if is_shared || was_brought_back { Ok(()) } else { Err(diverged(&last)) }

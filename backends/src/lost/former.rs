@@ -55,15 +55,16 @@ impl<'a> Former<'a> {
         restored: &mut dyn Reader,
     ) -> Result<Self, StoreError> {
         let (mut shared, mut events) = (None, Vec::new());
-        let mut own = VecDeque::<Arc<Event>>::new();
+        let mut restored_page = VecDeque::<Arc<Event>>::new();
         for event in exported {
             let event = event?;
+            // Up to the first difference, each event is compared with the restored log's. From there on, all are kept.
             if events.is_empty() {
-                own.drain(..own.partition_point(|it| it.position < event.position));
-                if own.is_empty() {
-                    own = restored.query(&query_from(event.position, 0))?.events.into();
+                restored_page.drain(..restored_page.partition_point(|it| it.position < event.position));
+                if restored_page.is_empty() {
+                    restored_page = restored.query(&query_from(event.position, 0))?.events.into();
                 }
-                if own.front().is_some_and(|own| is_same(own, &event)) {
+                if restored_page.front().is_some_and(|own| is_same(own, &event)) {
                     shared = Some(event.position);
                     continue;
                 }
@@ -95,6 +96,7 @@ fn last_shared(former: &mut dyn Reader, restored: &mut dyn Reader) -> Result<Pos
     let (mut shared, mut differs) = (0, end_of(former)?.min(end_of(restored)?).0 + 1);
     let mut stride = 1;
     while shared + 1 < differs {
+        // Step back by a stride that doubles, but never beyond the middle, so that it ends as a binary search.
         let middle = differs.saturating_sub(stride).max(u64::midpoint(shared, differs));
         let query = query_from(Position(middle), 1);
         match (former.query(&query)?.events.first(), restored.query(&query)?.events.first()) {

@@ -35,6 +35,7 @@ pub(super) fn carry_over(
     for service in services {
         let name = &service.record.name;
         let mut open = open_events(store, service, placement)?;
+        // In a narrower scope, only a courier's calls and the steps that a repair keeps stay handled.
         if scope != Scope::Everything {
             open.retain(|_, event| {
                 courier_of(event) == Some(name.as_str()) || placement.stays_handled(name.as_str(), event)
@@ -45,10 +46,12 @@ pub(super) fn carry_over(
             None => inferred(&service.record, &open, placement),
         };
         completions.sort_by_key(|completion| completion.position);
-        let mut lanes = BTreeMap::<Key, Position>::new();
+        let mut last_row_of_lane = BTreeMap::<Key, Position>::new();
         for completion in completions {
-            let own = completion.produced.iter().copied().fold(completion.position, Position::max);
-            let at = *lanes.entry(completion.key.clone()).and_modify(|at| *at = own.max(*at)).or_insert(own);
+            let earliest = completion.produced.iter().copied().fold(completion.position, Position::max);
+            let last_row = last_row_of_lane.entry(completion.key.clone()).or_insert(earliest);
+            let at = earliest.max(*last_row);
+            *last_row = at;
             if let Some(lane) = service.lanes.get(&completion.key) {
                 let unparked = LaneRecord { failures: 0, parked: None, ..lane.clone() };
                 rows.extend((unparked != *lane).then_some((at, Row::Lane(LaneChange::Put(unparked)))));
@@ -56,7 +59,8 @@ pub(super) fn carry_over(
             open.remove(&completion.position);
             rows.push((at, Row::Completion(completion)));
         }
-        if former.store.is_none() {
+        let is_export = former.store.is_none();
+        if is_export {
             for event in
                 open.values().filter(|event| takes(&service.record.types, event) && courier_of(event).is_none())
             {
@@ -77,6 +81,7 @@ fn open_events(store: &mut dyn Reader, service: &Service, placement: &Placement)
     let given_up = service.types_before.iter().filter(|it| types.iter().all(|kept| kept.event_type != it.event_type));
     let mut types: Vec<Taken> = types.iter().chain(given_up).cloned().collect();
     types.sort();
+    // One read covers the log after the service's frontier. Up to there, only its recorded lanes can have open events.
     let mut reads = vec![Read::Undone { service: name.clone(), after: *frontier, types: types.clone(), limit: 0 }];
     reads.extend(service.lanes.values().map(|lane| Read::Lane {
         service: name.clone(),
@@ -89,6 +94,7 @@ fn open_events(store: &mut dyn Reader, service: &Service, placement: &Placement)
     let mut open = Open::new();
     while let Some(mut read) = reads.pop() {
         let Page::Undone { events, through, more } = store.read(&read)? else { unreachable!("open events were read") };
+        // Move the read past this page, and repeat it if there is more.
         match (&mut read, events.last()) {
             (Read::Undone { after, .. }, _) => *after = through,
             (Read::Lane { after, .. }, Some(last)) => *after = last.event.version,
@@ -138,9 +144,11 @@ fn inferred(ServiceRecord { name, types, .. }: &ServiceRecord, open: &Open, plac
             effects.entry(cause).or_default().push(event);
         }
     }
+    // Going backwards, an event that shows no effect itself takes the time of the next handled event of its lane.
     let (mut completions, mut lane_handled_at) = (Vec::new(), BTreeMap::new());
     for event in open.values().rev() {
-        let (produced, skipped) = (effects.remove(&event.id).unwrap_or_default(), skipped_at.get(&event.position));
+        let produced = effects.remove(&event.id).unwrap_or_default();
+        let skipped = skipped_at.get(&event.position);
         let shown = produced.first().map(|first| first.time).or(skipped.copied());
         let implied = lane_handled_at.get(&event.key).copied().filter(|_| takes(types, event));
         let Some(time) = shown.or(implied) else { continue };

@@ -140,6 +140,7 @@ impl<'a> Search<'a> {
             Some(_) if self.index.takes(source, event) => self.keep_lane_through(source, event),
             _ => {}
         }
+        // A call whose cause is on another key, or unknown, keeps the caller's lane on the call's own key.
         if courier_of(event).is_some() && cause.is_none_or(|cause| cause.key != event.key) {
             self.keep_lane_through(source, event);
         }

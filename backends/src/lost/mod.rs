@@ -187,6 +187,7 @@ fn advance_term(store: &mut dyn Store, mut term: Term, former: Term) -> Result<T
     Ok(term)
 }
 
+/// `end` is where the store's log ends. Rows up to there come first, and each other row follows the step with its position.
 fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Commit> {
     rows.sort_by_key(|(position, _)| *position);
     let mut rows = VecDeque::from(rows);

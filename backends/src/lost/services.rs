@@ -60,10 +60,12 @@ pub(super) fn replay(
             may_lack_types: false,
         });
         let change = Change::parse(event);
+        // A former store has the final types. With an export they are inferred for a registration, and replayed for a change.
         let types = if let Some(last) = former.services.iter().find(|service| service.name == name) {
             last.types.iter().map(|it| (it.event_type.clone(), placement.end_at(it.since))).collect()
         } else if event.event_type.as_str() == REGISTERED {
             let mut handled = types_handled_by(&name, store, former)?;
+            // It counts as a courier only if it has handled nothing but its calls.
             let calls = type_of_calls(&name, recovered, former).filter(|calls| handled.iter().all(|it| it == calls));
             service.may_lack_types = calls.is_none();
             handled.extend(calls);

@@ -46,6 +46,7 @@ impl MemoryLog {
     }
 
     pub(super) fn read(&self, read: &Read) -> Page {
+        // The read of the timers that are due next has no variant of its own.
         if let Some(next) = NextTimers::asked_in(read) {
             let positions = next.select(self.timers_by_due.iter().copied());
             let events = Room::new(next.limit).fill(positions.into_iter().filter_map(|position| self.event(position)));
@@ -125,7 +126,7 @@ impl MemoryLog {
         let mut room = Room::new(query.limit);
         let cursor = query.cursor;
         let is_match = |event: &&Arc<Event>| matches(query, event);
-        let mut found: Vec<_> = if query.newest_first {
+        let found: Vec<_> = if query.newest_first {
             let before = cursor.unwrap_or(Position(u64::MAX));
             let events = self.events.iter().rev().skip_while(|event| event.position >= before);
             events.filter(is_match).take(page_limit(query.limit) + 1).collect()
@@ -133,8 +134,8 @@ impl MemoryLog {
             self.after(cursor.unwrap_or_default()).filter(is_match).take(page_limit(query.limit) + 1).collect()
         };
         let events = room.fill(found.iter().copied());
-        found.drain(..events.len());
-        let next = events.last().map(|event| event.position).filter(|_| !found.is_empty());
+        let has_more = found.len() > events.len();
+        let next = events.last().map(|event| event.position).filter(|_| has_more);
         QueryPage { events, next, read_at: self.end() }
     }
 

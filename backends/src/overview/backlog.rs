@@ -140,7 +140,8 @@ impl Backlog {
         self.since.entry(event.key.clone()).or_insert(event.time);
     }
 
-    /// A stopped lane has at least one event, which counts unless it may have been read with the rest of the log.
+    /// Counts one event for each stopped lane that was not read, since such a lane has at least one. Each key that was met only
+    /// in the rest of the log may be one of those lanes, and is not counted again.
     fn add_unread_lanes(&mut self, facts: &ServiceFacts) {
         self.capped |= self.lanes_read < facts.spilled_count;
         let read = &facts.spilled[..self.lanes_read];

@@ -39,10 +39,12 @@ impl FailedCalls {
             #[serde(default)]
             in_doubt: bool,
         }
-        if event.causation.is_none() || !event.source.as_str().contains('.') || event.event_type.is_reserved() {
+        let is_from_courier = event.source.as_str().contains('.');
+        if event.causation.is_none() || !is_from_courier || event.event_type.is_reserved() {
             return None;
         }
         let Response { status, error, in_doubt } = event.data.to().ok()?;
+        // With neither a status nor an error, it is no response at all.
         if matches!((status, error), (Some(200..300), _) | (None, None)) {
             return None;
         }

@@ -291,7 +291,8 @@ impl Overview {
 impl ServiceOverview {
     fn new(mut facts: ServiceFacts, backlog: Backlog, sightings: &Sightings) -> Self {
         let failed_calls = if facts.is_courier() { sightings.failed_calls_of(&facts.name) } else { Vec::new() };
-        if facts.instances.is_none() && facts.is_courier() {
+        let is_offline = facts.instances.is_none();
+        if is_offline && facts.is_courier() {
             let first = backlog.since.iter().take(PAGE_EVENTS_MAX);
             facts.calls = first.map(|(key, since)| OpenCall::requested(key.clone(), *since)).collect();
         }

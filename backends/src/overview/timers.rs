@@ -100,6 +100,7 @@ pub(crate) async fn timers_of_key(
     for _ in 0..KEY_PAGES_MAX {
         let requests = log.query(query.clone()).await?;
         let (mut ids, mut set) = (Vec::new(), Vec::new());
+        // The latest request for a timer decides. A timer that it sets still waits unless the log has the timer's event.
         for request in &requests.events {
             let is_latest = Change::of(request).is_some_and(|change| seen.insert(change.timer));
             if is_latest && let Some(event) = timer::event_of(request) {
@@ -223,6 +224,7 @@ pub(super) async fn recent(
 ) -> Result<(Vec<Arc<Event>>, bool), StoreError> {
     let from = shown_from(now);
     let ends_too_old = |events: &[Arc<Event>]| events.last().is_none_or(|event| event.time < from);
+    // One event shows cheaply whether any is recent.
     if ends_too_old(&log.query(Query { limit: 1, ..query.clone() }).await?.events) {
         return Ok((Vec::new(), false));
     }

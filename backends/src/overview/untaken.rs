@@ -52,10 +52,12 @@ pub(super) async fn fired(
     now: WallTime,
 ) -> Result<(Vec<UntakenTimer>, bool), StoreError> {
     let mut types = types_to_search(log, sightings).await?;
+    // A type that some service takes from the log's beginning has no untaken events.
     types.retain(|event_type| taken_after(services, event_type) != Some(Position::ZERO));
     let limit = (EVENTS_MAX / types.len().clamp(1, TYPES_MAX)).min(PAGE_EVENTS_MAX);
     let (mut untaken, mut is_capped) = (Vec::new(), types.len() > TYPES_MAX);
     for event_type in types.iter().take(TYPES_MAX) {
+        // Going backwards from this cursor skips the events that a service gets.
         let cursor = taken_after(services, event_type).map(Position::next);
         let (mut events, has_more) =
             recent(log, Query { cursor, limit, ..latest_first(event_type.as_str()) }, 1, now).await?;

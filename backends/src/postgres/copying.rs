@@ -70,6 +70,7 @@ impl NewLog {
         let Row { tenure: seen, writes, generation, .. } = found.row;
         let tenure = Tenure { term: term.max(seen.term), holder: SystemEntropy::new().next_u64() };
         new.row = Row { tenure, generation, ..Row::default() };
+        // Replace the row (the table `lead`) if nobody has written since, and remove what an unfinished copy has left.
         new.script(format!(
             "SET LOCAL lock_timeout = '10s';
              DO $$ BEGIN

@@ -13,16 +13,18 @@ pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
     let message = refusal.message();
     let mistake = |help: &str| StoreError::NotAStore(format!("{host}: {message}; {help}"));
     match refusal.code().code() {
+        // `integrity_constraint_violation`, `unique_violation`
         "23000" | "23505" => StoreError::Violation(refusal.detail().unwrap_or(message).to_owned()),
         "28P01" => mistake(PASSWORD_HELP),
         "28000" => mistake("check the user in the address, sslmode, and the server's pg_hba.conf"),
         "3D000" => mistake("create it with `createdb`, or name another one"),
         "42501" => mistake("grant that to this user, or connect as the owner of the log"),
         "42P07" | "42703" | "42710" => mistake("the schema holds something else than a log; name another log"),
+        // `disk_full`
         "53100" if refusal.parsed_severity() == Some(tokio_postgres::error::Severity::Error) => {
             StoreError::Full(format!("{host}: {message}"))
         }
-        // The context of a wait for a row lock names a tuple. Without one, a table is locked.
+        // `lock_not_available`. The context of a wait for a row lock names a tuple. Without one, a table is locked.
         "55P03" if !refusal.where_().unwrap_or_default().contains(" tuple (") => {
             let is_values_table = [message, refusal.where_().unwrap_or_default()]
                 .iter()
@@ -33,6 +35,7 @@ pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
         "55P03" => StoreError::Io(format!(
             "{host}: an earlier write still holds its lock; it may be waiting for a synchronous replica"
         )),
+        // `data_corrupted`, `index_corrupted`
         "XX001" | "XX002" => StoreError::Damaged(format!("{host}: {message}")),
         code => StoreError::Io(format!("{host}: {message} (SQLSTATE {code})")),
     }

@@ -91,6 +91,7 @@ impl Postgres {
         let mut found = BTreeSet::new();
         for function in sql::functions() {
             let texts = self.0.timed(self.0.script(Sight::End, Purpose::Query, &explain_sql(function))).await?;
+            // The first text is the row for the settings.
             for text in texts.iter().skip(1) {
                 let plans: Value = serde_json::from_str(text)
                     .map_err(|error| StoreError::Io(format!("a plan cannot be decoded ({error})")))?;
@@ -116,6 +117,7 @@ fn explain_sql(function: &Function) -> String {
     let prepared = format!("dacapo_{:x}", SystemEntropy::new().next_u64());
     let ends_word = |character: char| !character.is_alphanumeric() && character != '_';
     for statement in &function.statements {
+        // `PREPARE` knows no names, so each word that names a parameter or a variable becomes `$1`, `$2` and so on.
         let numbered = statement.split_inclusive(ends_word).map(|piece| {
             let (word, rest) = piece.split_at(piece.find(ends_word).unwrap_or(piece.len()));
             names.iter().position(|name| *name == word).map_or(piece.to_owned(), |at| format!("${}{rest}", at + 1))

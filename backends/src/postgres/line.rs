@@ -1,5 +1,6 @@
 //! Decodes *lines*, the result rows of the stored functions. All have one shape (a kind, numbers, texts and a hash), so
 //! that one statement can return both the log's control row and the answer.
+//! `number` indexes the numbers; `name`, `optional` and `json` index the texts. `sql::reads` writes both in the same order.
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr, sync::Arc};
 

@@ -147,14 +147,12 @@ impl Postgres {
 
 impl Log {
     fn new(address: &Address, is_copying: bool) -> Result<Self, StoreError> {
-        let (hosts, last_write, has_current_functions) =
-            (Hosts::new(address)?, Mutex::default(), AtomicBool::new(false));
         Ok(Self {
             address: address.clone(),
-            hosts,
-            written: last_write,
+            hosts: Hosts::new(address)?,
+            written: Mutex::default(),
             is_copying,
-            has_current_functions,
+            has_current_functions: AtomicBool::new(false),
             has_timers: AtomicBool::new(false),
             has_seen_witness: AtomicBool::new(false),
         })

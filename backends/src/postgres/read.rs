@@ -43,6 +43,7 @@ impl Postgres {
     /// Reads the state apart from the log. Services and lanes have no history: they are those of the latest commit.
     pub fn standing(&self, sight: Sight) -> Pending<Snapshot<Standing>> {
         self.pending(|log| async move {
+            // With `true`, the function adds totals for display. With `false`, it adds the services' heads for a bus.
             let lines = log.ask(sight, Purpose::Query, &reads::STANDING, &[&true]).await?;
             Ok(lines.with(lines.standing()?))
         })
@@ -50,6 +51,7 @@ impl Postgres {
 }
 
 impl Log {
+    /// Calls a function. Its first argument says whether the log ends at what is shown, and its first line is the row.
     pub(super) async fn ask(
         &self,
         sight: Sight,
@@ -140,7 +142,8 @@ impl Log {
                 let lines = self.log(sight, *after, types, *limit).await?;
                 let (events, cut) = lines.page(*limit, |last| self.log(sight, last.position, types, 1)).await?;
                 let through = cut.unwrap_or(lines.end);
-                if types.is_empty() && events.len() as u64 != through.0.saturating_sub(after.0) {
+                let has_gap = types.is_empty() && events.len() as u64 != through.0.saturating_sub(after.0);
+                if has_gap {
                     return Err(StoreError::Damaged(format!("an event from {} to {through} is missing", after.next())));
                 }
                 Ok(lines.with(Page::Log { events, through, more: cut.is_some() }))

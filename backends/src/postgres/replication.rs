@@ -5,8 +5,9 @@ use dacapo_core::store::StoreError;
 use super::{Log, Purpose, connect::Request, line::column};
 use crate::cluster::{Replica, Replication, Sight};
 
-/// Lists the WAL senders. The last column is true if the receiver cannot be promoted: a sender with a database is logical,
-/// and an archiver replays nothing. A user without `pg_monitor` sees the names, and nulls for the rest.
+/// Lists the WAL senders. A user without `pg_monitor` sees the names, and nulls for the rest. The columns are:
+/// 0 the standby names, 1 `fsync`, 2 the receiver's name, 3 whether it is synchronous, 4 its lag in bytes, and
+/// 5 whether it cannot be promoted: a sender with a database is logical, and an archiver replays nothing.
 const SENDERS: &str = "
     SELECT current_setting('synchronous_standby_names'), current_setting('fsync')::boolean, r.application_name,
         r.sync_state IN ('sync', 'quorum'), (pg_current_wal_lsn() - r.replay_lsn)::bigint,
@@ -43,15 +44,18 @@ impl Log {
 
 /// Parses `synchronous_standby_names` into a count and names: `a, b`, `2 (a, b)`, `FIRST 1 (a)` or `ANY 2 ("a-1", *)`.
 fn parse_standby_names(setting: &str) -> (usize, Vec<String>) {
-    let (mut count, mut words, mut word, mut is_quoted) = (None, Vec::<String>::new(), String::new(), false);
+    let (mut count, mut words) = (None, Vec::<String>::new());
+    let (mut word, mut is_quoted) = (String::new(), false);
+    let is_separator = |character: char| character.is_whitespace() || "(,)".contains(character);
     let mut characters = setting.chars().chain([' ']).peekable();
     while let Some(character) = characters.next() {
         match character {
             '"' if is_quoted && characters.next_if_eq(&'"').is_some() => word.push('"'),
             '"' => is_quoted = !is_quoted,
-            _ if is_quoted || !(character.is_whitespace() || "(,)".contains(character)) => word.push(character),
+            _ if is_quoted || !is_separator(character) => word.push(character),
             _ => {
                 words.extend(Some(std::mem::take(&mut word)).filter(|word| !word.is_empty()));
+                // The words before the list are no names, and the last of them is the count.
                 if character == '(' {
                     count = std::mem::take(&mut words).last().and_then(|number| number.parse().ok());
                 }

@@ -81,9 +81,11 @@ impl Log {
     /// Raises the term if the log certainly came from a dump. Writes nothing if the witness and the type are as they should be.
     pub(super) async fn notice_restore(&self) -> Result<(), StoreError> {
         self.notice_restore_if(&certain_restore()).await?;
+        // The type is missing, or has come with a dump.
         if self.holds(&format!("{TYPE_IS_BEFORE_TABLES} IS NOT FALSE")).await? {
             self.create_marker_type().await?;
         }
+        // This is asked only so that the process remembers an unmoved witness.
         self.may_be_restored().await.map(drop)
     }
 
@@ -125,6 +127,7 @@ impl Log {
         self.script(Sight::End, Purpose::Lead, &script).await.map(drop)
     }
 
+    /// Raises the term if `condition` holds. Otherwise writes the witness if there is none.
     async fn notice_restore_if(&self, condition: &str) -> Result<(), StoreError> {
         if self.holds(condition).await? {
             self.raise_term_if(condition).await?;
@@ -187,6 +190,7 @@ pub(super) fn term_of_restore() -> Term {
     Term(SystemClock::new().now().wall.0 / 1_000)
 }
 
+/// An SQL condition. With a witness, that must be in another table, or show signs of a dump and not be newer than the key.
 fn certain_restore() -> String {
     let has_sign = format!("coalesce({TYPE_IS_BEFORE_TABLES}, {WITNESS_HAS_MOVED})");
     let is_loaded = format!("({WITNESS_IS_IN_OTHER_TABLE} OR {has_sign} AND {WITNESS_PRECEDES_KEY} IS NOT FALSE)");

@@ -37,6 +37,7 @@ impl Log {
     /// Migrates the schema and the functions. Writes nothing if both are current.
     pub(super) async fn migrate(&self) -> Result<(), StoreError> {
         let found = self.version(Sight::End).await?;
+        // A failure does not count if another process has done the work meanwhile.
         if found < Some(VERSION)
             && let Err(error) = self.script(Sight::End, Purpose::Lead, &self.migration(found)).await
             && self.version(Sight::End).await? < Some(VERSION)
@@ -50,6 +51,7 @@ impl Log {
                     tracing::warn!(%error, "the log keeps the functions of an older Dacapo");
                 }
                 (Functions::Older | Functions::Renamed, Err(error)) => return Err(error),
+                // The functions were replaced, by this process or another.
                 _ => {}
             }
         }
@@ -63,7 +65,8 @@ impl Log {
         let (schema, names) = (self.address.schema(), sql::functions().iter().map(|it| it.name).collect::<Vec<_>>());
         let arguments: &[(sql::Argument<'_>, Type)] = &[(&schema, Type::TEXT), (&names, Type::TEXT_ARRAY)];
         let rows = Box::pin(self.hosts.send(sight, Purpose::Lead, Request::Statement(sql, arguments))).await?.rows;
-        let functions = match (column(rows.first(), 0)?, column::<i32>(rows.first(), 1)?) {
+        let (name_own_schema, revision): (bool, i32) = (column(rows.first(), 0)?, column(rows.first(), 1)?);
+        let functions = match (name_own_schema, revision) {
             (false, _) => Functions::Renamed,
             (true, ..REVISION) => Functions::Older,
             (true, _) => Functions::Current,
@@ -128,8 +131,10 @@ impl Log {
                 "has the encoding {encoding}; make a database with `createdb -E UTF8 -T template0`"
             ));
         }
-        if !column::<bool>(rows.first(), 3)? {
-            return Ok(column::<bool>(rows.first(), 2)?.then_some(0));
+        let has_versions: bool = column(rows.first(), 3)?;
+        if !has_versions {
+            let has_schema: bool = column(rows.first(), 2)?;
+            return Ok(has_schema.then_some(0));
         }
         match self.script(sight, Purpose::Lead, "SELECT max(version) FROM @.versions").await?.concat().parse() {
             Ok(version) if version <= timers::VERSION => Ok(Some(version)),

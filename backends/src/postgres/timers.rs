@@ -56,6 +56,7 @@ impl Log {
         {
             return Ok(rows);
         }
+        // There is no table yet. Timers that only end do not need one.
         if rows.iter().all(|row| row.due.is_none()) {
             return Ok(Vec::new());
         }

@@ -50,6 +50,7 @@ impl Blocking<Postgres> {
     fn walk(&mut self, end: Position, expected: Option<ChainHead>) -> Result<ChainReport, StoreError> {
         let mut page = VecDeque::new();
         walk_chain(end, Position::ZERO, expected, |position| {
+            // Read a full page from `position` on, as the position, the event and the hash of each line.
             if page.is_empty() {
                 page.extend(self.ask(move |postgres, sight| {
                     postgres.pending(|log| async move {

@@ -32,6 +32,7 @@ use crate::{
 
 impl Log {
     pub(super) async fn write(&self, seen: &Row, next: Row, commit: &Commit) -> Result<Written, StoreError> {
+        // A write without events does not need the hash.
         let hash = if commit.events.is_empty() { Some([0; 32]) } else { self.hash_at(seen).await? };
         let Some(hash) = hash else { return Ok(Written::TooLate) };
         let heads = heads(seen.end.position, &commit.events)?;
@@ -41,7 +42,8 @@ impl Log {
         for row in [seen, &next] {
             arguments.push(numbers(row)).push(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
         }
-        arguments.push(commit.events.iter().filter(|event| event.version == Version(1)).count() as i64);
+        let new_keys = commit.events.iter().filter(|event| event.version == Version(1)).count();
+        arguments.push(new_keys as i64);
         arguments.push(distinct(commit.events.iter().map(|event| &event.correlation)));
         arguments.events(&commit.events, &stored, hash).heads(&heads).completions(&commit.completions);
         arguments.services(commit).lanes(&commit.lanes).push(personal_rows(&commit.events));
@@ -147,6 +149,7 @@ impl<'a> Arguments<'a> {
         self.push(items.iter().map(value).collect::<Vec<_>>())
     }
 
+    /// `shown` are the events with their personal values, and `events` as they are stored. `hash` is that of the event before.
     fn events(&mut self, shown: &[Arc<Event>], events: &'a [Cow<'a, Event>], mut hash: [u8; 32]) -> &mut Self {
         self.each(events, |event| event.position.0 as i64)
             .each(events, |event| event.version.0 as i64)

@@ -95,6 +95,7 @@ where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let used_by_follower = Arc::clone(&service.permit.of_follower);
+    // A follower's request is not waited for at a shutdown once its time to catch up is over.
     let cut_off = async {
         used_by_follower.notified().await;
         shared.closing_to_followers().await;

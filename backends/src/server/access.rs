@@ -114,6 +114,7 @@ impl Access {
         }
         *self.book() = book;
         *self.retirements.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(retirements);
+        // The rest is read only from scratch: whether this is a fork that holds timers, and who has read which types.
         if after.is_some() {
             return Ok(());
         }

@@ -45,9 +45,11 @@ impl Room {
         let refusals_max = super::accept::REFUSALS_MAX;
         let Some(limit) = files else { return Self { files, connections, refusals: refusals_max } };
         let left = usize::try_from(limit.saturating_sub(open + RESERVED)).unwrap_or(usize::MAX);
+        // Refusals get at most a quarter of what is left.
         let refusals = refusals_max.min(left / 4).max(1);
         // At least two, one to publish and one to handle: a bus with fewer is useless.
-        Self { files, connections: connections.min((left - refusals.min(left)).max(2)), refusals }
+        let fitting = left.saturating_sub(refusals).max(2);
+        Self { files, connections: connections.min(fitting), refusals }
     }
 }
 

@@ -174,7 +174,8 @@ impl<'a> Driver<'a> {
                 return Some(input);
             }
             // Within a long message, the store and the clock are checked only every `FRAMES_AT_ONCE` frames.
-            if !self.message.1.len().is_multiple_of(FRAMES_AT_ONCE) {
+            let frames_left = self.message.1.len();
+            if !frames_left.is_multiple_of(FRAMES_AT_ONCE) {
                 match self.next_frame() {
                     Some(input) => return Some(input),
                     None => continue,
@@ -188,8 +189,9 @@ impl<'a> Driver<'a> {
                 }
                 return Some(Input::Timeout);
             }
-            let due = due.into_iter().chain(self.connections.holds_reads().then_some(RESUME_EVERY)).min();
-            if let Some(at) = due.and_then(|due| Instant::now().checked_add(due))
+            // The alarm is for the bus's next time-out, or for resuming the reads that are held back, whichever comes first.
+            let wake_in = due.into_iter().chain(self.connections.holds_reads().then_some(RESUME_EVERY)).min();
+            if let Some(at) = wake_in.and_then(|wake_in| Instant::now().checked_add(wake_in))
                 && (!self.is_alarm_set || at + ALARM_STEP < self.alarm.deadline())
             {
                 self.alarm.as_mut().reset(at);
@@ -205,7 +207,7 @@ impl<'a> Driver<'a> {
                     self.connections.resume_reads(&mut self.outboxes);
                     None
                 }
-                () = ready(()), if self.message.1.len() > 0 => self.next_frame(),
+                () = ready(()), if frames_left > 0 => self.next_frame(),
                 // `Shared` holds a sender, so the inbox never ends before the server does.
                 Some(arrival) = inbox.recv() => self.arrive(arrival),
             };
@@ -324,6 +326,7 @@ impl<'a> Driver<'a> {
                 let pending = port.read(read);
                 self.track(async move { Input::ReadDone { id, page: pending.await } });
             }
+            // Only a standby has `shown`. It writes nothing, so it has no term to check.
             Output::CheckTerm if self.connections.shown().is_some() => {}
             Output::CheckTerm => {
                 self.log_readings();

@@ -41,6 +41,7 @@ impl Follower {
     /// Describes what its backup lacks of a log that ends at `end`.
     fn describe_gap(&self, end: Position) -> String {
         match &self.request {
+            // A follower reports no lag until it has caught up once.
             Some(request) if request.lag_ms.is_none() => format!("has not caught up with the log, which ends at {end}"),
             _ if self.position < end => format!("may lack the events at positions {} to {end}", self.position.next()),
             _ => "has all events, but may lack what services have done with them".to_owned(),

@@ -193,10 +193,12 @@ async fn serve_loop(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Re
     let mut back_off = BackOff::new(&shared.config);
     // Set while the disk is full.
     let mut full_disk: Option<FullDisk<'_>> = None;
+    // Each pass recovers a bus and runs it. `back_off.wait` and `full_disk.answer` return `false` at a shutdown.
     let result = loop {
         shared.phase.set(if full_disk.is_some() { Phase::Full } else { Phase::Recovering });
         let recovering = async {
-            // A bus that has taken a term must renew the records of untried calls. Only a standby may wait for ever.
+            // A bus that has taken a term must renew the records of untried calls, so a shutdown does not interrupt its recovery.
+            // That does not hold in a cluster (`node`), where a standby may wait for ever, nor in a simulation of an older plan.
             let must_finish = shared.node().is_none() && shared.world.hooks.allows_routines();
             tokio::select! {
                 biased;
@@ -358,6 +360,7 @@ async fn close_inbox(mut inbox: mpsc::Receiver<Arrival>) {
     while let Some(arrival) = inbox.recv().await {
         // This connection came too late for the bus. Close it, so that it does not wait for an answer that cannot come.
         if let Arrival::Connected { outbox, .. } = arrival {
+            // 1001 is the WebSocket code "going away".
             outbox.close(CloseReason { code: 1_001, reason: "closing" });
         }
     }

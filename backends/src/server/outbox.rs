@@ -41,6 +41,7 @@ pub(super) struct Outbox {
 
 #[derive(Debug, Default)]
 struct State {
+    /// Each item with the bytes that it counts towards the limit, which may differ from its size in a batch.
     items: VecDeque<(Item, usize)>,
     bytes: usize,
     end: Option<CloseReason>,

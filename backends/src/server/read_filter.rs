@@ -71,6 +71,7 @@ impl<'a> ReadFilter<'a> {
         }
     }
 
+    /// Fails if the token's limit hides one of these types.
     fn may_name<'t>(&self, mut types: impl Iterator<Item = &'t EventType>) -> Result<(), Denied> {
         let hidden = self.limit.as_ref().and_then(|grant| types.find(|it| !grant.names(it)));
         hidden.map_or(Ok(()), |hidden| self.check_unlimited(&format!("reading {hidden}")))
@@ -85,13 +86,15 @@ impl<'a> ReadFilter<'a> {
             return Ok(());
         }
         let retirements = self.access.retirements();
-        let ended = |name: &str| retirements.of(name).filter(|it| it.on <= self.now);
+        let retirement_in_force = |name: &str| retirements.of(name).filter(|it| it.on <= self.now);
         let ended = match &self.limit {
+            // A read of all that a limited token may see is refused only if all of that is retired.
             Some(grant) if types.is_empty() => {
-                let all: Option<Vec<_>> = grant.read_types.iter().map(|it| ended(&it.to_string())).collect();
+                let all: Option<Vec<_>> =
+                    grant.read_types.iter().map(|it| retirement_in_force(&it.to_string())).collect();
                 all.and_then(|mut all| all.pop())
             }
-            _ => named().find_map(|it| ended(it.as_str())),
+            _ => named().find_map(|it| retirement_in_force(it.as_str())),
         };
         ended.map_or(Ok(()), |it| Err(Unreadable::Retired(retired(it, "it cannot be read any more"))))
     }
@@ -222,7 +225,8 @@ impl FrameReader {
                 }
             }
         }
-        let key = page.heads.first().filter(|_| page.more && page.events.is_empty())?.key.clone();
+        let is_emptied = page.more && page.events.is_empty();
+        let key = page.heads.first().filter(|_| is_emptied)?.key.clone();
         Some(Read { request: page.request, what: ReadWhat::Key { key, after, types: Vec::new() } })
     }
 }

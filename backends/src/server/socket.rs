@@ -2,6 +2,9 @@
 //!
 //! A message that is not a frame is answered with an error frame, and the connection stays open, since later messages
 //! may be right. It is closed after several in a row, and after any violation of the WebSocket protocol.
+//!
+//! The close codes are those of RFC 6455: 1000 normal, 1002 protocol error, 1003 unsupported data, 1007 invalid payload,
+//! 1008 policy violation, 1009 too big.
 
 use std::sync::Arc;
 
@@ -137,11 +140,13 @@ where
     let rates = RateLimits::new(limits_of(shared).frames_per_second_max, limits_of(shared).bytes_per_second_max);
     let mut share = permit.token_share.clone();
     while let Some(message) = stream.next().await {
+        // A valid message ends its pass here. Any other gives the errors to send, and perhaps a reason to close.
         let (refused, end) = match message {
             Ok(Message::Text(text)) => match ToBus::decode(&text) {
                 Ok(frames) => {
                     malformed_messages = 0;
                     match token_of(shared, &frames) {
+                        // Without a hello that presents a token, the connection keeps its slot.
                         Ok(None) => {}
                         Ok(new_share) => share = new_share,
                         Err(error) => {

@@ -41,6 +41,7 @@ pub(super) async fn stand_by<T>(
     loop {
         let bus = Bus::new(shared.bus_config(), Recovered::default(), shared.world.clock.now());
         let mut driver = Driver::for_standby(shared, bus);
+        // `None` starts over with a new bus and without connections, as after a loss of commits or of trust in the tokens.
         let result = tokio::select! {
             biased;
             result = &mut until => Some(result),
@@ -66,9 +67,11 @@ async fn follow(shared: &Shared, node: &Node) {
     node.role.wait_until(|role| *role == Role::Standby).await;
     let mut followed = None;
     loop {
-        let shown = node.knowledge.wait_until(|now| Some(now.shown().position) > followed).await.shown().position;
+        let knowledge = node.knowledge.wait_until(|latest| Some(latest.shown().position) > followed).await;
+        let shown = knowledge.shown().position;
         if shared.access.load(&*shared.port, followed, shown).await.is_ok() {
             shared.position.set(shown);
+            // It serves once it has read the tokens for the first time.
             if followed.replace(shown).is_none() {
                 shared.phase.set(Phase::Standby);
             }
@@ -96,8 +99,11 @@ async fn compare_tokens(shared: &Shared, node: &Node) {
     };
     let distrusting = async {
         shared.tokens_as_of.wait_until(|as_of| !shared.tokens_trusted_for(*as_of).is_zero()).await;
-        while let Some(left) = Some(shared.tokens_trusted_for(shared.tokens_as_of.get())).filter(|left| !left.is_zero())
-        {
+        loop {
+            let left = shared.tokens_trusted_for(shared.tokens_as_of.get());
+            if left.is_zero() {
+                break;
+            }
             sleep(left).await;
         }
     };

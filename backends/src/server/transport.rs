@@ -71,6 +71,7 @@ impl Transport for Outboxes<'_> {
     }
 
     fn close(&mut self, _: ConnId, outbox: &Arc<Outbox>, ending: Ending) {
+        // The WebSocket codes: 1000 is a normal end, 1001 "going away", and 1008 a policy violation.
         match ending {
             Ending::ByTheBus => outbox.close(CloseReason { code: 1_000, reason: "the bus closed it" }),
             Ending::NotAllowed => outbox.close(CloseReason { code: 1_008, reason: "not allowed" }),

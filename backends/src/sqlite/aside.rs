@@ -39,12 +39,15 @@ pub(super) fn earliest(store: &Path) -> io::Result<Option<PathBuf>> {
 /// Undoes a replacement that was interrupted halfway.
 pub(super) fn move_back(store: &Path) -> io::Result<()> {
     let Some(aside) = reserved_names(store)?.pop() else { return Ok(()) };
+    // The store was only given its second name, and is still in place.
     if is_same_file(store, &aside) {
         return SystemFiles.remove(&aside);
     }
+    // The backup is in place already, or a process has the previous store open: each holds a lock on the file `-spare`.
     if store.try_exists()? || files::is_locked(&beside(&aside, "-spare")) {
         return Ok(());
     }
+    // The empty suffix stands for the main file.
     for suffix in SUFFIXES.iter().chain(&[""]) {
         let (from, to) = (beside(&aside, suffix), beside(store, suffix));
         // A reader of the main file alone creates an empty write-ahead log beside it, which must not replace the real one.

@@ -155,8 +155,10 @@ fn copy(from: &mut Connection, to: &Partial, bytes_per_second: Option<u64>, go_o
         None => None,
     };
     if old_cache.is_some() {
+        // SQLite takes a negative size as KiB, and a positive one as pages.
         set_cache(from, -COPY_CACHE_KIB)?;
     }
+    // SQLite calls `throttle` every `steps` instructions. There, `between` waits as long as the rate demands.
     let pace = to.files.pace_while(&to.path, bytes_per_second, go_on);
     let Pace { steps, mut between } = pace.unwrap_or_else(|| Pace { steps: PROGRESS_STEPS, between: Box::new(|| ()) });
     let go_on = Arc::clone(go_on);
@@ -192,7 +194,7 @@ fn check_counts(before: Counts, copied: Counts, after: Counts) -> Result<(), Sto
     )))
 }
 
-/// Checks that the copy's last event equals the store's event at that position.
+/// Checks that the copy's last event equals the store's event at that position, and that its term is not later.
 fn check_last_event(from: &mut Db, copied: &mut SqliteReader, end: Position) -> Result<(), StoreError> {
     if end == Position::ZERO {
         return Ok(());

@@ -219,6 +219,7 @@ pub(crate) fn walk(
             None if position > covered_as_a_whole => {
                 return report(head, Some((position, "its hash is missing".to_owned())));
             }
+            // The hashes agree, or the event is older than the chain and has none.
             _ => {}
         }
         head = ChainHead { position, hash };

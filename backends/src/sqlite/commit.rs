@@ -59,6 +59,7 @@ impl Db {
             writer.change_lane(change)?;
         }
         super::following::notes::note_commit(writer.connection, commit)?;
+        // While this guard lives, the writes of `COMMIT` are buffered, and go to the write-ahead log together.
         #[cfg(target_os = "linux")]
         let _gathering = self.log.as_ref().filter(|log| log.is_synced()).map(|_| super::fdatasync::Gathering::begin());
         transaction.commit().inspect_err(|error| {
@@ -95,6 +96,7 @@ impl Writer<'_> {
         }
         let mut end = row::end(self.connection)?;
         let mut hash = chain::hash_at_end(self.connection, end)?;
+        // The number in the store of each correlation that occurs in this commit.
         let mut correlations = BTreeMap::new();
         let mut new_correlations = 0;
         let mut insert = self
@@ -170,13 +172,15 @@ impl Writer<'_> {
             .prepare_cached("INSERT OR REPLACE INTO services VALUES (?1, ?2, ?3, ?4, ?5)")
             .and_then(|mut statement| {
                 let (name, frontier) = (service.name.as_str(), service.frontier.0 as i64);
-                let seals = (seal::service(name, &types).value(), seal::frontier(name, frontier).value());
-                statement.execute((name, types, frontier, seals.0, seals.1))
+                let types_checksum = seal::service(name, &types).value();
+                let frontier_checksum = seal::frontier(name, frontier).value();
+                statement.execute((name, types, frontier, types_checksum, frontier_checksum))
             })
             .map_err(error::map)?;
         Ok(())
     }
 
+    /// A service's *frontier* is the position up to which its events are done or in a listed lane. It only moves forward.
     fn move_frontier(&self, service: &ServiceName, frontier: Position) -> Result<(), StoreError> {
         let moved = self
             .connection

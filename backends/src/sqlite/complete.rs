@@ -34,8 +34,9 @@ pub(super) fn put(connection: &Connection, cache: &mut RowCache, completions: &[
             "{service} completes {key}@{version} at {position}, where it does not stand"
         )));
     }
-    let (many, rest) = sorted.split_at(sorted.len() / INSERT_ROWS * INSERT_ROWS);
-    many.chunks(INSERT_ROWS).chain(rest.chunks(1)).try_for_each(|rows| insert(connection, cache, rows))
+    // There are only two statements, so what does not fill a batch is inserted row by row.
+    let (batched, rest) = sorted.split_at(sorted.len() / INSERT_ROWS * INSERT_ROWS);
+    batched.chunks(INSERT_ROWS).chain(rest.chunks(1)).try_for_each(|rows| insert(connection, cache, rows))
 }
 
 /// Returns the first completion whose key and version differ from those of the event at its position.
@@ -51,8 +52,9 @@ fn mismatch<'a>(connection: &Connection, sorted: &[&'a Completion]) -> rusqlite:
             && let Some(row) = rows.next()?
         {
             let event = (row.get::<_, i64>(0)? as u64, row.get::<_, i64>(1)? as u64, row.get_ref(2)?.as_bytes()?);
-            while unchecked.next_if(|it| (it.position.0, it.version.0, it.key.as_str().as_bytes()) == event).is_some() {
-            }
+            let is_of_event = |it: &&Completion| (it.position.0, it.version.0, it.key.as_str().as_bytes()) == event;
+            // Several services may complete one event. A completion that fits no event stays at the front.
+            while unchecked.next_if(is_of_event).is_some() {}
         }
         if let Some(completion) = unchecked.next() {
             return Ok(Some(completion));
@@ -62,7 +64,10 @@ fn mismatch<'a>(connection: &Connection, sorted: &[&'a Completion]) -> rusqlite:
 }
 
 fn insert(connection: &Connection, cache: &mut RowCache, rows: &[&Completion]) -> Result<(), StoreError> {
-    let mut statement = connection.prepare_cached(&INSERT[usize::from(rows.len() > 1)]).map_err(error::map)?;
+    let [insert_one, insert_batch] = &*INSERT;
+    let sql = if rows.len() > 1 { insert_batch } else { insert_one };
+    let mut statement = connection.prepare_cached(sql).map_err(error::map)?;
+    // The statement's parameters are numbered through all rows.
     let mut indexes = 1..;
     for Completion { service, position, ended, instance, epoch, attempt, time, produced, .. } in rows {
         let row = CompletionRow {

@@ -73,6 +73,7 @@ impl Closer {
             // The last commit's outcome is unknown. The next opening trusts the log only after it has written it again.
             return keep_log(&db.connection);
         }
+        // Every process that has the store open holds a shared lock on the *spare*, a copy of the log. Release ours.
         db.hold = None;
         // If another process has the store open, that one closes it.
         let Some(exclusive) = spare.try_lock()? else { return Ok(()) };

@@ -105,6 +105,7 @@ unsafe extern "C" fn open(
         let Some(open) = (*system).xOpen else { return ffi::SQLITE_CANTOPEN };
         open(system, name, file, flags, out_flags)
     };
+    // Only a write-ahead log that was opened gets our methods.
     if code != ffi::SQLITE_OK || flags & ffi::SQLITE_OPEN_WAL == 0 || name.is_null() {
         return code;
     }

@@ -27,6 +27,8 @@ pub(super) const PROGRESS_STEPS: i32 = 100;
 /// A copy that sleeps to keep its rate checks at least this often whether it is cancelled.
 const SLEEP_MS_MAX: u64 = 100;
 
+const READ_WRITE_FOR_ALL: u32 = 0o666;
+
 /// The file operations that a store needs. A change that returns no error is durable.
 pub trait Files: fmt::Debug + Send + Sync {
     /// The content of a file; none if there is no such file.
@@ -215,6 +217,7 @@ impl Files for SystemFiles {
             let file = open_or_create(path)?;
             match file.try_lock() {
                 Ok(()) if is_still_at(&file, path)? => return Ok(Some(Box::new(file))),
+                // The file was removed meanwhile, so try again.
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => return Ok(None),
                 Err(TryLockError::Error(error)) => return Err(error),
@@ -275,10 +278,13 @@ pub(super) fn resolve(path: &Path) -> PathBuf {
 /// Opens a file for writing, and creates it if there is none. A file that belongs to a store gets that store's owner,
 /// and gives other users no more access than the store does.
 fn open_or_create(path: &Path) -> io::Result<File> {
+    const READ_WRITE_FOR_OWNER: u32 = 0o600;
     let name = path.as_os_str().as_bytes();
     let store = SUFFIXES.iter().chain(&[".forgotten"]).find_map(|ending| name.strip_suffix(ending.as_bytes()));
     let store = store.and_then(|store| fs::metadata(OsStr::from_bytes(store)).ok());
-    let (mode, is_new) = (store.as_ref().map_or(0o666, |store| store.mode() & 0o666 | 0o600), !path.exists());
+    let mode =
+        store.as_ref().map_or(READ_WRITE_FOR_ALL, |store| (store.mode() & READ_WRITE_FOR_ALL) | READ_WRITE_FOR_OWNER);
+    let is_new = !path.exists();
     let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
     if let Some(store) = store {
         restrict_mode(&file, mode);
@@ -290,7 +296,8 @@ fn open_or_create(path: &Path) -> io::Result<File> {
 
 /// Removes from a regular file the permissions that `mode` lacks, if the file belongs to this user.
 pub(crate) fn restrict_mode(file: &File, mode: u32) {
-    if let Some(own) = file.metadata().ok().filter(|own| own.is_file() && own.mode() & 0o666 & !mode != 0) {
+    let allows_more = |own: &fs::Metadata| own.mode() & READ_WRITE_FOR_ALL & !mode != 0;
+    if let Some(own) = file.metadata().ok().filter(|own| own.is_file() && allows_more(own)) {
         let _ = file.set_permissions(fs::Permissions::from_mode(own.mode() & mode));
     }
 }

@@ -195,7 +195,7 @@ struct Db {
     is_frozen: bool,
     /// Notices that the file was replaced. Only set on a reader that is opened on its own, such as in another process.
     watched: Option<WatchedFile>,
-    /// The writer's lock on the store's spare. It is declared after the connection, so that it is dropped later.
+    /// The writer's lock on the *spare*, a copy of the write-ahead log. It comes after the connection, to be dropped later.
     hold: Option<Held>,
 }
 
@@ -317,6 +317,7 @@ impl SqliteStore {
         Self::open_file(path.as_ref(), options, false)
     }
 
+    /// Only a restore sets `takes_backup`, which accepts a backup whose personal values are in a file of their own.
     fn open_file(path: &Path, options: Options, takes_backup: bool) -> Result<Self, StoreError> {
         let path = resolve_path(path, &options);
         let spare = Spare::new(&path, options.files());
@@ -327,7 +328,7 @@ impl SqliteStore {
         let db = Db { log: Some(log), ids: Some(Arc::clone(&ids)), hold: Some(spare.share()?), ..Db::new(connection) };
         let db = SharedDb(Arc::new(Mutex::new(db)));
         let files = options.vfs.is_none().then(|| OpenFiles::new(&path)).transpose()?.map(Arc::new);
-        let ending = Closer {
+        let closer = Closer {
             db: db.clone(),
             path: path.clone(),
             options: options.clone(),
@@ -335,7 +336,7 @@ impl SqliteStore {
             is_closed: false,
         };
         let place = Place::File { path, options };
-        Ok(Self { db, ids: Some(ids), files, place, closer: Some(Arc::new(ending)) })
+        Ok(Self { db, ids: Some(ids), files, place, closer: Some(Arc::new(closer)) })
     }
 
     /// Checks the whole file: its pages, every index against its table, every row against its checksum, every head
@@ -387,8 +388,10 @@ impl Store for SqliteStore {
         }
         let mut db = self.db.lock();
         db.commit(commit)?;
-        let should_clean = (db.is_cleaning_due && commit.sequence.is_multiple_of(CLEAN_RETRY_COMMITS))
-            || commit.events.iter().any(|event| event.key.as_str() == dacapo_core::personal::KEY);
+        let is_retry_due = db.is_cleaning_due && commit.sequence.is_multiple_of(CLEAN_RETRY_COMMITS);
+        // An event on this key may make the store forget personal values, which cleaning removes from the files.
+        let should_clean =
+            is_retry_due || commit.events.iter().any(|event| event.key.as_str() == dacapo_core::personal::KEY);
         drop(db);
         // The commit has succeeded, even if cleaning fails.
         if should_clean && let Err(error) = self.clean() {

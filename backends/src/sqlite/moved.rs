@@ -100,6 +100,7 @@ impl OpenFiles {
             let shown = path.display();
             let how = if now.is_some() { "was replaced by another file" } else { "was moved or deleted" };
             let help = match now {
+                // The file that is gone is the log or its index.
                 _ if *path != self.path => "start the bus again; the accepted events are in the store",
                 Some(_) => "start the bus again to continue with the new file",
                 None => "put it back and start the bus again; if it is gone, use `dacapo restore` with a backup",

@@ -61,6 +61,7 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, allow_backup: bool
         check_directory(path)?;
         refuse_following_backup(path)?;
     }
+    // The lock on the *spare*, a copy of the write-ahead log, is `None` if another process has the store open.
     let exclusive = spare.prepare()?;
     if options.alone && exclusive.is_none() {
         return not_a_store(format!(
@@ -73,6 +74,7 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, allow_backup: bool
     let kind = kind_of(&connection, path)?;
     if let FileKind::Store { version } = kind {
         refuse_newer(path, version)?;
+        // Only from this schema on can a file have personal values, which a backup keeps in a file of their own.
         if version >= PERSONAL && !allow_backup {
             super::personal::backup::check_has_values(&connection, path)?;
         }
@@ -99,8 +101,9 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
     let shown = path.display();
     if !options.files().exists(path) {
         let log = beside(path, "-wal");
-        let left = fs::metadata(&log).is_ok_and(|log| options.vfs.is_none() && log.len() > 0);
-        let left = if left { format!("; its log, {}, does: put the file back", log.display()) } else { String::new() };
+        let is_log_left = fs::metadata(&log).is_ok_and(|log| options.vfs.is_none() && log.len() > 0);
+        let left =
+            if is_log_left { format!("; its log, {}, does: put the file back", log.display()) } else { String::new() };
         return not_a_store(format!("{shown} does not exist; give the path of a store{left}"));
     }
     // Try SQLite first. This process may have the store open, and closing a descriptor that was opened in another way
@@ -112,6 +115,7 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
         Err(error) => {
             refuse_non_sqlite(path)?;
             let StoreError::Io(_) = error else { return Err(error) };
+            // The disk or the folder may be read-only, so that SQLite cannot create the index of the log.
             match ImmutableStore::open(path, options)? {
                 Some((connection, immutable)) => (kind_of(&connection, path)?, connection, Some(immutable)),
                 None => return Err(error),
@@ -142,6 +146,7 @@ pub(super) fn in_memory() -> Result<Connection, StoreError> {
     };
     schema::migrate(empty)?;
     let mut connection = Connection::open_in_memory().map_err(error::map)?;
+    // A step of -1 copies all pages.
     Backup::new(empty, &mut connection).and_then(|copy| copy.step(-1)).map_err(error::map)?;
     let options = Options::default();
     configure(&connection, options.writer_cache_kib, &options)?;
@@ -228,6 +233,7 @@ pub(super) fn configure(connection: &Connection, cache_kib: u32, options: &Optio
     connection.busy_timeout(options.busy_timeout).map_err(error::map)?;
     // A statement is planned once, for all values: otherwise SQLite plans it anew whenever a bound value changes.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true).map_err(error::map)?;
+    // A negative size is in KiB.
     connection.pragma_update(None, "cache_size", -i64::from(cache_kib)).map_err(error::map)?;
     connection.pragma_update(None, "temp_store", "memory").map_err(error::map)
 }
@@ -292,6 +298,7 @@ fn kind_of(connection: &Connection, path: &Path) -> Result<FileKind, StoreError>
     }
 }
 
+/// `TIMERS` is the newest schema. Opening upgrades a file only to `VERSION`; it gets later ones when it needs them.
 fn refuse_newer(path: &Path, version: i32) -> Result<(), StoreError> {
     if version <= TIMERS {
         return Ok(());

@@ -10,6 +10,15 @@ pub(super) const LENGTH: usize = 100;
 /// What every SQLite file begins with.
 pub(super) const MAGIC: &[u8] = b"SQLite format 3\0";
 
+// The offsets of the header's fields.
+const READ_VERSION_AT: usize = 19;
+const CHANGE_COUNTER_AT: usize = 24;
+const PAGE_COUNT_AT: usize = 28;
+const SCHEMA_COOKIE_AT: usize = 40;
+
+/// The read version of a file in WAL mode.
+const WAL_MODE: u8 = 2;
+
 /// The fields of SQLite's header that the store uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PageOne {
@@ -29,7 +38,12 @@ impl PageOne {
     pub(super) fn read(page: &[u8]) -> Option<Self> {
         let number = |at: usize| page.get(at..at + 4)?.try_into().ok().map(u32::from_be_bytes);
         page.starts_with(MAGIC).then_some(())?;
-        Some(Self { has_log: page.get(19) == Some(&2), changes: number(24)?, pages: number(28)?, cookie: number(40)? })
+        Some(Self {
+            has_log: page.get(READ_VERSION_AT) == Some(&WAL_MODE),
+            changes: number(CHANGE_COUNTER_AT)?,
+            pages: number(PAGE_COUNT_AT)?,
+            cookie: number(SCHEMA_COOKIE_AT)?,
+        })
     }
 
     /// Whether `later` can be a later state of the same file.

@@ -36,6 +36,7 @@ impl Db {
         super::schema::fix_log_view(&transaction).map_err(error::map)?;
         let services = read_services(&transaction)?;
         let mut snapshot = Snapshot { connection: &transaction, cache: &mut self.cache };
+        // The heads of the keys that the bus itself writes to: one for each service, and those for personal values and timers.
         let mut service_heads = Vec::new();
         let personal = super::personal::has_tables(&transaction)?.then(dacapo_core::personal::key);
         for key in services.iter().map(|service| service_key(&service.name)).chain(personal) {
@@ -59,10 +60,11 @@ impl Db {
 pub(super) fn read_services(connection: &Connection) -> Result<Vec<ServiceRecord>, StoreError> {
     let decode = |row: &Row<'_>| -> rusqlite::Result<Result<ServiceRecord, String>> {
         let (name, types, frontier): (String, String, i64) = (row.get(0)?, row.get(1)?, row.get(2)?);
-        let stored: (Option<i64>, Option<i64>) = (row.get(3)?, row.get(4)?);
-        let verified = seal::service(&name, &types)
-            .check(stored.0, || format!("the service {name}"))
-            .and_then(|()| seal::frontier(&name, frontier).check(stored.1, || format!("the frontier of {name}")));
+        let (stored_checksum, frontier_checksum): (Option<i64>, Option<i64>) = (row.get(3)?, row.get(4)?);
+        let verified =
+            seal::service(&name, &types).check(stored_checksum, || format!("the service {name}")).and_then(|()| {
+                seal::frontier(&name, frontier).check(frontier_checksum, || format!("the frontier of {name}"))
+            });
         if let Err(error) = verified {
             return Ok(Err(error.to_string()));
         }
@@ -83,12 +85,12 @@ pub(super) fn read_lanes(connection: &Connection) -> Result<Vec<LaneRecord>, Sto
         if let Err(error) = verified {
             return Ok(Err(error.to_string()));
         }
-        Ok(ServiceName::new(service).and_then(|service| Key::new(key).map(|key| (service, key))).map_or_else(
-            |error| Err(error.to_string()),
-            |(service, key)| {
+        Ok(match (ServiceName::new(service), Key::new(key)) {
+            (Ok(service), Ok(key)) => {
                 Ok(LaneRecord { service, key, next_version: Version(next_version as u64), failures, parked })
-            },
-        ))
+            }
+            (Err(error), _) | (_, Err(error)) => Err(error.to_string()),
+        })
     };
     all(
         connection,
@@ -97,7 +99,7 @@ pub(super) fn read_lanes(connection: &Connection) -> Result<Vec<LaneRecord>, Sto
     )
 }
 
-/// Reads and decodes all rows of a table of the bus's own state.
+/// Reads and decodes all rows of a table of the bus's own state. The inner error of `decode` says why a row is damaged.
 fn all<T>(
     connection: &Connection,
     sql: &str,

@@ -119,6 +119,7 @@ pub fn restore_with(
 fn restore_file(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     check_paths(file, store)?;
     check_log(file, how.without_log)?;
+    // Every process that has the store open holds a shared lock on its *spare*, a copy of the write-ahead log.
     let spare = Spare::new(store, Options::default().files());
     let (lock_file, lock_existed) = (beside(store, "-spare"), beside(store, "-spare").exists());
     let exclusive = spare.try_lock()?.ok_or_else(|| {
@@ -167,10 +168,12 @@ fn with_marker(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreErr
 
 /// Restores while no other process can open the store.
 fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
+    // Where an interrupted restore has moved the store that was there before it.
     let earlier =
         aside::move_back(store).and_then(|()| aside::earliest(store)).map_err(|error| io_error(store, &error))?;
     let copy = StagedCopy::create(file, store)?;
     let mut copied = copy.open(file, backup, how)?;
+    // `None` if there is no previous store, and an error if it cannot be read.
     let previous = LogEnd::from_file(store);
     let (position, term, after, earlier) = {
         let db = copied.db.lock();
@@ -180,11 +183,12 @@ fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions
             Err(error) => Err(error.to_string()),
         };
         let after = previous.as_ref().map(|previous| compare(previous, store));
+        let has_no_later_events = matches!(after, Some(Ok(After { events: 0, .. })));
         // The store may be just the result of an interrupted restore. The later events are then in the store that it moved aside.
         let earlier = earlier
-            .filter(|_| matches!(after, Some(Ok(After { events: 0, .. }))))
+            .filter(|_| has_no_later_events)
             .and_then(|path| Some(Former { after: compare(&LogEnd::from_file(&path)?, &path), path }));
-        let last_term = previous.iter().flatten().fold(log.term, |term, previous| term.max(previous.term));
+        let last_term = if let Some(Ok(previous)) = &previous { log.term.max(previous.term) } else { log.term };
         // The store may be a new one, which a bus created after the real one was lost. It knows nothing of the lost terms.
         let is_same_log = matches!(&after, Some(Ok(after)) if log.end > 0 && after.common.0 == log.end);
         let term = term_of_restore(if is_same_log { last_term } else { last_term.saturating_add(TERMS_SKIPPED) });
@@ -196,7 +200,7 @@ fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions
     copied.close_cleanly()?;
     SystemFiles.sync(&copy.path).map_err(|error| io_error(&copy.path, &error))?;
     let aside = copy.replace(store)?;
-    let previous = aside.map(|path| Former {
+    let moved_aside = aside.map(|path| Former {
         path,
         after: after.unwrap_or_else(|| Err("its file was missing, and only its write-ahead log was left".to_owned())),
     });
@@ -204,7 +208,7 @@ fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions
         path: store.to_owned(),
         position,
         term,
-        former: earlier.or(previous),
+        former: earlier.or(moved_aside),
         forgotten,
         has_timers,
         damage: None,
@@ -356,6 +360,7 @@ impl StagedCopy {
         let copy = Self::beside(store);
         copy.remove().map_err(|error| io_error(&copy.path, &error))?;
         let _reader_lock = super::following::readers::lock_shared(backup);
+        // The empty suffix stands for the main file, which alone must exist.
         for ending in [""].iter().chain(SUFFIXES).filter(|ending| !["-shm", "-backup"].contains(ending)) {
             let (from, to) = (beside(backup, ending), beside(&copy.path, ending));
             match fs::copy(&from, &to) {
@@ -416,7 +421,7 @@ impl StagedCopy {
         }
         let mut moved: Vec<(PathBuf, PathBuf)> = Vec::new();
         let mut replace = || {
-            // The spare stays, since its lock keeps other processes out. If it holds a log, it is copied.
+            // The spare stays, since its lock keeps other processes out. If it holds a log, as `-spare-whole` shows, it is copied.
             let copied = if beside(store, "-spare-whole").exists() {
                 fs::copy(beside(store, "-spare"), beside(&aside, "-spare"))?
             } else {
@@ -435,16 +440,15 @@ impl StagedCopy {
             files::sync_directory(store)?;
             Ok(!moved.is_empty() || copied > 0)
         };
-        let replaced = replace();
-        if let Err(error) = &replaced {
-            for (from, to) in moved.iter().rev() {
-                if let Err(failed) = fs::rename(to, from) {
-                    return Err(io_error(to, &failed));
+        match replace() {
+            Ok(had_previous) => Ok(had_previous.then_some(aside)),
+            Err(error) => {
+                for (from, to) in moved.iter().rev() {
+                    fs::rename(to, from).map_err(|failed| io_error(to, &failed))?;
                 }
+                Err(io_error(store, &error))
             }
-            return Err(io_error(store, error));
         }
-        Ok(replaced.is_ok_and(|moved| moved).then_some(aside))
     }
 
     /// Replaces a store that is a single file. The path always leads to the old or the new file, since a bus would

@@ -39,7 +39,7 @@ pub(super) fn has_timers(connection: &Connection) -> Result<bool, StoreError> {
     connection.query_row("SELECT EXISTS (SELECT 1 FROM timers)", [], |row| row.get(0)).map_err(error::map)
 }
 
-/// Updates the index if the event sets or ends a timer.
+/// Updates the index if the event sets or ends a timer. A change without a due time ends one.
 pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreError> {
     let Some(Change { timer, due, .. }) = Change::of(event) else { return Ok(()) };
     if !has_table(connection)? {
@@ -79,6 +79,7 @@ impl Snapshot<'_> {
                 events.extend(self.fill_page(&mut room, &[position])?);
             }
         }
+        // `select` keeps a prefix of the rows, so each event must set a timer with the due time of its row.
         for (event, (due, _)) in events.iter().zip(rows) {
             if Change::of(event).and_then(|change| change.due) != Some(due) {
                 return Err(damaged(event.position));

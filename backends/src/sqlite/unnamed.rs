@@ -62,8 +62,9 @@ impl UnnamedStore {
         let Self { store, side_files, partial, to, .. } = self;
         store.close_cleanly()?;
         let files = side_files.options.files();
-        let (forgotten, list_path) = (list::beside(&partial.path), list::beside(&to));
-        let forgotten = files.read(&forgotten).map_err(|error| io_error(&forgotten, &error))?;
+        // The list of forgotten persons is a side file too. It is read here, to be written anew under the final name.
+        let (partial_list, list_path) = (list::beside(&partial.path), list::beside(&to));
+        let forgotten = files.read(&partial_list).map_err(|error| io_error(&partial_list, &error))?;
         side_files.remove()?;
         let checked = check(SqliteReader::open_read_only_with(&partial.path, &side_files.options)?)?;
         if let Some(forgotten) = forgotten.filter(|_| !files.exists(&list_path)) {

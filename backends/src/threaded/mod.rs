@@ -232,7 +232,7 @@ impl Drop for BackupGuard {
     }
 }
 
-/// Reads the next piece, on a thread that may block on the disk.
+/// Reads the next piece, on a thread that may block on the disk. With it comes the file to go on with, or none after an error.
 async fn next_piece(mut file: File) -> Option<(io::Result<Bytes>, Option<File>)> {
     #[expect(clippy::disallowed_methods, reason = "a store in a simulation is none of threads, and of no such file")]
     let read = tokio::task::spawn_blocking(move || {

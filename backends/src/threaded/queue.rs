@@ -27,7 +27,7 @@ struct State<T: ?Sized> {
     alive: usize,
 }
 
-/// A thread is busy until this is dropped.
+/// A thread is busy until this is dropped. It then takes the next waiting job, or becomes idle.
 struct Busy<T: ?Sized> {
     queue: Queue<T>,
     worker: Worker<T>,
@@ -38,6 +38,7 @@ impl<T: ?Sized> Queue<T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// If all threads have panicked, the job is dropped, which makes its caller panic too.
     fn push(&self, job: Job<T>) {
         let mut state = self.state();
         if let Some(worker) = state.idle.pop() {

@@ -80,6 +80,7 @@ impl Address {
             );
         }
         let mut parameters = parameters::resolve(parameters, text.contains("password"))?;
+        // `hostaddr` stands in for `host`. If both are given, they must be equal.
         if let Some(numeric) = parameters.remove("hostaddr")
             && parameters.insert("host", numeric.clone()).is_some_and(|host| host != numeric)
         {
@@ -124,6 +125,7 @@ impl Host {
 
     fn read(text: &str, port: Option<&str>) -> Result<Self, String> {
         let (name, port) = match text.rsplit_once(':') {
+            // A colon within an IPv6 address starts no port.
             Some((name, port)) if name.ends_with(']') || !name.contains([':', '[']) => (name, Some(port)),
             _ => (text, port),
         };

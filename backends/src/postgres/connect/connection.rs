@@ -92,6 +92,7 @@ impl Connection {
             match self.messages.next().now_or_never() {
                 None => return true,
                 Some(Some(Ok(_))) => {}
+                // The stream has failed or ended.
                 Some(_) => return false,
             }
         }

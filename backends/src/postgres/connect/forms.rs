@@ -19,6 +19,7 @@ pub(super) fn read(text: &str) -> Result<AddressParts, String> {
     let url = text.get(..5).filter(|start| start.eq_ignore_ascii_case("jdbc:")).map_or(text, |_| &text[5..]);
     let is_scheme =
         |scheme: &str| scheme.chars().all(|letter| letter.is_ascii_alphanumeric() || "+_-".contains(letter));
+    // A scheme may name a driver, as in `postgresql+asyncpg`. In a list, `://` may stand within a value.
     match url.split_once("://") {
         Some((scheme, rest)) if is_scheme(scheme) => match scheme.split('+').next().unwrap_or_default() {
             known if ["postgres", "postgresql"].contains(&&*known.to_ascii_lowercase()) => parse_url(known, rest),
@@ -52,7 +53,8 @@ fn parse_url(scheme: &str, rest: &str) -> Result<AddressParts, String> {
         let part = if query.contains("password=") { "a part of it".to_owned() } else { format!("its {name}") };
         Ok((name.to_owned(), value.ok_or_else(|| format!("{part} is no text; write a % as %25"))?.into_owned()))
     };
-    let (at, mark) = (if user.is_empty() { "" } else { "@" }, if shown.is_empty() { "" } else { "?" });
+    let at = if user.is_empty() { "" } else { "@" };
+    let mark = if shown.is_empty() { "" } else { "?" };
     Ok(AddressParts {
         parameters: given.into_iter().map(decoded).collect::<Result<_, String>>()?,
         shown: format!("{scheme}://{user}{at}{hosts}{path}{mark}{}", shown.join("&")),
@@ -76,7 +78,9 @@ fn parse_list(mut text: &str) -> Result<AddressParts, String> {
                 _ => break,
             }
         }
-        if parameters.is_empty() && !is_quoted && name != "password" && value.contains(';') {
+        let is_first_pair = parameters.is_empty();
+        let has_bare_semicolon = !is_quoted && name != "password" && value.contains(';');
+        if is_first_pair && has_bare_semicolon {
             return Err(format!(
                 "it has the form of .NET, with semicolons; {HINT}, or as host=HOST dbname=DATABASE user=USER"
             ));

@@ -40,10 +40,12 @@ fn in_passfile(address: &Address, host: &Host) -> Option<String> {
     let user = address.config.get_user().unwrap_or_default();
     let wanted = [&host.name, &host.port.to_string(), address.config.get_dbname().unwrap_or(user), user];
     let fits = |index: usize, field: &str| {
-        field == "*" || field == wanted[index] || (index == 0 && host.is_socket() && field == "localhost")
+        let is_local_host = index == 0 && host.is_socket() && field == "localhost";
+        field == "*" || field == wanted[index] || is_local_host
     };
     read(&path).ok()?.lines().filter(|line| !line.starts_with('#')).map(fields).find_map(|fields| {
-        fields.get(wanted.len()).filter(|_| (0..wanted.len()).all(|index| fits(index, &fields[index]))).cloned()
+        let password = fields.get(wanted.len())?;
+        (0..wanted.len()).all(|index| fits(index, &fields[index])).then(|| password.clone())
     })
 }
 

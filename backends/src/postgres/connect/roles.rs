@@ -95,6 +95,7 @@ impl View {
         self.role(host).filter(|_| !self.hosts[host].is_slow)
     }
 
+    /// For `Sight::Replica`, the furthest replica that is fast and keeps up, if there is one. Otherwise the primary.
     fn choice(&self, sight: Sight) -> Option<usize> {
         if sight != Sight::Replica {
             return self.primary;
@@ -102,7 +103,8 @@ impl View {
         let least = self.primary.and_then(|host| self.hosts[host].previous.as_ref());
         let keeps_up = |role: &Role| least.is_none_or(|least| !role.progress.is_empty() && role.progress >= *least);
         let replicas = (0..self.hosts.len()).filter_map(|host| {
-            Some((&self.fast_role(host).filter(|it| it.timeline.is_none() && keeps_up(it))?.progress, host))
+            let replica = self.fast_role(host).filter(|role| role.timeline.is_none() && keeps_up(role))?;
+            Some((&replica.progress, host))
         });
         replicas.max().map(|(_, host)| host).or(self.primary)
     }
@@ -114,10 +116,12 @@ impl View {
         let hosts = self.primary.into_iter().chain(0..self.hosts.len());
         let primaries = hosts.filter_map(|host| Some((host, self.role(host).filter(|role| role.timeline.is_some())?)));
         let best = primaries.reduce(|best, other| {
-            let is_better = if other.1.started == best.1.started {
-                self.hosts[best.0].is_slow && !self.hosts[other.0].is_slow
+            let ((best_host, best_role), (other_host, other_role)) = (best, other);
+            let is_same_server = other_role.started == best_role.started;
+            let is_better = if is_same_server {
+                self.hosts[best_host].is_slow && !self.hosts[other_host].is_slow
             } else {
-                (&other.1.timeline, &other.1.progress) > (&best.1.timeline, &best.1.progress)
+                (&other_role.timeline, &other_role.progress) > (&best_role.timeline, &best_role.progress)
             };
             if is_better { other } else { best }
         });

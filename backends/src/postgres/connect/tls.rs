@@ -56,6 +56,7 @@ fn trusts_system(address: &Address) -> bool {
 /// Reads the files as they are now, so that a renewed certificate needs no restart.
 pub(super) fn connector(address: &Address) -> Result<(SslMode, MakeRustlsConnect), StoreError> {
     let mode = Mode::of(address).map_err(mistake)?;
+    // The file that a parameter names, or else the default one in `~/.postgresql` if it exists. None without TLS.
     let file = |parameter, default| {
         let default = || Some(env::home_dir()?.join(".postgresql").join(default)).filter(|path| path.exists());
         address.parameter(parameter).map(PathBuf::from).or_else(default).filter(|_| mode != Mode::Disable)

@@ -1,4 +1,7 @@
 //! The stored functions that read. They are `STABLE`, so each sees one snapshot. Their first line is the row of `lead`.
+//!
+//! A *line* is a result row: a kind, numbers, texts and a hash. `_end` and `_commits` are the last position and commit that
+//! a read may see. `+ 0` and `|| ''` keep the planner from choosing an index by that condition.
 
 use std::sync::LazyLock;
 
@@ -104,6 +107,7 @@ pub(in crate::postgres) static UNDONE: LazyLock<Function> = LazyLock::new(|| {
         ("_every", Type::INT8),
         ("_limit", Type::INT8),
     ];
+    // The position after which the service takes a type. Null if it does not take it.
     let since =
         |of| format!("coalesce(_since[array_position(_types, {of})], CASE WHEN {of} NOT LIKE '$%' THEN _every END)");
     let is_open = "(SELECT true FROM @.completions c
@@ -177,6 +181,7 @@ pub(in crate::postgres) static QUERY: LazyLock<Function> = LazyLock::new(|| {
         let version_at_cursor = format!(
             "coalesce((SELECT c.version FROM @.events c WHERE c.position = _after AND c.key || '' = _key), {start})"
         );
+        // The first scan whose condition holds answers the query.
         let leads = [
             ("_id IS NOT NULL", format!("SELECT * FROM @.events e WHERE e.id = _id AND {IS_SEEN} AND {fits} LIMIT 1")),
             ("_key IS NOT NULL", walk.by_key(&version_at_cursor, &fits)),
@@ -229,6 +234,7 @@ const IS_SEEN: &str = "e.position + 0 <= _end";
 const IS_OF_TYPES: &str = "(cardinality(_types) = 0 OR e.type = ANY(_types))";
 
 /// Starts a function that reads. Its first parameter, `_shown`, limits it to the part of the log that may be shown.
+/// Counted from 1, the row's numbers 4 and 5 are the commits and the position at its end, and 6 and 7 those that are shown.
 fn reading(name: &'static str, parameters: &[(&'static str, Type)]) -> Function {
     Function::new(name, "STABLE", [&[("_shown", Type::BOOL)], parameters].concat())
         .within("… INTO STRICT _line; RETURN NEXT _line;", &format!("SELECT {} FROM @.lead WHERE one = 1", lead_line()))
@@ -243,7 +249,7 @@ impl Function {
     }
 }
 
-/// The line of the event `e`.
+/// The line of the event `e`. `previous` is SQL for the version before it that a service takes, or `0` if nobody asks.
 fn event(previous: &str) -> String {
     format!(
         "{}, ARRAY[e.position, e.version, e.time, e.checksum, {previous}],

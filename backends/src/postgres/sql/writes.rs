@@ -1,4 +1,7 @@
 //! The stored functions that write. They return the new row, or nothing if the row had changed.
+//!
+//! `_seen` and `_next` are the numbers of a row: 1 term, 2 holder, 3 writes, 4 commits, 5 position, 6 and 7 the shown
+//! commits and position, 8 generation. `within(code, statement)` adds `code`, with the statement in place of its `…`.
 
 use std::sync::LazyLock;
 
@@ -30,6 +33,7 @@ fn write_function(name: &'static str) -> Function {
         ("_new_keys", Type::INT8),
         ("_correlations", TEXTS),
     ];
+    // The row must be as it was seen, except that heartbeats of the same tenure may have raised `writes` below `_next`'s.
     let replace_row = format!(
         "UPDATE @.lead SET ({ROW_NUMBERS}) = (_next[1], _next[2], _next[3], _next[4], _next[5], _next[6], _next[7], _next[8]),
             ({ROW_TEXTS}) = (_next_texts[1], _next_texts[2]),
@@ -60,6 +64,7 @@ fn write_function(name: &'static str) -> Function {
         .personal()
 }
 
+/// Records a loss, unless the row has come as far as `_known`: the term, holder and commits that were acknowledged.
 pub(in crate::postgres) static HALT: LazyLock<Function> = LazyLock::new(|| {
     let parameters = vec![("_seen", NUMBERS), ("_known", NUMBERS), ("_lost", Type::TEXT)];
     let statement = format!(

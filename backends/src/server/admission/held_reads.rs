@@ -23,9 +23,10 @@ impl Draining {
 
     /// Records the queue's current size, and returns whether the client is still reading.
     pub(super) fn is_reading(&mut self, queued: usize, now: WallTime) -> bool {
-        if queued < std::mem::replace(&mut self.queued, queued) {
+        if queued < self.queued {
             self.shrank_at = now;
         }
+        self.queued = queued;
         now.0.saturating_sub(self.shrank_at.0) < STALL_MAX_US
     }
 }

@@ -267,14 +267,17 @@ impl<S> Connections<S> {
         if let FromBus::Events(Events { request, .. }) | FromBus::Error(Error { request: Some(request), .. }) = frame
             && let Some(read) = reads.answered(request)
         {
-            // Half of the queue stays free for what cannot wait.
+            // Half of the queue stays free for what cannot wait. A page beyond that is dropped, and read again later.
             let queued = if matches!(frame, FromBus::Events(_)) { io.queued(socket) } else { 0 };
-            if queued > 0 && queued + weight_of(&frame) > self.queue_bytes_max / 2 && reads.hold(read, self.reads_max) {
+            let is_too_much = queued > 0 && queued + weight_of(&frame) > self.queue_bytes_max / 2;
+            if is_too_much && reads.hold(read, self.reads_max) {
                 self.full.entry(conn).or_insert_with(|| Draining::new(queued, io.now()));
                 return;
             }
+            // Each answer to a read releases the next one that is held.
             self.caused.extend(reads.next().map(|read| Input::Frame { conn, frame: read.into() }));
         }
+        // If filtering leaves nothing of a page that has a sequel, the bus reads on instead.
         if let FromBus::Events(page) = &mut frame
             && !page.events.is_empty()
             && let Some(read) = reader.show(&ReadFilter::new(&self.access, speaker, io.now()), page)

@@ -63,8 +63,8 @@ pub(super) async fn of_type(
     };
     types.retain(|taken| taken.event_type == event_type);
     let mut counter = Counter { shared: &shared, permit, service, types, frontier, events: 0, keys: BTreeSet::new() };
-    let counted = timeout(COUNTING_MAX, counter.count()).await.ok().transpose()?;
-    let backlog = Backlog { events: counter.events, keys: counter.keys.len(), capped: counted.is_none() };
+    let is_complete = timeout(COUNTING_MAX, counter.count()).await.ok().transpose()?.is_some();
+    let backlog = Backlog { events: counter.events, keys: counter.keys.len(), capped: !is_complete };
     Ok(json(StatusCode::OK, &backlog))
 }
 

@@ -98,6 +98,7 @@ pub(super) async fn changes(
         record_lag(&shared, &request, asked_at);
         shared.record_follower(request);
     }
+    // The store has never been followed, and must first begin to note what each commit changes.
     if outcome == Outcome::NoNotes {
         shared.port.note_changes().await?;
     }

@@ -32,13 +32,13 @@ pub(super) struct AllowedNames {
 impl AllowedNames {
     /// Settings are validated with [`host`] and [`origin`] earlier. Any name that these refuse is left out.
     pub(super) fn of(config: &ServerConfig) -> Self {
-        let read = |texts: &[String], read: fn(&str) -> Result<String, Misnamed>| {
+        let normalised = |texts: &[String], parse: fn(&str) -> Result<String, Misnamed>| {
             let left_out = |error: &Misnamed| tracing::error!(%error, "a name in the configuration is left out");
-            texts.iter().filter_map(|text| read(text).inspect_err(left_out).ok()).collect::<Vec<_>>()
+            texts.iter().filter_map(|text| parse(text).inspect_err(left_out).ok()).collect::<Vec<_>>()
         };
         Self {
-            hosts: config.hosts.as_ref().map(|hosts| read(hosts, host)),
-            origins: read(&config.cors_origins, origin),
+            hosts: config.hosts.as_ref().map(|hosts| normalised(hosts, host)),
+            origins: normalised(&config.cors_origins, origin),
         }
     }
 }

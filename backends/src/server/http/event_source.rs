@@ -46,7 +46,7 @@ pub(in crate::server) fn is_requested<B>(request: &Request<B>) -> bool {
     *request.method() == Method::GET && is_accepted(request.headers())
 }
 
-/// Streams the events of `query`. Ids are positions, or places if `places=true` asks for them.
+/// Streams the events of `query`. Ids are positions, or *places* (positions with a mark of their event) if `places=true`.
 pub(super) async fn stream(
     shared: &Arc<Shared>,
     permit: Permit,
@@ -57,6 +57,7 @@ pub(super) async fn stream(
     let ids = Ids { shared: Arc::clone(shared), places: fields.flag("places")? };
     let (follower, other_log) = Follower::start(shared, permit, fields, query, headers).await?;
     let first = Event::default().id(ids.at(follower.after()).await?).retry(RETRY);
+    // The log does not have the place that the client named, so the stream starts at its beginning.
     let first = match other_log.map(HttpError::from) {
         Some(error) => first.event("reset").data(serde_json::to_string(&error.problem()).unwrap_or_default()),
         None => first,

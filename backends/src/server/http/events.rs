@@ -67,12 +67,14 @@ pub(super) async fn list(
     if fields.flag("follow")? || event_source::is_accepted(&headers) {
         return event_source::stream(&shared, permit, &fields, query, &headers).await;
     }
+    // A cursor that the log does not have is from another log. With a mark that is an error, and without one a warning below.
     if let Some(place) = fields.place("cursor")?.filter(|place| place.is_marked())
         && let Some(other) = place.missing_in(&shared).await?
     {
         return Err(other.into());
     }
-    let (newest_first, is_one) = (query.newest_first, query.limit == 1);
+    let newest_first = query.newest_first;
+    let is_one = query.limit == 1;
     let filter = ReadFilter::of(&shared, &permit.speaker);
     filter.admit(&query.types)?;
     let after = match query.cursor {
@@ -82,6 +84,7 @@ pub(super) async fn list(
     };
     let mut answer = filter.query(&shared, query.clone()).await?;
     let other_log = OtherLog::of_page(after, answer.read_at);
+    // The id may be that of a CloudEvent, which the log knows by an id that is derived from it and its source.
     if answer.events.is_empty()
         && let (Some(source), Some(id)) = (fields.text("source")?, fields.text("id")?)
         && let Some(id) = cloudevents::derived_id(source, id)
@@ -203,9 +206,11 @@ pub(super) async fn one(
     })?;
     let filter = ReadFilter::of(&shared, &permit.speaker);
     filter.admit(&[])?;
-    let (mut shown, unlimited) = (vec![Arc::clone(&event)], filter.check_unlimited("reading this event"));
+    let unlimited = filter.check_unlimited("reading this event");
+    let mut shown = vec![Arc::clone(&event)];
     filter.show(&mut shown);
     if shown.is_empty() {
+        // The token's limit hides this event, so this is an error.
         unlimited.clone()?;
     }
     let (place, event) = (place_of(&event), shared.access.retirements().marked(&event));

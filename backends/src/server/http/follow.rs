@@ -33,7 +33,7 @@ pub(super) struct Follower {
     /// When the last item was yielded.
     sent_at: Timestamp,
     failed: bool,
-    /// The value of [`Shared::losses`] when the stream began.
+    /// The value of [`Shared::losses`] when the stream began. The stream ends if the database loses commits after that.
     losses: u64,
 }
 

@@ -117,6 +117,7 @@ impl Entrance {
             let error = HttpError::new(StatusCode::UNAUTHORIZED, error, "see docs/guides/migration.md");
             return Err(error.with(header::WWW_AUTHENTICATE, "Bearer"));
         };
+        // A web page could reach the bus under a name of its own, and would get the rights of its visitor's address.
         if request.headers().contains_key(header::ORIGIN) && !is_ours(text(request, header::HOST), &self.config.hosts) {
             let error = "rights of an address do not count under a host name that --host does not name";
             return Err(HttpError::new(

@@ -74,6 +74,7 @@ pub(super) async fn forget(
         outcome.found = Some(search.findings());
     }
     if !input.dry_run {
+        // The copies of values that the search has found are forgotten first.
         for copies in outcome.found.iter().flat_map(Findings::forgetting_copies) {
             commit(&shared, permit.clone(), &copies).await?;
         }
@@ -116,6 +117,7 @@ async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
         let (detail, help) = message.rsplit_once("; ").unwrap_or((&message, "see /openapi.json"));
         HttpError::new(status, detail, help)
     };
+    // An attempt at cleaning shows whether the store can forget. Other errors may pass, and are left to the later cleaning.
     match shared.port.clean().await {
         Err(error) if error == Cleaning::unsupported() => {
             return Err(refusal(StatusCode::NOT_IMPLEMENTED, error.to_string()));
@@ -139,8 +141,9 @@ async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result
         AdminAnswer::Error(error) => return Err(error.into()),
         _ => return Err(HttpError::unavailable("the bus answered with something else than was asked")),
     };
-    let events = event_at(shared, position).await?.0.zip(event_at(shared, Position(1)).await?.0);
-    let entry = events.and_then(|(event, first)| Entry::of(&event, &first));
+    let (event, _) = event_at(shared, position).await?;
+    let (first_of_log, _) = event_at(shared, Position(1)).await?;
+    let entry = event.zip(first_of_log).and_then(|(event, first)| Entry::of(&event, &first));
     Ok(Outcome { position: Some(position), entry, ..Outcome::default() })
 }
 

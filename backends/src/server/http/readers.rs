@@ -105,11 +105,11 @@ pub(super) async fn list(
     let retirements = shared.access.retirements().all().filter(|it| overlaps(&it.types)).cloned().collect();
     let (book, now) = (shared.access.book(), shared.world.clock.now().wall);
     let unused = book.tokens().filter(|token| {
-        !token.revoked
-            && token.expires.is_none_or(|expires| expires > now)
-            && token.rights.services.is_empty()
-            && book.limited(&token.name).is_some_and(|grant| grant.read_types.iter().any(overlaps))
-            && !reads.iter().any(|it| it.reading.reader.strip_prefix("token ") == Some(token.name.as_str()))
+        let is_valid = !token.revoked && token.expires.is_none_or(|expires| expires > now);
+        let is_for_services = !token.rights.services.is_empty();
+        let may_read = || book.limited(&token.name).is_some_and(|grant| grant.read_types.iter().any(overlaps));
+        let has_read = || reads.iter().any(|it| it.reading.reader.strip_prefix("token ") == Some(token.name.as_str()));
+        is_valid && !is_for_services && may_read() && !has_read()
     });
     let unused_tokens = unused.map(|token| token.name.clone()).collect();
     Ok(json(StatusCode::OK, &Readers { types, takers, reads, unused_tokens, emitters, retirements, capped }))
@@ -157,7 +157,9 @@ async fn taker(shared: &Shared, service: &ServiceStatus, event_type: &EventType)
     let Some(&Taken { since, .. }) = Taken::find(&service.types, event_type) else { return Ok(None) };
     let types = vec![Taken { event_type: event_type.clone(), since }];
     let read = |after| Read::Undone { service: service.name.clone(), after, types: types.clone(), limit: 0 };
-    let lag = lag(shared, if service.lanes_behind == 0 { service.frontier } else { since }, read).await?;
+    // Up to the frontier everything is handled, unless lanes lag behind it.
+    let start = if service.lanes_behind == 0 { service.frontier } else { since };
+    let lag = lag(shared, start, read).await?;
     // Its last completion is among the newest events, or just before where its lag begins.
     let mut events = newest(shared, event_type, None).await?.events;
     if lag.first.is_some() {
@@ -179,7 +181,8 @@ async fn lag(shared: &Shared, mut after: Position, read: impl Fn(Position) -> Re
             Page::Log { events, through, more } => (events.len(), None, through, more),
             _ => return Err(wrong_page()),
         };
-        (lag, after) = (Lag { events: lag.events + count, more, first: lag.first.or(first) }, through);
+        lag = Lag { events: lag.events + count, more, first: lag.first.or(first) };
+        after = through;
         if !more {
             break;
         }

@@ -37,17 +37,18 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
     if !shared.may_trust_tokens().await {
         return HttpError::unavailable("this standby cannot ask the primary which tokens are revoked").into_response();
     }
-    let admitted =
-        if is_read && shared.node().is_some() && (shared.phase() == Phase::Standby || running(&shared).is_ok()) {
-            match min_position(&request) {
-                Ok(position) => catch_up(&shared, position).await,
-                Err(error) => Err(error),
-            }
-        } else if is_follower_catching_up(&shared, &request) {
-            Ok(())
-        } else {
-            running(&shared)
-        };
+    let is_read_in_cluster = is_read && shared.node().is_some();
+    let can_read = || shared.phase() == Phase::Standby || running(&shared).is_ok();
+    let admitted = if is_read_in_cluster && can_read() {
+        match min_position(&request) {
+            Ok(position) => catch_up(&shared, position).await,
+            Err(error) => Err(error),
+        }
+    } else if is_follower_catching_up(&shared, &request) {
+        Ok(())
+    } else {
+        running(&shared)
+    };
     if let Err(error) = admitted {
         return error.into_response();
     }
@@ -107,6 +108,7 @@ pub(super) async fn ready(State(shared): State<Arc<Shared>>, uri: Uri) -> Result
         }
         (Phase::Full, _) => return Err(HttpError::unavailable("the disk is full; free some space")),
         (Phase::Draining, _) => return Err(HttpError::unavailable("the bus is shutting down and takes no new work")),
+        // Always an error: that of `running` if it has one, since it says more.
         _ => return running(&shared).and(Err(HttpError::unavailable("the bus is not running"))),
     };
     let leader = shared.node().and_then(|node| node.knowledge.get().row.leader);

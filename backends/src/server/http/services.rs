@@ -81,6 +81,7 @@ pub(super) async fn resume(
 ) -> Result<Response, HttpError> {
     Fields::of(&uri, &[])?;
     let resumed = ask(&shared, permit, Admin::Resume { service: name(path(service)?)? }, 0).await?;
+    // By resuming, the operator accepts a log that may have been restored.
     if let Some(node) = shared.node() {
         node.confirm_log().await;
     }
@@ -170,7 +171,7 @@ pub(super) fn event_of(
     Ok((name(service)?, name(key)?, Position(parse_u64("position", &position)?)))
 }
 
-/// Sends a request to the bus, and converts its answer to a response. `limit` is the page size for lanes.
+/// Sends a request to the bus, and converts its answer to a response. `limit` is the page size for lanes, and otherwise 0.
 pub(super) async fn ask(
     shared: &Arc<Shared>,
     permit: Permit,

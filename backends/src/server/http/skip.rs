@@ -110,6 +110,7 @@ async fn given_up_before(
     courier: &ServiceName,
     call: &UnhandledEvent,
 ) -> Result<Option<Position>, HttpError> {
+    // `previous` is the version of the call before this one, or 0 if there is none.
     let Some(after) = call.previous.0.checked_sub(1) else { return Ok(None) };
     let read = Read::Key { key: call.event.key.clone(), after: Version(after), types: Vec::new(), limit: 1 };
     let Page::Key { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(wrong_page()) };

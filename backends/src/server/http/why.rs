@@ -89,6 +89,7 @@ async fn explain(
     let look_up = LookUp { heads: vec![key.clone()], ..LookUp::default() };
     let mut found = shared.port.look_up(Arc::new(look_up)).await?;
     let head = found.heads.remove(key).unwrap_or_default();
+    // Read the lane's unhandled events, further back for as long as the facts ask for it.
     let mut read = Arc::new(facts.read(&head));
     let mut page = shared.port.read(Arc::clone(&read)).await?;
     while let Some(earlier) = facts.read_earlier(&read, &page) {

@@ -219,7 +219,8 @@ fn resident_bytes() -> Option<u64> {
 /// Writes a histogram, with its values divided by `per` to convert their unit.
 fn histogram(page: &mut MetricsPage, name: &str, help: &str, histogram: &Histogram, per: u64) {
     page.header(name, help, "histogram");
-    let ((buckets, count, sum), bucket) = (histogram.read(), format!("{name}_bucket"));
+    let (buckets, count, sum) = histogram.read();
+    let bucket = format!("{name}_bucket");
     let in_unit = |size: u64| size as f64 / per as f64;
     for (bound, count) in buckets {
         page.labelled(&bucket, "le", &in_unit(bound).to_string(), count);

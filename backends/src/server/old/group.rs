@@ -96,6 +96,7 @@ pub(super) struct Group {
     offered: BTreeSet<Position>,
     /// The number of completions that the bus has not answered yet.
     completing: usize,
+    /// Until then the bus is assumed to have more events waiting, so that an ignored delivery blocks them.
     pressed_until: Timestamp,
     renew_at: Timestamp,
     is_ending: bool,
@@ -152,10 +153,12 @@ impl Group {
         let has_all = self.link == Link::Up
             && self.backlog.is_none()
             && self.members.peek(client).is_none_or(|next| next.position > self.welcomed_at);
-        if !has_all && self.registering.get(&client)?.is_none() {
+        let is_refused = self.registering.get(&client)?.is_some();
+        if !has_all && !is_refused {
             return None;
         }
-        Some(self.registering.remove(&client)?.map_or(Ok(()), Err))
+        let refusal = self.registering.remove(&client)?;
+        Some(refusal.map_or(Ok(()), Err))
     }
 
     /// Notifies the group that the server is ending, so that it does not wait for acknowledgements that will not come.
@@ -195,6 +198,7 @@ impl Group {
         match (self.link, answer) {
             (Link::Preparing, AdminAnswer::Types(status)) => self.prepare(&status),
             (Link::Preparing, AdminAnswer::Done(_)) => self.greet(),
+            // The service is new, so the hello registers it with the declared types.
             (Link::Preparing, AdminAnswer::Error(Error { code: ErrorCode::NotFound, .. })) => {
                 self.registered = self.declared.clone();
                 self.greet();
@@ -235,8 +239,10 @@ impl Group {
             Link::Down { .. } => {}
             _ => self.renew(now),
         }
+        // Stop waiting for a backlog that has gone quiet, unless a question about it is in flight.
         self.backlog.take_if(|backlog| backlog.ask_at.is_some() && now.since(backlog.last_came) >= QUIET);
-        if self.backlog.as_mut().and_then(|backlog| backlog.ask_at.take_if(|at| *at <= now)).is_some() {
+        let due_question = self.backlog.as_mut().and_then(|backlog| backlog.ask_at.take_if(|at| *at <= now));
+        if due_question.is_some() {
             self.outputs.push(Output::Admin(Admin::Services));
         }
         self.evict();
@@ -262,7 +268,9 @@ impl Group {
         let mut must_change = status.given_up.iter().any(|it| types.contains(it));
         for taken in &status.types {
             let (client_type, event_type) = (&self.name, &taken.event_type);
-            if !covers(&self.declared, event_type) && taken.instances.is_empty() {
+            let is_wanted_by_nobody = !covers(&self.declared, event_type) && taken.instances.is_empty();
+            if is_wanted_by_nobody {
+                // A type that came from old clients is given up. Any other may be that of an instance which is away.
                 if event_type.as_str() == EVERY_TYPE || self.registered.contains(event_type) {
                     must_change = true;
                     continue;
@@ -306,6 +314,7 @@ impl Group {
         self.closed(now);
     }
 
+    /// Whether the bus has delivered all that was pending at the `welcome`, apart from parked lanes.
     fn has_delivered_backlog(&self, service: &ServiceStatus) -> bool {
         let all_are_open = service.loaded >= self.welcomed_at && service.pending == service.open;
         service.lanes_behind == service.lanes_parked && (all_are_open || service.frontier >= self.welcomed_at)
@@ -313,6 +322,7 @@ impl Group {
 
     fn deliver(&mut self, now: Timestamp, Deliver { token, event, .. }: Deliver) {
         let (position, key, event_type) = (event.position, event.key.clone(), event.event_type.clone());
+        // An event that the members have seen before is not offered again. `offer` returns false if no client wants it.
         if self.offered.contains(&position) || self.members.contains(position) {
             self.members.reopen(position);
         } else if !self.members.offer(event) && !covers(&self.members.declared_types(), &event_type) {
@@ -341,10 +351,13 @@ impl Group {
         if self.is_window_full() {
             self.pressed_until = now + PRESSURE_LASTS;
         }
+        // A lane is kept while it has a delivery that stays open.
         self.lanes.retain(|_, lane| {
             while let Some(&Open { position, token, since, .. }) = lane.front() {
                 let is_blocking = now < self.pressed_until || now.since(since) >= self.limits.delivery_deadline;
-                if self.members.contains(position) && !(is_blocking && self.members.is_ignored(now, position)) {
+                let is_acknowledged = !self.members.contains(position);
+                let may_complete = is_acknowledged || (is_blocking && self.members.is_ignored(now, position));
+                if !may_complete {
                     return true;
                 }
                 lane.pop_front();
@@ -405,7 +418,9 @@ impl Group {
             return;
         }
         self.outputs.extend([Output::Frame(Bye {}.into()), Output::Disconnect]);
-        (self.link, self.backlog, self.completing) = (Link::Down { until }, None, 0);
+        self.link = Link::Down { until };
+        self.backlog = None;
+        self.completing = 0;
         for open in std::mem::take(&mut self.lanes).into_values().flatten() {
             if self.members.withdraw(open.position) {
                 self.offered.remove(&open.position);

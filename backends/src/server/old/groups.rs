@@ -174,6 +174,7 @@ async fn run_group(shared: &Shared, groups: &Groups, running: &RunningGroup) -> 
         for output in outputs {
             shared.hand_in(to_arrival(shared, &mut link, output, token.as_ref())).await?;
         }
+        // A group has no timeout while it has neither a client nor a connection.
         if timeout.is_none() && remove_if_unused(groups, running) {
             return Ok(());
         }
@@ -190,6 +191,7 @@ async fn run_group(shared: &Shared, groups: &Groups, running: &RunningGroup) -> 
             () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => continue,
         };
         let group = &mut lock(&running.state).group;
+        // The outbox yields `None` when the connection is to end.
         if items.is_none() {
             group.closed(now());
         }
@@ -223,7 +225,8 @@ fn to_arrival(shared: &Shared, link: &mut Link, output: Output, token: Option<&T
 fn remove_if_unused(groups: &Groups, running: &RunningGroup) -> bool {
     let mut groups = lock(&groups.0);
     let state = lock(&running.state);
-    !state.group.is_registered() && state.writers.is_empty() && groups.remove(&running.name).is_some()
+    let is_unused = !state.group.is_registered() && state.writers.is_empty();
+    is_unused && groups.remove(&running.name).is_some()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -25,13 +25,20 @@ const EVENT_OVERHEAD_BYTES: usize = 512;
 /// A connection's number.
 pub(super) type Client = u64;
 
+/// A client's latest progress in acknowledging.
+#[derive(Clone, Copy)]
+struct LastAck {
+    time: Timestamp,
+    /// The highest `send_seq` that the client has acknowledged.
+    highest_seq: u64,
+}
+
 struct Member {
     types: Types,
     unsent: BTreeSet<Position>,
     /// When each unacknowledged event was sent, by its `send_seq`.
     sent: BTreeMap<u64, Timestamp>,
-    /// The time of the client's last acknowledgement, and the highest `send_seq` that it has acknowledged.
-    last_ack: Option<(Timestamp, u64)>,
+    last_ack: Option<LastAck>,
     /// The client has missed the timeout for an acknowledgement, and has not caught up since.
     is_overdue: bool,
     /// The sequence number at which the client last got a new key.
@@ -88,7 +95,8 @@ impl Members {
             let (unsent, sent) = Default::default();
             self.clients.insert(client, Member { types, unsent, sent, last_ack: None, is_overdue: false, turn: 0 });
         }
-        self.reassign(|it| it.client.is_none() || (it.client == Some(client) && it.send_seq.is_none()));
+        let is_unsent_to_client = |it: &OpenDelivery| it.client == Some(client) && it.send_seq.is_none();
+        self.reassign(|it| it.client.is_none() || is_unsent_to_client(it));
     }
 
     /// Removes a client. Its unacknowledged events go to the other clients, or wait for the next one to join.
@@ -132,34 +140,38 @@ impl Members {
     /// Any client of the type may acknowledge an event. A repeated or unknown acknowledgement does nothing.
     pub(super) fn acknowledge(&mut self, now: Timestamp, key: Key, version: Version) {
         let Some(&position) = self.positions.get(&(key, version)) else { return };
-        if let Some(OpenDelivery { client: Some(client), send_seq: Some(sending), .. }) = self.remove(position)
+        if let Some(OpenDelivery { client: Some(client), send_seq: Some(send_seq), .. }) = self.remove(position)
             && let Some(member) = self.clients.get_mut(&client)
         {
-            member.last_ack = Some((now, member.last_ack.map_or(sending, |(_, latest)| latest.max(sending))));
-            member.is_overdue &= member.sent.first_key_value().is_some_and(|(oldest, _)| *oldest < sending);
+            let highest_seq = member.last_ack.map_or(send_seq, |ack| ack.highest_seq.max(send_seq));
+            member.last_ack = Some(LastAck { time: now, highest_seq });
+            let owes_earlier_ack = member.sent.first_key_value().is_some_and(|(oldest, _)| *oldest < send_seq);
+            member.is_overdue &= owes_earlier_ack;
         }
     }
 
     /// Marks the clients that have missed the timeout for an acknowledgement.
     pub(super) fn mark_overdue(&mut self, now: Timestamp) {
         for member in self.clients.values_mut() {
-            let Some((oldest, sent)) = member.sent.first_key_value() else { continue };
+            let Some((oldest_seq, sent_at)) = member.sent.first_key_value() else { continue };
             member.is_overdue |= match member.last_ack {
-                Some((last, latest)) if latest < *oldest => now.since(last.max(*sent)) >= LONG_ACK_TIMEOUT,
-                _ => now.since(*sent) >= ACK_TIMEOUT,
+                // The client has skipped no event.
+                Some(ack) if ack.highest_seq < *oldest_seq => now.since(ack.time.max(*sent_at)) >= LONG_ACK_TIMEOUT,
+                _ => now.since(*sent_at) >= ACK_TIMEOUT,
             };
         }
     }
 
     /// Whether the event was sent, and no acknowledgement is to be expected.
     pub(super) fn is_ignored(&self, now: Timestamp, position: Position) -> bool {
-        let Some(OpenDelivery { client: Some(client), send_seq: Some(sending), .. }) = self.events.get(&position)
+        let Some(OpenDelivery { client: Some(client), send_seq: Some(send_seq), .. }) = self.events.get(&position)
         else {
             return false;
         };
         let member = &self.clients[client];
-        member.is_overdue
-            && member.last_ack.is_none_or(|(last, latest)| *sending < latest || now.since(last) >= ACK_TIMEOUT)
+        let was_skipped = |ack: LastAck| *send_seq < ack.highest_seq;
+        let has_fallen_silent = |ack: LastAck| now.since(ack.time) >= ACK_TIMEOUT;
+        member.is_overdue && member.last_ack.is_none_or(|ack| was_skipped(ack) || has_fallen_silent(ack))
     }
 
     /// Marks an event as retained: it is no longer open at the bus.
@@ -181,7 +193,8 @@ impl Members {
     /// Handles that the bus has taken back an open event. Returns true if it is dropped here because it was not sent yet.
     pub(super) fn withdraw(&mut self, position: Position) -> bool {
         self.retain(position);
-        self.events.get(&position).is_some_and(|it| it.send_seq.is_none()) && self.remove(position).is_some()
+        let is_unsent = self.events.get(&position).is_some_and(|it| it.send_seq.is_none());
+        is_unsent && self.remove(position).is_some()
     }
 
     /// Drops the oldest retained event if too many are retained, and returns its position.
@@ -206,6 +219,7 @@ impl Members {
     }
 
     fn remove(&mut self, position: Position) -> Option<OpenDelivery> {
+        // This only takes the event out of the retained ones.
         self.reopen(position);
         let removed = self.events.remove(&position)?;
         self.positions.remove(&(removed.event.key.clone(), removed.event.version));
@@ -224,6 +238,7 @@ impl Members {
         }
     }
 
+    /// Queues an event for a client. It waits if no client is connected, and is dropped if none of them wants it.
     fn assign(&mut self, position: Position) {
         let event = Arc::clone(&self.events[&position].event);
         let client = self.choose_client(&event);
@@ -242,6 +257,7 @@ impl Members {
         let owner = self.owners.get(&event.key).map(|(owner, _)| *owner).filter(|it| self.clients.contains_key(it));
         let candidates = self.clients.iter_mut().filter(|(_, member)| member.types.contains(&event.event_type));
         let chosen = if let Some(owner) = owner {
+            // `false` sorts first, so the owner wins if it is a candidate.
             *candidates.min_by_key(|(client, _)| **client != owner)?.0
         } else {
             let (client, member) = candidates.min_by_key(|(_, member)| member.turn)?;
@@ -252,6 +268,7 @@ impl Members {
             self.keys_by_use.remove(&used);
         }
         self.keys_by_use.insert(self.sequence, event.key.clone());
+        // Forget the owner of the key that has been unused for longest, if there are too many keys.
         if self.owners.len() > self.limits.idle_lanes_max + self.limits.credit_max as usize
             && let Some((_, oldest)) = self.keys_by_use.pop_first()
         {

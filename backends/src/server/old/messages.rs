@@ -256,6 +256,7 @@ pub(super) fn error(message: &str) -> String {
 pub(super) fn checksum(data: &Data) -> String {
     let mut hash = Sha1::new();
     let mut rest = data.as_str();
+    // Each round hashes the text up to the next string without its spaces, and then that string, encoded anew.
     loop {
         let (tokens, quoted) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
         tokens.split_ascii_whitespace().for_each(|token| hash.update(token));
@@ -268,6 +269,7 @@ pub(super) fn checksum(data: &Data) -> String {
 
 /// Formats a time like `Tue, 29 Feb 2000 08:15:30 +0000`.
 pub(super) fn rfc2822(time: WallTime) -> String {
+    // Day 0, 1 January 1970, was a Thursday.
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let (days, seconds) = (time.0 / MICROS_PER_SEC / DAY_SECONDS, time.0 / MICROS_PER_SEC % DAY_SECONDS);

@@ -49,6 +49,7 @@ async fn handle_requests(session: &Session, mut requests: Items<Request>) -> Res
         let (waiting, _room): (Vec<_>, Vec<_>) = waiting.into_iter().unzip();
         let mut batches = Vec::new();
         for request in waiting {
+            // Consecutive `new` messages are published together, before the next request of another kind.
             if !matches!(request, Request::New(_)) {
                 publish(session, &source, &std::mem::take(&mut batches)).await?;
             }
@@ -58,13 +59,16 @@ async fn handle_requests(session: &Session, mut requests: Items<Request>) -> Res
                     Ok(()) => batches.push(events),
                     Err(denied) => session.send_error(&record_denial(session, &denied)).await,
                 },
-                Request::Query(query) => match speaker.may_read(now).and_then(|()| check_full_read(session)) {
-                    Ok(()) => match ReadFilter::of(&session.shared, speaker).admit(&query.types.0) {
+                Request::Query(query) => {
+                    if let Err(denied) = speaker.may_read(now).and_then(|()| check_full_read(session)) {
+                        session.send_error(&record_denial(session, &denied)).await;
+                        continue;
+                    }
+                    match ReadFilter::of(&session.shared, speaker).admit(&query.types.0) {
                         Ok(()) => session.queue_answer(Answer::Rebuild(query, session.shared.position.get())).await,
                         Err(reason) => session.send_error(&reason.into_frame(None).message).await,
-                    },
-                    Err(denied) => session.send_error(&record_denial(session, &denied)).await,
-                },
+                    }
+                }
                 Request::Register(registration) => {
                     register(session, &registration).await?;
                     source = registration.client_type.into();
@@ -98,14 +102,20 @@ async fn register(session: &Session, register: &Register) -> Result<(), Ending> 
 async fn publish(session: &Session, source: &Source, batches: &[Vec<NewEvent>]) -> Result<(), Ending> {
     let events: Vec<NewEvent> = batches.iter().flatten().map(|it| it.clone().with_source(source.clone())).collect();
     session.last_published.fetch_max(last_event_number(&events), Ordering::Relaxed);
-    let (mut receipts, mut answered, mut part_size) = (Vec::new(), 0, BATCH_EVENTS_MAX);
+    let mut receipts = Vec::new();
+    // How many events belong to messages that are answered.
+    let mut answered = 0;
+    // A *part* is what goes to the bus at once. It may span several messages.
+    let mut part_size = BATCH_EVENTS_MAX;
     for batch in batches {
         while receipts.len() < answered + batch.len() {
-            let part = &events[receipts.len()..events.len().min(receipts.len() + part_size)];
+            let start = receipts.len();
+            let part = &events[start..events.len().min(start + part_size)];
             let part_receipts = publish_with_retries(session, part).await?;
             if part_receipts.iter().all(is_accepted) {
                 part_size = (part_size * 2).min(BATCH_EVENTS_MAX);
             } else if part.len() > 1 {
+                // Only the rejection of a single event is final.
                 part_size = part.len() / 2;
                 continue;
             }

@@ -66,6 +66,7 @@ impl Writer<'_> {
         let session = self.session;
         loop {
             self.ping_and_check_token().await?;
+            // A waiting answer goes before any event. If there is neither, wait for one, or until a ping or a token check is due.
             let mut answer = answers.try_recv().ok();
             if answer.is_none() {
                 if let Some(event) = session.membership.take_event(session.now().monotonic, |it| self.may_send(it)) {
@@ -109,7 +110,8 @@ impl Writer<'_> {
     /// Answers a query with one message, however long the log is. It goes in fragments, so that only a page is in memory.
     async fn send_rebuild(&mut self, Query { types, from }: &Query, end: Position) -> Result<(), Stop> {
         let mut text = r#"{"message_type":"rebuild","events":["#.to_owned();
-        let (mut kind, mut separator) = (Data::Text, "");
+        let mut kind = Data::Text;
+        let mut separator = "";
         let listed = if types.is_all() { Vec::new() } else { types.0.clone() };
         // To the store, an empty list of types would mean all types, so it is not asked at all.
         let mut cursor = (!types.0.is_empty()).then_some(Position::ZERO);
@@ -124,6 +126,7 @@ impl Writer<'_> {
                 text += std::mem::replace(&mut separator, ",");
                 text += &messages::event("rebuild", event);
             }
+            // Send a fragment. Only the first has the kind `Text`, and only the last one, below, is marked as final.
             if text.len() >= PAGE_BYTES_MAX {
                 let opcode = OpCode::Data(std::mem::replace(&mut kind, Data::Continue));
                 self.send(Message::Frame(Frame::message(std::mem::take(&mut text), opcode, false))).await?;
@@ -133,6 +136,7 @@ impl Writer<'_> {
         self.send(Message::Frame(Frame::message(text + "]}", OpCode::Data(kind), true))).await
     }
 
+    /// Short enough for a client to get several pings before its silence ends the connection.
     fn ping_interval(&self) -> Duration {
         self.session.silence_max() / 6
     }
@@ -152,9 +156,10 @@ impl Writer<'_> {
         let shared = &self.session.shared;
         match timeout(shared.config.write_deadline, self.sink.send(message)).await {
             Ok(Ok(())) => return Ok(()),
+            // A timeout, the socket's or ours, means that the client does not read.
             Ok(Err(Error::Io(error))) if error.kind() == std::io::ErrorKind::TimedOut => {}
-            Ok(Err(_)) => return Err(None),
             Err(_) => {}
+            Ok(Err(_)) => return Err(None),
         }
         shared.metrics.readers_slow.add(1);
         Err(Some(Ending(CloseCode::Policy, "it does not read what is sent to it".to_owned())))

@@ -101,6 +101,7 @@ impl Failure {
         }
     }
 
+    /// A nack without a pause is a handler's failure. One with a pause is a failed attempt, unless it only gives the event back.
     fn from_nack(nack: &Nack) -> Option<Self> {
         match nack.pause() {
             None => Some(Self::Handler),
@@ -108,6 +109,7 @@ impl Failure {
         }
     }
 
+    /// Completing a call emits one event, its response. The span fails if that leaves the call's effect in doubt.
     fn from_completion(event: &Event, complete: &Complete) -> Option<Self> {
         #[derive(Deserialize)]
         struct Response {
@@ -131,6 +133,7 @@ struct OpenDelivery {
 /// Returns the trace id and span id in the event's `traceparent`, if its sampled flag is set.
 fn sampled_parent(event: &Event) -> Option<(&str, &str)> {
     let traceparent = event.attributes.get(TRACEPARENT).filter(|text| is_traceparent(text))?;
+    // The form is `VV-TRACE-SPAN-FLAGS`: two digits of version come first, and the lowest flag means *sampled*.
     let (trace, rest) = traceparent.get(3..)?.split_once('-')?;
     let (span, flags) = rest.split_once('-')?;
     let flags = u8::from_str_radix(flags.get(..2)?, 16).ok()?;
@@ -212,7 +215,8 @@ impl SpanTracker {
 
     fn end_delivery(&mut self, conn: ConnId, position: Position, failure: Option<Failure>, now: WallTime) -> usize {
         let (Some(open), Some(spans)) = (self.open.remove(&(conn, position)), &self.spans) else { return 0 };
-        let (deliver, began, failure) = (open.deliver, open.began, failure.or(open.failure));
+        let OpenDelivery { deliver, began, failure: reported_failure } = open;
+        let failure = failure.or(reported_failure);
         let Some(parent) = sampled_parent(&deliver.event) else { return 0 };
         let service = self.services.get(&conn);
         let id_input = (service, deliver.token.epoch, deliver.token.attempt);
@@ -225,6 +229,7 @@ impl SpanTracker {
     }
 }
 
+/// The span's id is a hash of `name`, the event's id and `id_input`, which tells the deliveries of one event apart.
 fn build_span(
     event: &Event,
     name: &'static str,

@@ -139,6 +139,7 @@ fn parse_reply(status: u16, after: Option<Duration>, reply: &[u8]) -> CollectorR
                 rejected: count.as_u64().or_else(|| count.as_str()?.parse().ok()).unwrap_or_default(),
             }
         }
+        // Too Many Requests, Bad Gateway, Service Unavailable and Gateway Timeout.
         429 | 502 | 503 | 504 => CollectorReply::Later { status, after },
         _ => CollectorReply::Refused { status },
     }
@@ -161,6 +162,7 @@ fn encode_spans(spans: &[Span]) -> Value {
                 "startTimeUnixNano": (u128::from(span.began.0) * 1_000).to_string(),
                 "endTimeUnixNano": (u128::from(span.ended.0) * 1_000).to_string(),
                 "attributes": attributes,
+                // OTLP's status codes: 2 is error, and 1 is ok.
                 "status": {"code": if span.failure.is_some() { 2 } else { 1 }},
             })
         })

@@ -43,7 +43,9 @@ pub(super) fn write_reply(
             (Kind::Forgotten, [person]) => {
                 forget_person(person.as_str().map_err(|_| unreadable())?, copy, values).map_err(error::map)?;
             }
+            // The store has no table of timers, so there is nothing to delete.
             (Kind::TimerGone, _) if !summary.has_timers => {}
+            // A bug that only simulations plant: it drops the completions of events that the copy had already.
             (Kind::Completion, [ValueRef::Integer(position), ..])
                 if planted.is(Bug::FollowerSkipsLateCompletions) && *position <= end => {}
             _ => {

@@ -18,6 +18,7 @@ impl Follower {
     #[doc(hidden)]
     pub fn note_clean_stop(self) {
         let is_sound = self.is_checked && self.damaged_cursor.is_none() && self.scrub.difference.is_none();
+        // Until the first copy is complete, no file has the backup's name.
         if is_sound && self.backup.is_named {
             drop(fs::write(self.marker_path(), self.file_stamps()));
         }

@@ -105,6 +105,7 @@ fn check_values_of(event: &Event, values: &Connection) -> Result<(), StoreError>
 pub(super) fn check_header(copy: &Connection) -> Result<(), StoreError> {
     let application: i32 = copy.pragma_query_value(None, "application_id", |row| row.get(0)).map_err(error::map)?;
     let version = schema::version(copy)?;
+    // A follower creates its copy with the schema `VERSION`. The newest that this release knows is `TIMERS`.
     if application != schema::APPLICATION_ID || !(schema::VERSION..=VERSION_MAX).contains(&version) {
         return Err(StoreError::Damaged("its header is not that of a store".to_owned()));
     }

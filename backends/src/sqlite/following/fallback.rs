@@ -29,6 +29,7 @@ impl Fallback {
         if try_values_twin {
             let warning = format!("{damage}; the personal values are from {}", values_twin.display());
             let how = RestoreOptions { values: Some(values_twin), ..how.clone() };
+            // The order becomes: the backup with the twin of the values, the backup's twin, and both twins.
             fallbacks.insert(0, Self { file: backup.to_owned(), how: how.clone(), warning });
             fallbacks.push(Self { file: twin, how, warning: from_twin });
         }
@@ -37,6 +38,7 @@ impl Fallback {
     }
 }
 
+/// Describes the first of the two files that is missing or damaged. `None` if both are sound, or cannot be checked.
 fn find_damage(backup: &Path, values: Option<&Path>) -> Option<String> {
     if let Some(path) = [backup].into_iter().chain(values).find(|path| !path.exists()) {
         return Some(damage::describe_missing(path));

@@ -4,6 +4,9 @@
 //! The backup and its file of personal values each have a *twin*, a second copy that is written and then swaps names with it.
 //! The list of forgotten persons is updated first, then the personal values, then the backup. A restore accepts values and a
 //! list that are newer than the backup, so the three fit together after a crash at any point.
+//!
+//! The *named* copy is the one with the file's real name; there is none until the first copy is complete. A *cursor* says how
+//! far a copy has come. In a request, `kept` is the cursor of the named backup, and `after` is where the reply is to begin.
 
 use std::{
     collections::BTreeSet,
@@ -73,7 +76,7 @@ pub struct Follower {
     pub(super) is_checked: bool,
     /// The cursor of a damaged backup, while its replacement is copied from the bus.
     pub(super) damaged_cursor: Option<Cursor>,
-    /// Set during that copy, if the backup has a sound twin.
+    /// Set during that copy, if the backup has a sound twin, from which the follower may continue instead.
     pub(super) retreat: Option<Retreat>,
     /// Where the damaged backup was moved, if the follower has continued from its twin.
     pub(super) kept_aside: Option<PathBuf>,
@@ -141,7 +144,8 @@ impl Follower {
         if self.backup.must_wait()? {
             return Ok(None);
         }
-        if std::mem::replace(&mut self.awaits_reply, true) {
+        let lacks_last_reply = std::mem::replace(&mut self.awaits_reply, true);
+        if lacks_last_reply {
             self.reply_bytes = self.bytes_max / REPLY_DIVISOR;
         }
         let request = if self.backup.is_named { self.next_request(&values)? } else { self.first_request(&values)? };
@@ -150,7 +154,8 @@ impl Follower {
 
     /// Takes the reply to the last request.
     pub fn receive(&mut self, request: &Request, reply: Vec<u8>) -> Result<Step, StoreError> {
-        (self.awaits_reply, self.reply_bytes) = (false, self.bytes_max.min(self.reply_bytes * 2));
+        self.awaits_reply = false;
+        self.reply_bytes = self.bytes_max.min(self.reply_bytes * 2);
         let has_rows = !RowReader::new(&reply)?.is_empty();
         let position = request.position();
         let outcome = Outcome::of(&reply)?;
@@ -165,12 +170,15 @@ impl Follower {
                 let why = "the store of the bus was set back or replaced, and lacks a part of the backup";
                 return Ok(self.stopped(position, why));
             }
+            // The store has never been followed, and must first begin to record its changes.
             Outcome::NoNotes => return Ok(Step::Behind { position, end: position }),
+            // The store holds the backup, but not what has been received since.
             Outcome::Rewind => {
                 self.rewind(request.kept.as_ref())?;
                 return Ok(Step::Behind { position, end: position });
             }
         };
+        // `TIMERS` is the newest schema that this release knows.
         if summary.schema > schema::TIMERS {
             return Err(refusal(&self.backup.path, "cannot follow the store of a newer Dacapo; upgrade the follower"));
         }
@@ -182,7 +190,8 @@ impl Follower {
         if !summary.is_whole {
             return Ok(Step::Behind { position: Position(summary.head.position as u64), end });
         }
-        if has_rows || !self.backup.is_named || request.kept.as_ref() != Some(&request.after) {
+        let was_twin_ahead = request.kept.as_ref() != Some(&request.after);
+        if has_rows || was_twin_ahead || !self.backup.is_named {
             self.publish(&summary)?;
         }
         Ok(Step::Current(end))
@@ -250,6 +259,7 @@ impl Follower {
         values::head(&twin).map_err(error::map)
     }
 
+    /// Builds a request that continues the first copy. If that lacks personal values, it is discarded and begun anew.
     fn first_request(&self, values: &Head) -> Result<Request, StoreError> {
         loop {
             let twin = self.backup.open_twin()?;
@@ -276,6 +286,7 @@ impl Follower {
             return Err(refusal(&self.values.path, why));
         }
         let (kept, twin_cursor) = (Cursor::of(&named)?, Cursor::of(&twin)?);
+        // The twin holds all that the backup holds, and perhaps more.
         if kept.is_in(&twin)? && !lacks_values(&twin, values)? {
             let read_at = apply::read_at(&twin)?;
             return Ok(Request { kept: Some(kept), after: twin_cursor, read_at, ..Request::default() });
@@ -382,7 +393,8 @@ impl Follower {
         files.rename(&partial, &path).map_err(to_error)
     }
 
-    /// Drops all that is newer than the named backup. The store no longer has it, as after a restore from this backup.
+    /// Drops all that is newer than the named backup, or everything if there is none yet. The store no longer has it, as after
+    /// a restore from this backup.
     fn rewind(&mut self, kept: Option<&Cursor>) -> Result<(), StoreError> {
         self.last_reply = None;
         let Some(kept) = kept else {

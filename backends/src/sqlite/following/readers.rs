@@ -41,9 +41,9 @@ fn is_open_elsewhere(file: &File) -> bool {
     // SAFETY: the descriptor is open, and the commands below take a number.
     let set = |command: libc::c_int, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) == 0 };
     // Opening a leased file sends its holder a signal. The default one would end the process; this one is ignored.
-    set(F_SETSIG, libc::SIGURG)
-        && !set(libc::F_SETLEASE, libc::F_WRLCK)
-        && io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock
+    let is_signal_set = set(F_SETSIG, libc::SIGURG);
+    let is_lease_refused = is_signal_set && !set(libc::F_SETLEASE, libc::F_WRLCK);
+    is_lease_refused && io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock
 }
 
 #[cfg(not(target_os = "linux"))]

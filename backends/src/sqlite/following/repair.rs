@@ -38,6 +38,7 @@ impl Follower {
             self.repair_named_files(difference, &mut report)?;
         }
         for twins in [&self.backup, &self.values] {
+            // A *first copy* is the one that is filled from the bus. It counts as the twin while no file is named.
             if twins.is_named {
                 twins.discard_first_copy()?;
             } else if twins.has_twin()
@@ -51,14 +52,16 @@ impl Follower {
         Ok(report)
     }
 
+    /// `difference` is where the background check has found two copies to differ.
     fn repair_named_files(&mut self, difference: Option<String>, report: &mut Vec<String>) -> Result<(), StoreError> {
         let backup = self.repair_backup(report)?;
         if !backup.named && !backup.twin {
             return self.restart_copy(report);
         }
         let values = self.repair_values(backup, report)?;
-        if !backup.named || (self.values.is_named && !values.named) {
-            // The values may be ahead of their backup, but not behind it.
+        let are_values_damaged = self.values.is_named && !values.named;
+        if !backup.named || are_values_damaged {
+            // Seed a third copy with sound files. The values may be ahead of their backup, but not behind it.
             let from_values =
                 if values.named { Some(self.values.path.clone()) } else { values.twin.then(|| self.values.twin()) };
             let from_backup = if backup.twin { self.backup.twin() } else { self.backup.path.clone() };
@@ -66,7 +69,7 @@ impl Follower {
             self.restart_copy(report)?;
             return self.seed_copy(&from_backup, from_values.as_deref());
         }
-        // Some rows have no checksum, so only the bus knows which copy is right.
+        // The copies differ, yet no damage was found. Some rows have no checksum, so only the bus knows which copy is right.
         if let Some(difference) = difference.filter(|_| report.is_empty()) {
             report.push(format!("one of its copies is damaged ({difference})"));
             return self.restart_copy(report);

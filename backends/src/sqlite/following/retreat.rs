@@ -42,6 +42,7 @@ impl Follower {
 
     /// Moves to the next stage, if the outcome calls for it. Returns whether the bus must be asked again.
     pub(super) fn advance_retreat(&mut self, outcome: &Outcome) -> Result<bool, StoreError> {
+        // Both mean that the bus lacks what it was asked for.
         let is_refused = matches!(outcome, Outcome::SetBack | Outcome::OtherLog);
         match &self.retreat {
             Some(Retreat::Possible(twin)) if is_refused => {

@@ -37,6 +37,7 @@ impl Follower {
     /// Compares the next slice, unless the follower is catching up. It takes the request that was just returned, which
     /// stays valid. After an error, [`check`](Self::check) finds the damaged file.
     pub fn scrub(&mut self, request: &Request) -> Result<(), StoreError> {
+        // The request continues after the named backup's cursor, or the twin has rows of an unfinished catch-up.
         let is_twin_ahead = request.kept.as_ref() != Some(&request.after) || request.read_at != Cursor::default();
         if !self.backup.is_named || is_twin_ahead {
             return Ok(());

@@ -71,10 +71,13 @@ impl Snapshot<'_> {
         let connection = self.connection;
         let current = Cursor::of(connection)?;
         let mut reply = Reply { connection, rows: Rows::default(), bytes_max: bytes_max.clamp(1, REPLY_BYTES_MAX) };
-        let (mut position, mut is_whole) = (after.head.position, current == *after);
+        let mut position = after.head.position;
+        let mut is_whole = current == *after;
+        // Names, events and notes are added in this order, each only if all of the previous kind have fitted.
         if !is_whole && reply.add_names(after.names)? {
             position = reply.add_events(self, after, current.head.position)?;
-            is_whole = position == current.head.position && reply.add_notes(after.note)?;
+            let has_all_events = position == current.head.position;
+            is_whole = has_all_events && reply.add_notes(after.note)?;
             if is_whole {
                 reply.add(Kind::Service, "SELECT * FROM services", [])?;
                 reply.add(Kind::Meta, "SELECT * FROM meta", [])?;
@@ -95,12 +98,14 @@ impl Snapshot<'_> {
 
 /// Returns why the request gets no rows, if it gets none.
 fn check_request(connection: &Connection, request: &Request) -> Result<Option<Outcome>, StoreError> {
+    // `kept` is the cursor of the follower's backup.
     if let Some(kept) = &request.kept
         && !kept.is_in(connection)?
     {
         let is_same_log = Head::at(connection, 1)?.log == kept.head.log;
         return Ok(Some(if is_same_log { Outcome::SetBack } else { Outcome::OtherLog }));
     }
+    // These three say what the follower has received beyond its backup. It must drop that if the store lacks any of it.
     if !request.after.is_in(connection)? || !request.read_at.is_in(connection)? || !request.values.is_in(connection)? {
         return Ok(Some(Outcome::Rewind));
     }
@@ -159,7 +164,10 @@ impl Reply<'_> {
         let first = after.head.position + 1;
         let count_max = self.bytes_max / EVENT_BYTES + 1;
         let positions: Vec<Position> = (first as u64..=end as u64).take(count_max).map(Position).collect();
-        let (mut last, mut bytes, mut added) = (after.head.position, 0, Ok(()));
+        let mut last = after.head.position;
+        // The rows of the events are added afterwards, so their size is estimated here.
+        let mut bytes = 0;
+        let mut added = Ok(());
         snapshot.events(&positions, |event| {
             last = event.position.0 as i64;
             bytes += EVENT_BYTES + size_of_event(&event);
@@ -174,7 +182,7 @@ impl Reply<'_> {
             "SELECT * FROM events WHERE position BETWEEN ?1 AND ?2 ORDER BY position",
             [first, last],
         )?;
-        // A key's row is written in the commit of the event that it points to.
+        // A key's row is written in the commit of the event that it points to. A unary `+` keeps SQLite from using an index.
         let keys = "SELECT keys.* FROM events CROSS JOIN keys ON keys.id = events.key
                     WHERE position BETWEEN ?1 AND ?2 AND keys.head = +position";
         self.add(Kind::Key, keys, [first, last])?;
@@ -223,7 +231,8 @@ impl Reply<'_> {
         self.connection.query_row(sql, [sqlite::personal::value_id(position, 0)], |row| row.get(0)).map_err(error::map)
     }
 
-    /// Adds notes, and the current state of the rows that they list. Returns whether all of them fitted.
+    /// Adds *notes*, which list the completions and lanes that a commit has changed, and the current state of those rows.
+    /// Returns whether all of them fitted.
     fn add_notes(&mut self, after: i64) -> Result<bool, StoreError> {
         let sql = "SELECT * FROM notes WHERE number > ?1 ORDER BY number";
         let mut statement = self.connection.prepare_cached(sql).map_err(error::map)?;

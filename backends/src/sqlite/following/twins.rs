@@ -53,6 +53,7 @@ impl Twins {
         let mut twins = Self { is_named: false, path, waits: 0, options: options.clone(), files };
         twins.remove(&beside(&twins.path, COPYING_SUFFIX))?;
         let (swapping, twin) = (beside(&twins.path, SWAP_SUFFIX), beside(&twins.path, TWIN_SUFFIX));
+        // A swap was interrupted: before the twin got the real name if it still exists, or else after that.
         if twins.files.exists(&swapping) {
             if twins.files.exists(&twin) {
                 twins.remove(&swapping)?;

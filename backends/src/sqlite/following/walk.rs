@@ -44,6 +44,7 @@ pub(super) struct Slice {
 impl Walk {
     /// Returns a walk for each table and index of a file.
     pub(super) fn for_file(file: &Connection) -> Result<Vec<Self>> {
+        // `wr` means "without rowid".
         let mut tables = file.prepare(
             "SELECT name, NOT wr FROM pragma_table_list
              WHERE schema = 'main' AND type = 'table' AND name NOT LIKE 'sqlite%' ORDER BY name",

@@ -146,11 +146,16 @@ pub(in crate::sqlite) fn replay_lists(
     store: &Path,
     how: &RestoreOptions,
 ) -> Result<usize, StoreError> {
+    // `in_log` has the backup's own declarations and forgettings. `log` identifies its log, unless that is empty.
     let (in_log, log) = list::of_log(|query| copy.query(query))?;
+    let has_personal_fields = !in_log.is_empty();
     let (store_list, mut listed) = (list::beside(store), Vec::new());
-    let is_missing = matches!(store_list.try_exists(), Ok(false));
-    for path in [&store_list].into_iter().chain(&how.lists).filter(|path| !is_missing || **path != store_list) {
-        listed.extend(list::read_file(path)?);
+    let lacks_store_list = matches!(store_list.try_exists(), Ok(false));
+    for path in [&store_list].into_iter().chain(&how.lists) {
+        let is_skipped = lacks_store_list && *path == store_list;
+        if !is_skipped {
+            listed.extend(list::read_file(path)?);
+        }
     }
     // A following backup has a list of its own. The list beside a plain copy of a store may be as old as the copy.
     let is_backup = values_beside(backup).exists() || beside(backup, ".following").exists();
@@ -159,24 +164,26 @@ pub(in crate::sqlite) fn replay_lists(
         listed.extend(list::read_file(&list::beside(backup))?);
     }
     listed.retain(|entry| Some(entry.log) == log);
-    if listed.is_empty() && !in_log.is_empty() && !how.without_list {
+    if has_personal_fields && listed.is_empty() && !how.without_list {
         return Err(StoreError::NotAStore(format!(
             "the backup has personal fields, and {} is missing or about another log, so forgotten values could come \
              back; give the list with --forgotten FILE, or do without it with --without-forgotten",
             store_list.display()
         )));
     }
+    // The entries may come from several lists.
     if is_following || !how.lists.is_empty() {
         listed.sort_by_key(|entry| entry.time);
     }
     if how.without_values
-        && !in_log.is_empty()
+        && has_personal_fields
         && let Some(log) = log
     {
         // The events are the same as before, so only a forgetting makes instances drop what they have folded or stored.
         let change = Change::Forgotten(vec![Key::of(ALL_VALUES)]);
         listed.push(list::Entry { log, time: SystemClock::new().now().wall, change });
     }
+    // `None` if the backup had all entries already.
     let forgotten = list::repeat(copy, &in_log, listed)?;
     if forgotten.is_some() {
         copy.clean()?;

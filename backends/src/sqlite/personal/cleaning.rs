@@ -1,6 +1,7 @@
 //! Cleaning removes the traces of forgotten values: older states of their pages in the file, the write-ahead log and the spare.
 //!
 //! The commit sets a flag that cleaning is due, and the flag is cleared last. Every step can be repeated.
+//! The *spare* is a copy of the write-ahead log beside the store.
 
 use std::{
     collections::BTreeSet,
@@ -40,12 +41,14 @@ impl Db {
             self.write_list(&*files, &list)?;
         }
         if self.is_cleaning_due {
-            let wiped = self.wipe(store, options);
-            if !wiped.inspect_err(|error| self.needs_recovery = Some(error.to_string()))? {
+            let is_wiped =
+                self.wipe(store, options).inspect_err(|error| self.needs_recovery = Some(error.to_string()))?;
+            if !is_wiped {
                 return Ok(Cleaning::Waits);
             }
             self.is_cleaning_due = false;
         }
+        // These files may still hold forgotten values. They are only reported.
         let set_aside = side_files(store, options, |rest| {
             [".before-restore", ".restoring", "-wal.overwritten"].iter().any(|start| rest.starts_with(start))
         });
@@ -69,9 +72,11 @@ impl Db {
         let previous = files.read(path).map_err(to_error)?.unwrap_or_default();
         let own: Vec<String> = own.iter().map(Entry::line).collect();
         let known: BTreeSet<&String> = own.iter().collect();
-        let others = list::read(&previous).into_iter().flatten().map(|entry| entry.line());
-        let mut content =
-            (others.filter(|line| !known.contains(line)).collect::<String>() + &own.concat()).into_bytes();
+        // Keep the entries that this log does not have, such as those of another log.
+        let previous_lines = list::read(&previous).into_iter().flatten().map(|entry| entry.line());
+        let others: String = previous_lines.filter(|line| !known.contains(line)).collect();
+        let mut content = (others + &own.concat()).into_bytes();
+        // Overwriting does not shorten the file, so empty lines cover the rest of it.
         content.resize(content.len().max(previous.len()), b'\n');
         files.overwrite(path, &content).map_err(to_error)
     }
@@ -97,7 +102,7 @@ impl Db {
     }
 }
 
-/// The files whose names are the store's name plus a suffix for which `is_wanted` holds.
+/// The files whose names are the store's name plus a suffix for which `is_wanted` holds. None on a custom file system.
 fn side_files(store: &Path, options: &Options, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
     let (Some(prefix), None) = (store.file_name(), &options.vfs) else { return Vec::new() };
     let names = fs::read_dir(directory_of(store)).into_iter().flatten().flatten().map(|entry| entry.file_name());

@@ -57,12 +57,13 @@ pub(super) fn with_values(connection: &Connection, stored: Event) -> Result<Even
         .prepare_cached("SELECT id, salted FROM personal_values WHERE id BETWEEN ?1 AND ?2")
         .and_then(|mut statement| statement.query_map(ids, |row| row.try_into())?.collect())
         .map_err(error::map)?;
+    // The low 16 bits of an id are the value's number in the event. A forgotten value is all zeros, and is left out.
     let values =
         rows.iter().map(|(id, row)| (*id as u16, String::from_utf8_lossy(row).trim_end_matches('\0').to_owned()));
     personal::shown(stored, values.filter(|(_, salted)| !salted.is_empty()))
 }
 
-/// The keys whose events have values of these persons.
+/// The keys whose events have values of these persons. It stops once it has found more than `FORGETTING_KEYS_MAX`.
 pub(super) fn keys_about(connection: &Connection, persons: &[Key]) -> Result<AffectedKeys, StoreError> {
     let mut affected = AffectedKeys::new(BTreeSet::new(), row::end(connection)?);
     if !has_tables(connection)? {

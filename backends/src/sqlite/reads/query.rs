@@ -67,6 +67,7 @@ impl Snapshot<'_> {
         if let Some(cursor) = query.cursor {
             scan = self.start_at(scan, cursor, query)?;
         }
+        // Without an id, the scan is already that of the key.
         if let (Some(key), Some(_)) = (&query.key, &query.id) {
             let Some(number) = self.key_number(key)? else { return Ok(None) };
             scan = scan.and("events.key = ?", number);
@@ -95,7 +96,8 @@ impl Snapshot<'_> {
     /// in order to begin there, instead of passing over the key's earlier events.
     fn start_at(&self, scan: Scan, cursor: Position, query: &Query) -> Result<Scan, StoreError> {
         let cursor = int(cursor.0);
-        Ok(match (query.key.as_ref().filter(|_| query.id.is_none()), query.newest_first) {
+        let scanned_key = query.key.as_ref().filter(|_| query.id.is_none());
+        Ok(match (scanned_key, query.newest_first) {
             (Some(key), false) => scan.and("events.version > ?", self.version_at(key, cursor)?),
             (Some(key), true) => scan.and("events.version <= ?", self.version_at(key, cursor - 1)?),
             (None, false) => scan.and("events.position > ?", cursor),
@@ -123,7 +125,7 @@ impl Snapshot<'_> {
                 .map_err(error::map)?;
             match last {
                 Some((version, at)) if at > position => high = version.min(middle) - 1,
-                // The key's head.
+                // The key has no version `middle`, so this is its head.
                 Some((version, _)) if version < middle => return Ok(version),
                 _ => low = middle,
             }

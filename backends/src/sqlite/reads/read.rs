@@ -33,6 +33,7 @@ fn check_key<'a>(key: &Key, events: impl IntoIterator<Item = &'a Arc<Event>>) ->
 
 impl Snapshot<'_> {
     pub(in crate::sqlite) fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
+        // A request for timers is encoded as a `Read::Undone` of a reserved service.
         if let Some(next) = NextTimers::asked_in(read) {
             return self.next_timers(next);
         }
@@ -121,6 +122,7 @@ impl Snapshot<'_> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
+        // Only one event follows: the head itself.
         if after.next() == head.version {
             return Ok(vec![head.position]);
         }
@@ -157,10 +159,13 @@ impl Snapshot<'_> {
         let numbers = self.taken_types(types)?;
         let mut events = Vec::new();
         for event in self.fill_page(&mut room, positions)? {
+            // The cache may know the type of the key's previous event, which saves a search.
             let follows_taken = self.cache.record(&event).is_some_and(|before| Taken::find(types, &before).is_some());
-            let previous = match event.version.0.saturating_sub(1) {
-                before if before == 0 || follows_taken => Version(before),
-                _ => self.previous_version(event.position, &numbers)?,
+            let preceding = Version(event.version.0.saturating_sub(1));
+            let previous = if preceding == Version::ZERO || follows_taken {
+                preceding
+            } else {
+                self.previous_version(event.position, &numbers)?
             };
             events.push(UnhandledEvent { event, previous });
         }
@@ -196,6 +201,7 @@ impl Snapshot<'_> {
         let mut rows = statement.query((after, int(limit as u64))).map_err(error::map)?;
         let mut heads = Vec::new();
         while let Some(row) = rows.next().map_err(error::map)? {
+            // A key's row may be a few events behind, so the last column has the version of its latest event.
             let last: Option<i64> = row.get(6).map_err(error::map)?;
             let row = KeyRow::read(row).map_err(error::map)?;
             row.check()?;

@@ -109,6 +109,7 @@ impl Snapshot<'_> {
     pub(in crate::sqlite) fn taken_types(&mut self, types: &[Taken]) -> Result<Types, StoreError> {
         let types = system_types::spelt_out(types);
         let Types(mut numbers) = self.resolve(types.iter().map(|taken| (&taken.event_type, taken.since)))?;
+        // `EVERY_TYPE` stands for all types in the log that the service does not list by name.
         if let Some(every) = types.iter().find(|taken| taken.event_type.as_str() == EVERY_TYPE) {
             let mut others = self.types_in_log()?;
             others.retain(|other| numbers.iter().all(|(listed, _)| listed != other));

@@ -55,10 +55,10 @@ impl Head {
 
     /// Writes the key's row, if it has none or it is `LAG` events behind.
     fn write_if_due(&mut self, connection: &Connection, key: &Key) -> Result<(), StoreError> {
-        let is_new = match self.stored {
-            Some(row) if self.version.0 - row.0 < LAG => return Ok(()),
-            row => row.is_none(),
-        };
+        if self.stored.is_some_and(|stored| self.version.0 - stored.0 < LAG) {
+            return Ok(());
+        }
+        let is_new = self.stored.is_none();
         self.stored = Some(self.version);
         let (version, position, by_type) = (self.version.0 as i64, self.position.0 as i64, encode(&self.by_type));
         let checksum = seal::key(self.number, key.as_str(), version, position, &by_type).value();
@@ -148,7 +148,7 @@ impl Snapshot<'_> {
         let KeyRow { number, version, position, by_type, .. } = row;
         let damaged = |why: &str| StoreError::Damaged(format!("the head of key {key} {why}"));
         let mut id = match target {
-            (Some(id), Some(at), Some(of)) if at == version && of == number => {
+            (Some(id), Some(event_version), Some(key_number)) if event_version == version && key_number == number => {
                 EventId::new(id).map_err(|error| damaged(&format!("cannot be decoded ({error})")))?
             }
             _ => return Err(damaged("points to another event")),

@@ -54,7 +54,7 @@ pub(in crate::sqlite) struct Ids {
 struct Coverage {
     /// Every id up to the end of the log is in the filter.
     all: bool,
-    /// How often loading has had to start again.
+    /// How often loading has had to start again. It is 0 until a recovery has left the filter incomplete.
     generation: u64,
 }
 
@@ -94,6 +94,7 @@ impl Ids {
         block.iter().zip(bits).all(|(word, bits)| word.load(Ordering::Acquire) & bits == bits)
     }
 
+    /// Returns the id's block, and for each word of that the bits which stand for the id.
     fn locate(&self, id: &EventId) -> (&Block, [u64; 8]) {
         let mut hasher = StableHasher::new(0);
         hasher.write(id.as_str().as_bytes());
@@ -101,7 +102,8 @@ impl Ids {
         // The low bits of the hash choose the block. Each group of nine high bits chooses one bit within it.
         let block = &self.blocks[hash as usize % self.blocks.len()];
         let mut bits = [0; 8];
-        for at in (0..BITS_PER_ID).map(|bit| hash >> (64 - 9 * (bit + 1)) & 511) {
+        for group in 1..=BITS_PER_ID {
+            let at = (hash >> (u64::BITS - 9 * group)) & 0b1_1111_1111;
             bits[at as usize / 64] |= 1 << (at % 64);
         }
         (block, bits)
@@ -110,9 +112,11 @@ impl Ids {
     /// Handles a recovery that found the log to end at `end`. Ids that others wrote meanwhile are loaded here if they are few.
     pub(in crate::sqlite) fn recovered(&self, snapshot: &Snapshot<'_>, end: Position) -> Result<(), StoreError> {
         let mut coverage = self.coverage.lock().unwrap_or_else(PoisonError::into_inner);
+        // The filter has all ids up to this position.
         let before = Position(if coverage.all { self.end.load(Ordering::Acquire) } else { 0 });
         coverage.all &= before == end;
-        if !coverage.all && end.0.saturating_sub(before.0) <= INLINE_IDS_MAX {
+        let lacks_few = end.0.saturating_sub(before.0) <= INLINE_IDS_MAX;
+        if !coverage.all && lacks_few {
             // The ids of a commit with an unknown outcome are in the filter already, whether or not they are in the log.
             for id in snapshot.ids_after(before.min(end))? {
                 self.add(&id);
@@ -146,7 +150,8 @@ impl QuickLookUp for Ids {
         }
         // Read the end first: whatever is committed after this point was decided by the caller itself.
         let end = self.end.load(Ordering::Acquire);
-        if !self.coverage.lock().unwrap_or_else(PoisonError::into_inner).all || ids.iter().any(|id| self.may_know(id)) {
+        let is_complete = self.coverage.lock().unwrap_or_else(PoisonError::into_inner).all;
+        if !is_complete || ids.iter().any(|id| self.may_know(id)) {
             return None;
         }
         Some(Found { read_at: Position(end), ..Found::default() })

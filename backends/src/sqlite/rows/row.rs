@@ -10,7 +10,7 @@ use rusqlite::{Connection, OptionalExtension, Row};
 
 use crate::sqlite::{Snapshot, error, personal};
 
-/// Events between two positions, in order.
+/// Events between two positions, in order. A negative correlation is the position of the event whose id it has.
 const EVENTS: &str = "
     SELECT position, events.id, type, keys.key, events.version,
         CASE
@@ -56,9 +56,10 @@ impl Snapshot<'_> {
         mut take: impl FnMut(Arc<Event>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         let connection = self.connection;
-        for mut run in
-            positions.chunk_by(|one, next| next.0.checked_sub(one.0).is_some_and(|gap| (1..=GAP_MAX).contains(&gap)))
-        {
+        let is_close =
+            |one: &Position, next: &Position| next.0.checked_sub(one.0).is_some_and(|gap| (1..=GAP_MAX).contains(&gap));
+        for mut run in positions.chunk_by(is_close) {
+            // Serve the beginning of the run from the cache, and scan for the rest.
             while let Some(event) = run.first().and_then(|position| self.cache.event(*position)) {
                 if take(Arc::clone(event)).is_break() {
                     return Ok(());
@@ -69,6 +70,7 @@ impl Snapshot<'_> {
             let mut statement = connection.prepare_cached(EVENTS).map_err(error::map)?;
             let mut rows = statement.query([first.0 as i64, last.0 as i64]).map_err(error::map)?;
             for position in run {
+                // Skip the rows in the gap before this position.
                 let row = loop {
                     let row = rows.next().map_err(error::map)?.ok_or_else(|| damaged(*position, &"is missing"))?;
                     let at: i64 = row.get(0).map_err(error::map)?;

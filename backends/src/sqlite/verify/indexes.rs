@@ -50,7 +50,7 @@ fn is_proven_sound(connection: &Connection, table: &str) -> rusqlite::Result<boo
         connection.query_row("SELECT NOT wr FROM pragma_table_list(?1)", [table], |row| row.get(0))?;
     let table = quoted(table);
     if !has_rowid {
-        // Such a table is its own first index.
+        // Such a table is its own first index, so only its order can be checked. A constant stands in for the rowid.
         let [own] = indexes.as_slice() else { return Ok(false) };
         return Ok(own.checksum(connection, &table, "0")?.is_some());
     }
@@ -65,6 +65,7 @@ fn is_proven_sound(connection: &Connection, table: &str) -> rusqlite::Result<boo
 
 /// The indexes of a table. `None` if one is of a kind that `Index` cannot describe; users may have added their own.
 fn indexes_of(connection: &Connection, table: &str) -> rusqlite::Result<Option<Vec<Index>>> {
+    // One row for each column of each index. An index is *special* if it is partial, descends, or has another collation.
     let mut statement = connection.prepare(
         "SELECT list.name, list.\"unique\", part.name, list.partial OR part.desc OR part.coll != 'BINARY'
          FROM pragma_index_list(?1) AS list, pragma_index_xinfo(list.name) AS part
@@ -74,6 +75,7 @@ fn indexes_of(connection: &Connection, table: &str) -> rusqlite::Result<Option<V
     let mut indexes: Vec<Index> = Vec::new();
     while let Some(row) = rows.next()? {
         let (name, is_unique, column, is_special): (String, bool, Option<String>, bool) = row.try_into()?;
+        // An index over an expression has no column name.
         let Some(column) = column.filter(|_| !is_special).as_deref().map(quoted) else { return Ok(None) };
         match indexes.last_mut() {
             Some(index) if index.name == name => index.columns.push(column),
@@ -104,7 +106,7 @@ fn sums_of_rows(connection: &Connection, table: &str, indexes: &[Index]) -> rusq
 }
 
 impl Index {
-    /// The sum of the hashes of the index's entries. `None` unless they ascend.
+    /// The sum of the hashes of the index's entries. `None` unless they ascend. `rowid` is an SQL expression.
     fn checksum(&self, connection: &Connection, table: &str, rowid: &str) -> rusqlite::Result<Option<u64>> {
         let (columns, name) = (self.columns.join(", "), quoted(&self.name));
         let mut statement = connection.prepare(&format!("SELECT {rowid}, {columns} FROM {table} INDEXED BY {name}"))?;
@@ -113,10 +115,9 @@ impl Index {
         while let Some(row) = rows.next()? {
             let ValueRef::Integer(rowid) = row.get_ref(0)? else { return Ok(None) };
             entry.rowid = rowid;
-            if !entry.read_key(row, 1..self.columns.len() + 1)?
-                || entry <= previous
-                || (self.is_unique && entry.key == previous.key)
-            {
+            let is_encoded = entry.read_key(row, 1..self.columns.len() + 1)?;
+            let is_duplicate = self.is_unique && entry.key == previous.key;
+            if !is_encoded || entry <= previous || is_duplicate {
                 return Ok(None);
             }
             sum = sum.wrapping_add(entry.digest());
@@ -141,6 +142,7 @@ impl Entry {
         for column in columns {
             match row.get_ref(column)? {
                 ValueRef::Integer(number) => {
+                    // The tag sorts integers before texts. With its sign bit flipped, a number sorts as its bytes do.
                     self.key.push(1);
                     self.key.extend_from_slice(&(number ^ i64::MIN).to_be_bytes());
                 }

@@ -23,6 +23,7 @@ impl Db {
         let fits_cache = self.size_kib()? <= cache.unsigned_abs();
         self.cache.clear();
         self.snapshot(|snapshot| {
+            // SQLite's own check is slow once the file is larger than the cache.
             if fits_cache {
                 indexes::run_pragma(snapshot.connection, "integrity_check(1)")?;
             } else {
@@ -85,17 +86,16 @@ impl Snapshot<'_> {
             .map_err(error::map)?;
         let mut rows = statement.query([]).map_err(error::map)?;
         while let Some(row) = rows.next().map_err(error::map)? {
-            let (key, stored, count): (String, i64, i64) =
-                (row.get(0).map_err(error::map)?, row.get(1).map_err(error::map)?, row.get(2).map_err(error::map)?);
-            let (last, end): (Option<i64>, Option<i64>) =
-                (row.get(3).map_err(error::map)?, row.get(4).map_err(error::map)?);
-            if last != Some(count) || stored > count || count - stored >= LAG as i64 {
+            let (key, row_version, count, last_version, last_position): (String, i64, i64, Option<i64>, Option<i64>) =
+                row.try_into().map_err(error::map)?;
+            let has_no_gaps = last_version == Some(count);
+            if !has_no_gaps || row_version > count || count - row_version >= LAG as i64 {
                 return Err(StoreError::Damaged(format!("the head of key {key} is not where the log has it")));
             }
             let key =
                 Key::new(key).map_err(|error| StoreError::Damaged(format!("a key cannot be decoded ({error})")))?;
             match self.stored_head(&key)? {
-                Some((head, _)) if head.version.0 as i64 == count && Some(head.position.0 as i64) == end => {}
+                Some((head, _)) if head.version.0 as i64 == count && Some(head.position.0 as i64) == last_position => {}
                 _ => return Err(StoreError::Damaged(format!("the head of key {key} cannot be found by its name"))),
             }
         }

@@ -21,7 +21,8 @@ use crate::sqlite::error;
 pub(in crate::sqlite) struct Checkpointer {
     pages: Arc<AtomicU32>,
     checkpoint_pages: u32,
-    /// `None` if commits are not synced, since it is then unknown how much of the log is on the disk.
+    /// The file that records how many frames a checkpoint merges. `None` if commits are not synced, since it is then unknown
+    /// how much of the log is on the disk.
     mark: Option<Mark>,
 }
 

@@ -4,9 +4,10 @@
 
 use crate::sqlite::page_one::PageOne;
 
-/// Bytes before the first frame.
+/// Bytes before the first frame. The magic is at offset 0, the page size at 8, the salt at 16, and the checksum at 24.
 pub(in crate::sqlite) const HEADER: usize = 32;
-/// Bytes before a frame's page.
+/// Bytes before a frame's page. The page number is at offset 0, the salt at 8, and the checksum at 16. At offset 4 is the
+/// file's size in pages if the frame ends a commit, or else 0. The checksum covers the first 8 bytes and the page.
 pub(in crate::sqlite) const FRAME_HEADER: usize = 24;
 /// The first four bytes of a log. Their lowest bit gives the byte order for checksums.
 const MAGIC: u32 = 0x377f_0682;
@@ -37,7 +38,9 @@ impl WalContent {
     pub(in crate::sqlite) fn read(content: &[u8]) -> Option<Self> {
         let header = Header::read(content)?;
         let mut sum = header.sum;
-        let (mut frames, mut page_one, mut committed) = (0, None, None);
+        let mut frames = 0;
+        // The first and the last version of page one: in all frames so far, and in those of complete commits.
+        let (mut page_one, mut committed) = (None, None);
         for (number, frame) in (1..).zip(content.get(HEADER..)?.chunks_exact(FRAME_HEADER + header.page_size)) {
             let (head, page) = frame.split_at_checked(FRAME_HEADER)?;
             if Salt::from_frame(head) != Some(header.salt) {
@@ -47,14 +50,16 @@ impl WalContent {
             if (Some(sum.0), Some(sum.1)) != (u32_at(head, 16), u32_at(head, 20)) {
                 break;
             }
-            // A frame's header has the page number at offset 0. At offset 4 it is non-zero only if the frame ends a commit.
-            if u32_at(head, 0) == Some(1)
+            let page_number = u32_at(head, 0);
+            if page_number == Some(1)
                 && let Some(last) = PageOne::read(page)
             {
                 page_one = Some((page_one.map_or(last, |(first, _)| first), last));
             }
-            if u32_at(head, 4) != Some(0) {
-                (frames, committed) = (number, page_one);
+            let ends_commit = u32_at(head, 4) != Some(0);
+            if ends_commit {
+                frames = number;
+                committed = page_one;
             }
         }
         Some(Self { salt: header.salt, frames, page_one: committed })

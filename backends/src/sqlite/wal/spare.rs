@@ -37,7 +37,7 @@ pub(in crate::sqlite) const SUFFIXES: &[&str] =
 /// What a spare begins with.
 const MAGIC: &[u8; 8] = b"dacapo-s";
 
-/// Magic, length and checksum.
+/// Eight bytes each for the magic, the log's length and its checksum.
 const HEADER: usize = 24;
 
 /// The spare of a store.
@@ -121,7 +121,8 @@ impl Spare {
         // Many logs do not change the first page. But the header says WAL mode before anything is written to a log.
         // Only an interrupted opening may have undone that, and then the log comes from a sealed spare.
         let expects_no_log = !page.has_log && path == self.log;
-        if expects_no_log || found.page_one.is_some_and(|(first, last)| !page.matches_log(&first, &last)) {
+        let contradicts_log = found.page_one.is_some_and(|(first, last)| !page.matches_log(&first, &last));
+        if expects_no_log || contradicts_log {
             return Err(StoreError::NotAStore(format!(
                 "{log_shown} is not the log of what is in {shown}: the file was replaced, and the log of the former one was \
                  left; move {log_shown} away to go on without it, or put the former file back. `dacapo restore` replaces a \

@@ -70,6 +70,7 @@ impl CloudEvent {
                 self.texts.remove(name);
             }
         }
+        // The extras record whatever the event's fields alone would not give back, so that it is returned as it came.
         let mut extras = Extras { form: self.form, ..Extras::default() };
         self.strip_bus_attributes(&mut extras);
         let (partition, subject) = (self.take("partitionkey"), self.take("subject"));
@@ -129,12 +130,14 @@ impl CloudEvent {
             self.texts.remove(name);
         }
         for name in own::PERHAPS {
+            let is_its_own = !is_passed_on || brought.split(' ').any(|kept| kept == name);
             if let Some(text) = self.texts.remove(name)
-                && (!is_passed_on || brought.split(' ').any(|kept| kept == name))
+                && is_its_own
             {
                 extras.keep(name, text);
             }
         }
+        // A bus repeats in this attribute a `causationid` that is not in its log. Only that copy is dropped.
         if let Some(text) = self.texts.remove(OUTSIDE)
             && !(is_passed_on && self.texts.get("causationid") == Some(&text))
         {
@@ -191,10 +194,11 @@ impl Draft {
         if id.as_str() != self.id {
             extras.keep("id", &self.id);
         }
-        if let Some(cause) =
-            self.cause.as_ref().filter(|cause| causation.as_ref().is_none_or(|at| at.as_str() != **cause))
-        {
-            if causation.is_none() && cause.len() <= RELEASED_VALUE_BYTES_MAX && !cause.chars().any(char::is_control) {
+        // A cause needs an attribute unless the event's causation spells it the same.
+        let is_causation = |cause: &str| causation.as_ref().is_some_and(|id| id.as_str() == cause);
+        if let Some(cause) = self.cause.as_ref().filter(|cause| !is_causation(cause)) {
+            let fits_an_attribute = cause.len() <= RELEASED_VALUE_BYTES_MAX && !cause.chars().any(char::is_control);
+            if causation.is_none() && fits_an_attribute {
                 extensions.insert(OUTSIDE.to_owned(), cause.clone());
             } else {
                 extras.keep("causationid", cause);

@@ -53,6 +53,7 @@ impl Extras {
     /// Builds an event's attributes from `extensions` and these extras, within the released limits if possible.
     pub(super) fn with(mut self, extensions: BTreeMap<String, String>) -> Result<Attributes, AttributeError> {
         let (mut counted, mut plain, mut beyond) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        // What cannot be an attribute at all goes into the object at once.
         for (name, value) in extensions {
             if is_piece_name(&name) || value.chars().any(char::is_control) || is_taken(&name) {
                 self.members.insert(name, Some(value));
@@ -64,6 +65,7 @@ impl Extras {
                 counted.insert(name, value);
             }
         }
+        // Pack what is too long into the object, and then counted extensions, until the rest and the pieces are few enough.
         let (mut packed, mut left) = (self.clone(), counted.clone());
         packed.absorb(beyond.clone());
         while left.len() > RELEASED_MAX {
@@ -74,6 +76,7 @@ impl Extras {
             packed.absorb(left.pop_last());
             pieces = packed.pieces();
         }
+        // Nothing fits the released limits, so the packing is undone.
         if pieces.len() > RELEASED_MAX {
             pieces = self.pieces();
             left = counted;

@@ -90,7 +90,8 @@ pub(super) fn of_text(text: &str) -> Result<Draft, CloudEventError> {
 
 fn of_json(mut members: BTreeMap<String, Box<RawValue>>) -> Result<Draft, CloudEventError> {
     let is_there = |value: &RawValue| value.get() != "null";
-    let (data, bytes) = (members.remove("data"), members.remove("data_base64").filter(|value| is_there(value)));
+    let data = members.remove("data");
+    let bytes = members.remove("data_base64").filter(|value| is_there(value));
     let mut texts = BTreeMap::new();
     for (name, value) in members {
         match value.get().as_bytes() {

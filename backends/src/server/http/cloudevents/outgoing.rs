@@ -57,6 +57,7 @@ impl OutgoingEvent {
         if extras.form == Form::Plain {
             all.insert("datacontenttype", "application/json");
         }
+        // From here on, what the event was published with overrides those defaults. The bus's own attributes come last.
         let outside = extensions.get(OUTSIDE).copied();
         all.extend(
             event.causation.as_ref().map(dacapo_core::EventId::as_str).or(outside).map(|cause| ("causationid", cause)),

@@ -88,10 +88,12 @@ pub(super) fn of_any(content_type: Option<&str>, body: Option<&[u8]>) -> (Data, 
     let is_lossless = |data: &Data| {
         content_type.is_some() || data.as_str().len() == body.len() || data.as_str().starts_with(['{', '['])
     };
-    match content_type.is_none_or(is_json).then(|| of_json(body)) {
-        Some(Ok((data, form))) if is_lossless(&data) => (data, form),
-        Some(_) => of_bytes(body, false),
-        None => of_bytes(body, content_type.is_some_and(is_text)),
+    if !content_type.is_none_or(is_json) {
+        return of_bytes(body, content_type.is_some_and(is_text));
+    }
+    match of_json(body) {
+        Ok((data, form)) if is_lossless(&data) => (data, form),
+        _ => of_bytes(body, false),
     }
 }
 

@@ -72,6 +72,7 @@ async fn publish_candidates(
     batch: &impl Fn(Vec<NewEvent>) -> Publish,
 ) -> Result<PublishAnswer, HttpError> {
     let mut first_by_id: BTreeMap<&EventId, usize> = BTreeMap::new();
+    // For each event, the index of its first occurrence in the batch.
     let mut firsts: Vec<usize> = Vec::with_capacity(events.len());
     for (index, candidate) in events.iter().enumerate() {
         let first = *first_by_id.entry(&candidate.event.id).or_insert(index);
@@ -88,6 +89,7 @@ async fn publish_candidates(
         let sent = batch(part.iter().map(|index| events[*index].event.clone()).collect());
         let receipts = match shared.publish(permit.clone(), sent).await? {
             PublishAnswer::Receipts(receipts) if part.len() < events.len() => receipts,
+            // An error, or the receipts of a part that is the whole batch.
             all => return Ok(all),
         };
         if let Some(failed) = receipts.receipts.iter().find(|receipt| !is_logged(receipt)) {
@@ -122,6 +124,7 @@ async fn candidates(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> R
     let mut correlations: Vec<CorrelationId> = Vec::with_capacity(drafts.len());
     for draft in drafts {
         let look_up = async |id: &EventId| if looks_for_ids { find(shared, id).await } else { Ok(None) };
+        // It keeps its own id, unless another source uses that in this batch, or another event in the log.
         let free = draft.own_id().filter(|id| sources.get(id).is_none_or(|source| *source == draft.source));
         let at_own = match &free {
             Some(id) => look_up(id).await?,
@@ -144,28 +147,31 @@ async fn candidates(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> R
             (_, Some(cause)) => {
                 let earlier = drafts.iter().zip(&candidates).zip(&correlations);
                 let earlier: Vec<_> = earlier.filter(|((other, _), _)| other.id == *cause).collect();
-                let in_batch = |own: bool| {
-                    let found = earlier.iter().find(|((other, _), _)| (other.source == draft.source) == own);
+                let in_batch = |has_same_source: bool| {
+                    let found =
+                        earlier.iter().find(|((other, _), _)| (other.source == draft.source) == has_same_source);
                     found.map(|((_, candidate), correlation)| (candidate.event.id.clone(), (*correlation).clone()))
                 };
+                // Look among this source's earlier events of the batch, then in the log, then among the batch's others.
                 let found = match in_batch(true) {
-                    Some(own) => Some(own),
+                    Some(of_same_source) => Some(of_same_source),
                     None => cause_in_log(shared, &draft.source, cause).await?.or_else(|| in_batch(false)),
                 };
                 // The bus accepts no cause from another correlation. The `causationid` is still kept as an attribute.
                 found.filter(|(_, correlation)| draft.correlation().is_none_or(|own| own == correlation))
             }
         };
-        let (causation, correlation) = cause.unzip();
+        let (causation, correlation_of_cause) = cause.unzip();
         let source = logged.as_ref().map(|event| event.source.clone());
         let event = draft.event(Resolution { id, causation, source })?;
         let is_known = logged.is_some();
+        // The bus names a new correlation after the first event of its batch. Known and new events are sent apart.
         let first = candidates.iter().find(|earlier| earlier.is_known == is_known);
-        let first = first.map_or(&event.id, |first| &first.event.id);
-        // The bus names a new correlation after the first event of its batch.
-        let begun = || CorrelationId::of(first.as_str());
-        let known = logged.map(|event| event.correlation.clone());
-        correlations.push(known.or_else(|| event.correlation.clone()).or(correlation).unwrap_or_else(begun));
+        let first_id = first.map_or(&event.id, |first| &first.event.id);
+        let new_correlation = || CorrelationId::of(first_id.as_str());
+        let in_log = logged.map(|event| event.correlation.clone());
+        let given = in_log.or_else(|| event.correlation.clone()).or(correlation_of_cause);
+        correlations.push(given.unwrap_or_else(new_correlation));
         sources.insert(event.id.clone(), &draft.source);
         candidates.push(Candidate { event, is_known });
     }
@@ -183,10 +189,11 @@ async fn cause_in_log(
         Some(id) => find(shared, id).await?,
         None => None,
     };
-    let is_own = named.as_ref().is_some_and(|event| is_named(event, source, cause));
+    let is_of_source = named.as_ref().is_some_and(|event| is_named(event, source, cause));
     // An event has a derived id only if its own id was taken or invalid.
+    let is_taken_or_invalid = named.is_some() || own.is_none();
     let derived = match ids::derived(source, cause) {
-        Ok(id) if !is_own && (named.is_some() || own.is_none()) => find(shared, &id).await?,
+        Ok(id) if !is_of_source && is_taken_or_invalid => find(shared, &id).await?,
         _ => None,
     };
     let derived = derived.filter(|event| is_named(event, source, cause));

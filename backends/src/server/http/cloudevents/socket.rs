@@ -3,6 +3,9 @@
 //! Events that arrive are published in order; accepted events are sent to clients that follow, from a cursor on. The
 //! binding has no receipts: an event that can never be accepted closes the connection with the reason, and one that
 //! meets a full bus waits.
+//!
+//! The close codes are those of RFC 6455: 1001 going away, 1003 unsupported data, 1007 invalid payload, 1008 policy
+//! violation, 1009 too big, 1011 internal error.
 
 use std::{sync::Arc, time::Duration};
 
@@ -82,7 +85,7 @@ async fn serve(
 ) {
     let _counted = shared.count_socket();
     let end = match other_log {
-        // Every message must be an event, so the close frame is the only way to report this.
+        // The log does not have the client's cursor. Every message must be an event, so only the close frame can report this.
         Some(other) => Some((1_008, other.reason())),
         None => run(&mut socket, &shared, &permit, follower).await,
     };
@@ -159,8 +162,7 @@ fn protocol_error(error: axum::Error) -> Option<(u16, String)> {
 
 /// Sends the close frame, and waits until the peer has closed too, so that the frame is read and not reset.
 async fn close(socket: &mut WebSocket, shared: &Shared, code: u16, reason: &str) {
-    let cut = reason.char_indices().map(|(at, _)| at).take_while(|at| *at <= REASON_BYTES_MAX).last().unwrap_or(0);
-    let reason = if reason.len() > REASON_BYTES_MAX { &reason[..cut] } else { reason };
+    let reason = super::truncate(reason, REASON_BYTES_MAX);
     let close = Message::Close(Some(CloseFrame { code, reason: reason.into() }));
     let closed = async {
         // The peer may be gone already.
