@@ -60,6 +60,7 @@ impl KnownTypes {
         let mut dropped = BTreeSet::new();
         for (prefix, PrefixTypes { folded, .. }) in &former.prefixes {
             let is_dropped = |event_type: &&EventType| match (former.has_enums, self.has_enums) {
+                // A prefix stands for the keys that have it.
                 (true, _) => self.has_dropped(event_type, prefix),
                 // The former release does not say on which keys a type occurs.
                 (false, true) => self.lacks(event_type) && !self.knows(event_type),
@@ -116,6 +117,7 @@ impl KnownTypes {
         key.starts_with(prefix) && !(self.is_strict && self.longer_prefix(prefix, key).is_some())
     }
 
+    /// Whether a type is dropped on `key`. It is not if an enum of a shorter prefix knows it, and may use the key too.
     pub(crate) fn has_dropped(&self, event_type: &EventType, key: &str) -> bool {
         let Some((_, owner)) = self.longest_prefix(key) else { return false };
         if owner.folded.is_empty() || owner.known.contains(event_type) || self.is_exempt(event_type) {
@@ -137,6 +139,7 @@ impl KnownTypes {
         self.prefixes.values().any(|of_prefix| of_prefix.known.contains(event_type))
     }
 
+    /// Whether a type never counts as dropped: it is one of Dacapo's own or is retired, or the service takes every type.
     fn is_exempt(&self, event_type: &EventType) -> bool {
         let name = event_type.as_str();
         let is_of_dacapo = is_bookkeeping(event_type) || name.starts_with(CALL_REQUESTED) || name == EVERY_TYPE;

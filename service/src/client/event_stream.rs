@@ -21,7 +21,7 @@ pub(super) struct EventStream {
 impl EventStream {
     pub(super) fn feed(&mut self, chunk: &[u8]) {
         let mut lines = chunk.split(|byte| *byte == b'\n');
-        // The last part has no line feed yet.
+        // Each part is added to the current line, which it ends unless it is the last part: that has no line feed yet.
         let mut part = lines.next();
         while let Some(bytes) = part {
             self.line.extend_from_slice(bytes);

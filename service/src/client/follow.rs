@@ -129,6 +129,7 @@ impl Reader {
                     self.open.insert(open(&self.client, &self.query, self.place.as_ref(), &mut self.back_off).await?)
                 }
             };
+            // The arms that keep the stream open return or continue. The others say why it has ended.
             let why = match messages.next() {
                 // The bus ends the stream for now, for instance because it cannot read its store.
                 Some(Message { event: Some(event), data, .. }) if event == "error" => data.unwrap_or_default(),

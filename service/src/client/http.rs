@@ -244,6 +244,7 @@ impl Http {
         if !self.is_of_buses || !status.is_server_error() {
             return;
         }
+        // A bus that is unavailable but not recovering may be a standby, which knows the leader.
         if status == StatusCode::SERVICE_UNAVAILABLE && problem(body).0 != RECOVERING {
             self.buses.ask_for_leader(from).await;
         }
@@ -276,9 +277,11 @@ impl Http {
 
     /// Whether a retry is safe and may help.
     pub(crate) fn may_retry(&self, ask: &Ask, failure: &Failure) -> bool {
-        self.reached.load(Ordering::Relaxed) && !failure.is_final && (ask.is_idempotent || !failure.may_have_arrived)
+        let is_safe = ask.is_idempotent || !failure.may_have_arrived;
+        self.reached.load(Ordering::Relaxed) && !failure.is_final && is_safe
     }
 
+    /// Turns a failure into `Unanswered` if the request may have changed something, or else into `Unreachable`, with advice.
     pub(crate) fn error(&self, ask: &Ask, failure: Failure) -> ClientError {
         let help = match failure {
             // A server that has never responded in HTTP has not processed the request either.
@@ -325,6 +328,7 @@ impl Http {
             // If it were sent to a frozen bus, its outcome would be unknown. If no bus leads, the attempt reports why.
             let _ = timeout(LEADER_DEADLINE, self.buses.find_leader()).await;
         }
+        // `try_each` makes this attempt at one bus after another, and each `Miss` tells it how to go on.
         let attempt = |bus| async move {
             match self.send_to(bus, ask, within).await {
                 Ok((response, connection)) => match redirect_of(response.status(), response.headers()) {
@@ -335,6 +339,7 @@ impl Http {
                 Err(failure) => Err(Miss::Final(failure)),
             }
         };
+        // If another bus takes over during an attempt, the request is sent again only if it may be repeated.
         let overtaken = || if may_repeat { Ok(()) } else { Err(Failure::new(TAKEN_OVER.to_owned(), true)) };
         match Box::pin(self.buses.try_each(attempt, overtaken)).await {
             Ok(((response, connection), from)) => Ok(Streaming { response, connection, from: Arc::new(from) }),
@@ -395,7 +400,8 @@ impl Http {
                 }
             }
         }
-        let (mut builder, head_start) = (http1::Builder::new(), FirstBytes::default());
+        let mut builder = http1::Builder::new();
+        let head_start = FirstBytes::default();
         if !self.is_of_buses {
             builder
                 .allow_obsolete_multiline_headers_in_responses(true)

@@ -150,6 +150,7 @@ impl Client {
             #[serde(rename = "term")]
             _term: Term,
         }
+        // As the request is not marked idempotent, a 503 is retried only while the bus is recovering.
         let ask = Ask { is_idempotent: false, ..Ask::get(ANY_ROLE.to_owned()) };
         let reply = self.http.call(&ask).await?;
         match reply.status {
@@ -285,7 +286,8 @@ impl Client {
         self.check_is_bus().await?;
         let sent = self.http.send(&ask, Duration::MAX).await;
         let mut streaming = sent.map_err(|failure| self.http.error(&ask, failure))?;
-        let (status, summary) = (streaming.response.status(), streaming.response.headers().get(BACKUP_HEADER).cloned());
+        let status = streaming.response.status();
+        let summary = streaming.response.headers().get(BACKUP_HEADER).cloned();
         if status != StatusCode::OK {
             return Err(self.status_error(status, &streaming.rest().await));
         }

@@ -25,6 +25,7 @@ impl FirstBytes {
     /// Returns the first status that is not an interim (1xx) one.
     pub(super) fn status(&self) -> Option<u16> {
         let text = String::from_utf8_lossy(&self.bytes()).replace('\r', "");
+        // A head begins with a line such as `HTTP/1.1 200 OK`, which must be complete, and ends with an empty line.
         let status = |head: &str| {
             let code = head.split_once('\n')?.0.strip_prefix("HTTP/1.")?.split(' ').nth(1)?;
             code.parse().ok().filter(|status| (100..600).contains(status))

@@ -125,7 +125,8 @@ impl<C: Connect> Buses<C> {
                 Some(Ok(answer)) => return Ok((answer, choice)),
                 Some(Err(Miss::TryNext(_))) if failures + 1 < self.known().len() => {
                     self.leave(&choice);
-                    (failures, redirects) = (failures + 1, 0);
+                    failures += 1;
+                    redirects = 0;
                     continue;
                 }
                 Some(Err(Miss::TryNext(error) | Miss::Final(error))) => {
@@ -137,6 +138,7 @@ impl<C: Connect> Buses<C> {
                 }
                 None => overtaken().map_err(NoBus::Failed)?,
             }
+            // A takeover counts as a redirect too.
             redirects += 1;
             if redirects > REDIRECTS_MAX {
                 self.leave(&self.choose());
@@ -156,7 +158,9 @@ impl<C: Connect> Buses<C> {
         }
         let mut turns = (1..=known.len()).map(|step| (state.turn + step) % known.len());
         if let Some(turn) = turns.find(|turn| known[*turn].host() != choice.bus.host()) {
-            (state.turn, state.current, state.term) = (turn, Arc::clone(&known[turn]), None);
+            state.turn = turn;
+            state.current = Arc::clone(&known[turn]);
+            state.term = None;
         }
     }
 
@@ -188,6 +192,7 @@ impl<C: Connect> Buses<C> {
         }
     }
 
+    /// Keeps asking the buses for their roles until `is_done`. Each leader with a higher term becomes the current bus.
     async fn search(&self, is_done: impl Fn(&State<C>) -> bool) {
         let mut asked = self.known();
         let mut answers: SelectAll<_> = asked.iter().cloned().map(poll_roles).collect();
@@ -196,7 +201,9 @@ impl<C: Connect> Buses<C> {
                 (bus, Role::Leader(term)) => {
                     let mut state = self.state();
                     if Some(term) > state.term {
-                        (state.leader, state.finds, state.term) = (Some(Arc::clone(&bus)), state.finds + 1, Some(term));
+                        state.leader = Some(Arc::clone(&bus));
+                        state.finds += 1;
+                        state.term = Some(term);
                         self.set_current(&mut state, bus);
                     }
                 }
@@ -204,6 +211,7 @@ impl<C: Connect> Buses<C> {
                 (bus, Role::Standby(leader)) => {
                     let Ok(leader) = bus.redirected(&leader).map(Arc::new) else { continue };
                     if asked.iter().all(|bus| bus.host() != leader.host()) {
+                        // Too many leaders were named, so the search starts afresh.
                         if asked.len() > self.listed.len() + NAMED_MAX {
                             asked = self.known();
                             answers = asked.iter().cloned().map(poll_roles).collect();

@@ -144,6 +144,7 @@ async fn open_at<C: Connect>(connector: Arc<C>) -> Result<WebSocketStream<C::Io>
             }
             _ => Obstacle::Away(error.to_string()),
         });
+        // A bus that has refused this instance ends the round. If nothing or something else is there, the next bus is tried.
         greeted.map_err(|obstacle| match obstacle {
             Obstacle::Refused(_) => Miss::Final(obstacle),
             Obstacle::Away(_) | Obstacle::NoBus(_) => Miss::TryNext(obstacle),

@@ -96,8 +96,9 @@ impl HttpState {
 
     /// Responds on a route in the program's own router, which may outlive the instance.
     pub(crate) async fn respond_mounted(&self, route: Route, mut http: axum::http::Request<Body>) -> HttpResponse {
+        // Here only the program's middleware may name the caller.
         http.headers_mut().remove(CALLER_HEADER);
-        // axum drops the body.
+        // `HEAD` is answered like `GET`, and axum drops the body.
         if http.method() == axum::http::Method::HEAD {
             *http.method_mut() = axum::http::Method::GET;
         }
@@ -106,6 +107,7 @@ impl HttpState {
             return to_http(Response::error(400, "the path is not UTF-8 with valid percent-escapes; encode it"));
         };
         let mut outer: Vec<_> = path_params.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        // The route's own parameters come last. Those before them belong to the paths under which it is nested.
         outer.truncate(outer.len().saturating_sub(placeholders(route.template()).count()));
         parts.extensions.insert(NestParameters(outer));
         respond(self, &[route], axum::http::Request::from_parts(parts, body), async { ended_response() }).await

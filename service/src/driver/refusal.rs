@@ -105,6 +105,7 @@ impl Obstacles {
 
     /// Records and logs an obstacle. Returns the refusal once its grace period is over, since then only a person can help.
     pub(super) fn add(&mut self, obstacle: Obstacle, now: Timestamp) -> Option<Refusal> {
+        // A `grace` of `None` means that the instance keeps trying for ever, as it does behind a proxy once it was welcomed.
         let (grace, refusal) = match obstacle {
             Obstacle::Away(reason) => {
                 tracing::info!(%reason, "the bus cannot be reached; trying again");
@@ -114,6 +115,7 @@ impl Obstacles {
             Obstacle::Refused(refusal) => (grace_period(refusal.code), refusal),
             Obstacle::NoBus(refusal) => ((!self.was_welcomed).then_some(LONG_GRACE), refusal),
         };
+        // Another code begins a new series. Only the first refusal of a series is logged.
         self.refused.take_if(|(code, _)| *code != refusal.code);
         let (_, since) = self.refused.get_or_insert_with(|| {
             tracing::error!("{refusal}");

@@ -54,6 +54,7 @@ pub(super) fn poll_roles<'a, C: Connect + 'a>(bus: Arc<C>) -> BoxStream<'a, (Arc
     .boxed()
 }
 
+/// Asks once, on the connection in `open` or on a new one, which is left in `open` if it can be used again.
 async fn fetch_role<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Option<Role> {
     #[derive(Deserialize)]
     struct Ready {
@@ -72,6 +73,7 @@ async fn fetch_role<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Opti
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.ok()?.to_bytes();
         Some((sender, head.status.is_success().then_some(body)))
     });
+    // No task drives the connection, so it is polled here beside the answer.
     let body = tokio::select! {
         biased;
         answered = &mut answer => {

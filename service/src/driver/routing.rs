@@ -188,11 +188,13 @@ fn segments_of(path: &str) -> Option<Vec<Cow<'_, str>>> {
         .collect()
 }
 
+/// Returns the values of the template's `{…}` segments, if the decoded `segments` of `path` match it.
 fn match_template(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String, String>> {
     let (mut parts, mut parameters) = (parts_of(template).peekable(), BTreeMap::new());
     for (index, segment) in segments.iter().enumerate() {
         let part = parts.next()?;
         match placeholder(part) {
+            // A last `{*name}` takes all of the path from this segment on, with its slashes.
             Some(name) if Segment::of(part) == Segment::Rest && parts.peek().is_none() => {
                 let rest = path.trim_start_matches('/').splitn(index + 1, '/').last().filter(|it| !it.is_empty())?;
                 parameters.insert(name.to_owned(), decoded(rest)?);

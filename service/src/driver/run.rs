@@ -170,9 +170,10 @@ impl HttpServer {
         L::Addr: Debug,
     {
         let stop = Arc::new(FairWatch::new(false));
-        // The callers of a simulated process that has died get no response.
-        let (router, dated) =
-            (requests.state.router(machine.routes(), world.hooks.recording()), !world.hooks.recording());
+        // The callers of a simulated process that has died get no response. Simulated responses have no `Date` header.
+        let is_simulated = world.hooks.recording();
+        let router = requests.state.router(machine.routes(), is_simulated);
+        let dated = !is_simulated;
         let task = tokio::spawn(serve(listener, router, Arc::clone(&stop), dated));
         Self { task, stop }
     }
@@ -227,6 +228,7 @@ struct Driver<'a, C: Connect> {
     /// The previous socket, after a `bye` was sent on it.
     closing: Option<Socket<C::Io>>,
     connecting: MaybeFuture<'a, Opened<C>>,
+    /// How many connections were opened, which is also the number of the latest.
     connections: u64,
     pending: BTreeMap<u64, OpenRequest>,
     exit: bool,
@@ -259,6 +261,7 @@ impl<C: Connect> Driver<'_, C> {
         if self.world.hooks.allows_narrow_guards() {
             self.machine.allow_narrow_guards();
         }
+        // Only a simulator records. There a panic must fail the run.
         if !self.world.hooks.recording() {
             self.machine.catch_panics();
         }
@@ -429,6 +432,7 @@ impl<C: Connect> Driver<'_, C> {
         let mut health = self.http_state.health();
         health.welcomed = self.welcomed;
         health.failing_timers = self.machine.failing_timers();
+        // A read model is stale because it fails, or because it is catching up.
         let stale = self.machine.stale_read_model().filter(|_| self.welcomed);
         let (failing, lagging) = if self.machine.has_failing_read_model() { (stale, None) } else { (None, stale) };
         health.unready = self.machine.undeclared().map(str::to_owned).or(failing);
@@ -475,6 +479,7 @@ impl<C: Connect> Driver<'_, C> {
     async fn carry_out(&mut self, output: Output) -> Result<(), DriverError> {
         let identity = |id| self.pending.get(&id).map_or(Identity::None, |pending| pending.identity);
         if let Some(point) = point_of(&output, identity) {
+            // A simulator may interfere here. Unless the output is lost or the process dies, it is still carried out below.
             match self.world.hooks.before(point) {
                 Verdict::Go | Verdict::Fail(_) => {}
                 Verdict::Twice => {

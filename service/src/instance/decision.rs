@@ -34,16 +34,18 @@ impl Batch {
         if planted.is(Bug::OverdraftUnguarded) {
             reads.clear();
         }
+        // The version that each key has after the batch's events so far, if the batch expects one.
         let mut heads: BTreeMap<&Key, Version> = BTreeMap::new();
         let events = ran.emitted.iter().zip(ids).map(|(emitted, id)| {
             let head = heads
                 .get(&emitted.key)
                 .copied()
                 .or_else(|| expected_head(emitted, &reads, ran.guarded.contains(&emitted.key)));
-            // Scripts name their expectations themselves.
-            let head = head.filter(|head| {
-                *head == Version::ZERO || emitted.explicit.is_none() || !planted.is(Bug::OverdraftUnguarded)
-            });
+            // Scripts name their expectations themselves, so the planted bug drops those too, unless they demand a new key.
+            let is_dropped = |head: Version| {
+                head != Version::ZERO && emitted.explicit.is_some() && planted.is(Bug::OverdraftUnguarded)
+            };
+            let head = head.filter(|head| !is_dropped(*head));
             if let Some(head) = head {
                 heads.insert(&emitted.key, head.next());
             }
@@ -121,6 +123,7 @@ pub(super) fn only_guarded(ran: &HandlerRun) -> Vec<Key> {
     implicit.map(|emitted| &emitted.key).filter(|key| ran.guarded.contains(*key)).cloned().collect()
 }
 
+/// Returns the version that a batch's first event on its key expects. `None` means that any version will do.
 fn expected_head(emitted: &EmittedEvent, reads: &BTreeMap<Key, Version>, is_guarded: bool) -> Option<Version> {
     match emitted.explicit {
         Some((Expectation::Version(version), _)) => Some(version),

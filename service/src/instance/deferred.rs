@@ -30,7 +30,8 @@ impl AnyInstance {
         open.map_or(0, |open| open.token.attempt.saturating_sub(1))
     }
 
-    /// Gives a deferred delivery back, to get it again after the pause. Returns false if the bus takes no pauses, or the
+    /// Gives a deferred delivery back, to get it again after the pause. `is_untried` says that no attempt of its call can have
+    /// taken effect so far. Returns false if the bus takes no pauses, or the
     /// delivery has ended.
     pub(crate) fn pause(&mut self, event: &Event, pause: Duration, reason: &str, is_untried: bool) -> bool {
         let position = event.position;

@@ -20,6 +20,7 @@ use super::{Waiter, states::Moment, torn::LastReads};
 #[derive(Debug, Clone)]
 pub(super) struct Delivery {
     pub(super) token: Token,
+    /// The key's last earlier version that is of the service's types. An older state lacks events.
     pub(super) previous: Version,
     pub(super) event: Arc<Event>,
     /// When the delivery arrived.
@@ -36,6 +37,7 @@ pub(super) struct Delivery {
     pub(super) heads: Vec<Head>,
     /// The keys whose states its last run has read or lacked.
     pub(super) needs: BTreeSet<Key>,
+    /// What the run that last failed had read. See `torn`.
     pub(super) failed_on: LastReads,
 }
 

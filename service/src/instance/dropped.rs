@@ -69,7 +69,9 @@ impl AnyInstance {
         if lacking.is_empty() || self.types.binary_search(&event.event_type).is_ok() {
             return false;
         }
-        !(lacking.contains(&event.event_type) && known.has_dropped(&event.event_type, event.key.as_str()))
+        let blocks_key =
+            lacking.contains(&event.event_type) && known.has_dropped(&event.event_type, event.key.as_str());
+        !blocks_key
     }
 
     /// Refuses an event that is about to be folded, or warns of it, if its entity has dropped its type.

@@ -30,6 +30,7 @@ impl AnyInstance {
         if let Cause::Event(handled) = cause {
             name_facts(&self.name, handled, events, self.config.planted);
         }
+        // Where the names are stored: in an attribute, or within a call's request once personal fields are declared.
         let slot = if self.personal.book.is_empty() { Slot::Attribute } else { Slot::Request };
         if !self.config.planted.is(Bug::CallKeyByPlace) {
             keys::assign(cause, &self.types, slot, events);
@@ -68,8 +69,10 @@ impl AnyInstance {
 fn name_facts(service: &ServiceName, handled: &Event, events: &mut [NewEvent], planted: Planted) {
     let mut indices: BTreeMap<EventType, usize> = BTreeMap::new();
     for NewEvent { event_type, attributes, .. } in events {
+        // Returns the event's index among those of its type, and counts it.
         let mut place = || *indices.entry(event_type.clone()).and_modify(|place| *place += 1).or_default();
         let fact = if event_type.as_str().starts_with(CALL_REQUESTED) {
+            // A call gets a fact only with this planted bug.
             let inherited = handled.attributes.get(FACT).filter(|_| planted.is(Bug::CallKeyByPlace));
             inherited.map(|fact| wide(&("call", &*event_type, fact, place())))
         } else {

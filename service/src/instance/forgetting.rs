@@ -72,6 +72,7 @@ impl AnyInstance {
     /// Handles the receipt of a declaration. The instance does no work without them, or its values would stay in the log for ever.
     pub(super) fn on_declared(&mut self, index: usize, receipts: &[Receipt]) {
         match (receipts.first(), self.service.personal().get(index)) {
+            // A refusal does no harm if an earlier declaration covers the rule. Otherwise reconnecting soon is pointless.
             (Some(Receipt::Refused { message, .. }), Some(rule)) if !self.personal.book.covers(rule) => {
                 let why = format!("{}: {message}", self.waiting_message(rule));
                 tracing::error!("{why}");
@@ -92,7 +93,11 @@ impl AnyInstance {
         let previous = std::mem::take(&mut self.personal.book);
         self.personal.book.extend(&notice.events);
         let Some(latest) = self.personal.book.last_forgetting() else { return };
-        if previous.last_forgetting().map_or(latest.position <= self.personal.followed, |known| known == latest) {
+        let is_obeyed = match previous.last_forgetting() {
+            Some(known) => known == latest,
+            None => latest.position <= self.personal.followed,
+        };
+        if is_obeyed {
             return;
         }
         let keys = AffectedKeys::named_in(latest);
@@ -101,6 +106,7 @@ impl AnyInstance {
         self.drop_queries();
         self.deliveries.mark_forgetting();
         self.requests.record_forgetting();
+        // A notice at the start of a session may hide earlier forgettings. Those are read first, or else all keys are folded again.
         let may_have_missed = self.connection.is_identifying() && !self.config.planted.is(Bug::EarlierForgettingMissed);
         match keys {
             Some(keys) if may_have_missed && self.identity.position() > Position::ZERO => {
@@ -130,12 +136,13 @@ impl AnyInstance {
     /// Handles a page of forgettings. `page` is `None` if the bus has refused the read.
     pub(super) fn on_forgettings_page(&mut self, page: Option<&Events>, is_first: bool) {
         if let Some(mut missed) = self.personal.missed.take() {
-            let known = page.filter(|page| missed.add(&page.events, is_first));
-            if let Some(last) = known.filter(|page| page.more).and_then(|page| page.events.last()) {
+            // `None` if the missed keys cannot all be known, so that all keys are folded again.
+            let usable = page.filter(|page| missed.add(&page.events, is_first));
+            if let Some(last) = usable.filter(|page| page.more).and_then(|page| page.events.last()) {
                 self.personal.missed = Some(missed);
                 return self.read_forgettings(last.version, false);
             }
-            self.obey_forgetting(known.map(|_| &missed.keys));
+            self.obey_forgetting(usable.map(|_| &missed.keys));
         }
         self.resume();
     }
@@ -145,19 +152,21 @@ impl AnyInstance {
         self.personal.missed = None;
         // The answers to calls may hold copies, and can be of any type.
         let may_lack = |event_type| !self.outsides.is_empty() || self.personal.may_lack_values(event_type);
-        let [states, view] = [&self.types, &self.view_types].map(|types| types.iter().any(may_lack));
-        match keys {
-            _ if !states => {}
-            Some(keys) => {
-                let dropped = keys.iter().filter(|key| self.states.remove(key)).cloned().collect();
-                self.record_dropped(dropped);
+        let [affects_states, affects_view] = [&self.types, &self.view_types].map(|types| types.iter().any(may_lack));
+        if affects_states {
+            match keys {
+                Some(keys) => {
+                    let dropped = keys.iter().filter(|key| self.states.remove(key)).cloned().collect();
+                    self.record_dropped(dropped);
+                }
+                None => self.drop_states(0, &BTreeSet::new()),
             }
-            None => self.drop_states(0, &BTreeSet::new()),
         }
-        match keys {
-            _ if !view => {}
-            Some(keys) => self.refold_view(keys),
-            None => self.rebuild_view(),
+        if affects_view {
+            match keys {
+                Some(keys) => self.refold_view(keys),
+                None => self.rebuild_view(),
+            }
         }
         if let Some(latest) = self.personal.book.last_forgetting().filter(|_| self.personal.is_recorded) {
             self.record(What::ForgettingObeyed {
@@ -173,7 +182,9 @@ impl AnyInstance {
 impl MissedForgettings {
     /// Adds the keys from a page of changes. Returns whether all missed keys are still known.
     fn add(&mut self, changes: &[std::sync::Arc<Event>], is_first: bool) -> bool {
-        if is_first && changes.first().is_none_or(|first| first.version > Version(1) && first.position > self.after) {
+        // The first page must begin with the first change of all, or with one that is already obeyed.
+        let reaches_back = |first: &Event| first.version <= Version(1) || first.position <= self.after;
+        if is_first && !changes.first().is_some_and(|first| reaches_back(first)) {
             return false;
         }
         for event in changes.iter().filter(|event| event.position > self.after) {

@@ -10,6 +10,7 @@ const EXPONENT_MAX: u32 = 308;
 
 /// Parses a valid JSON text. Returns `None` if those releases could not parse it.
 pub(super) fn parse(json: &str) -> Option<Value> {
+    // Each number that is not whole is replaced by the text of its old value. Strings are copied, so that their digits are skipped.
     let (mut rewritten, mut rest) = (String::new(), json);
     while let Some(start) = rest.find(|letter| matches!(letter, '"' | '-' | '0'..='9')) {
         rewritten.push_str(&rest[..start]);
@@ -40,6 +41,7 @@ fn first_token(text: &str) -> &str {
     text
 }
 
+/// Computes `digits` × 10^`exponent`, where `digits` are as many of the leading digits as fit in 64 bits.
 fn parse_float(number: &str) -> Option<f64> {
     let unsigned = number.trim_start_matches('-');
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));

@@ -110,6 +110,7 @@ impl AnyInstance {
         let formed = self.convert(event);
         let unreadable = self.states.get(&event.key).into_iter().flat_map(|entry| &entry.unreadable);
         self.run_code(|service, context| {
+            // An entry without a position, which says that too many events are unreadable, always counts: `None` sorts first.
             context.check_lacking(unreadable.filter(|other| other.position <= Some(event.position)))?;
             let doing = || Doing::of(&self.config.name, "handles", event);
             formed.map_or(Ok(()), |event| underway::calling(doing, || service.handle(&event, context)))
@@ -135,6 +136,7 @@ impl AnyInstance {
             Waiter::Request(id) => self.requests.arrival(id),
             Waiter::Delivery(position) => self.deliveries.get(position).map(|open| open.arrived),
         };
+        // The skips are fresh enough if their last read was sent after the work arrived.
         if came(waiter).is_none_or(|came| came.input <= self.forms.asked_at) {
             return false;
         }

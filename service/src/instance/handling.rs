@@ -39,7 +39,9 @@ impl AnyInstance {
             return;
         }
         let Some(session) = self.connection.session() else { return };
-        let (credit, half) = (session.welcome.credit, session.delivery_deadline() / 2);
+        let credit = session.welcome.credit;
+        let half = session.delivery_deadline() / 2;
+        // A new delivery of an undecided event takes the old one's place, and so needs no further credit.
         let replaces = self.deliveries.get(position).is_some_and(|open| open.decided.is_none());
         if !replaces && self.deliveries.unanswered() >= OPEN_PER_CREDIT * credit as usize {
             // The bus has exceeded the credit. Only a new session can fix that.
@@ -81,7 +83,7 @@ impl AnyInstance {
         if !self.apply_delivered(&event, previous, waiter) {
             return;
         }
-        // A state that is not in memory is fetched when the handler asks for it.
+        // The states must reach the heads that a conflict has reported. One that is not in memory is fetched when the handler asks.
         let behind = heads.iter().filter(|head| self.states.version(&head.key).is_some_and(|v| v < head.version));
         let behind: Vec<Key> = behind.map(|head| head.key.clone()).collect();
         if !behind.is_empty() {
@@ -95,6 +97,7 @@ impl AnyInstance {
     /// Applies the delivered event to its key's state if needed. Returns `false`, and fetches the key, if there is a gap before it.
     fn apply_delivered(&mut self, event: &Event, previous: Version, waiter: Waiter) -> bool {
         let version = self.states.version(&event.key);
+        // If an event of any type may block the key, the state must have every earlier version.
         let previous = if self.dropped.needs_whole_keys() { Version(event.version.0 - 1) } else { previous };
         if version.is_some_and(|version| version >= event.version) {
             self.states.touch(&event.key);
@@ -115,6 +118,7 @@ impl AnyInstance {
         true
     }
 
+    /// Runs the handler. Then the delivery is completed or nacked, or it waits for what the run has lacked, and runs again.
     fn handle(&mut self, event: &Event, token: Token) {
         let position = event.position;
         self.record(What::HandlerBegun { service: self.name.clone(), position, token });
@@ -136,7 +140,9 @@ impl AnyInstance {
         self.fetches.want_all(&ran.all_missing, waiter);
         self.end_turn(waiter, result.as_ref().err());
         let is_to_be_sent = result.is_ok() && !ran.deferred;
+        // States may be stale if nothing guards them, or if the event was delivered before.
         let may_be_stale = ran.unguarded || token.attempt > 1;
+        // Each guard that holds has already arranged for the delivery to be woken. The outcome is the text for the trace.
         let outcome = match result {
             Err(Interrupt::Missing(key)) => {
                 if let Some(open) = self.deliveries.get_mut(position) {
@@ -201,7 +207,8 @@ impl AnyInstance {
     /// guards, so no conflict would reveal them, and the key would be parked.
     fn refetch_stale(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
         let Some(open) = self.deliveries.get_mut(event.position) else { return false };
-        let (came, mut others) = (open.arrived, ran.reads.clone());
+        let came = open.arrived;
+        let mut others = ran.reads.clone();
         others.remove(&event.key);
         let mut stale = BTreeSet::new();
         if !self.trusts_failures {
@@ -258,6 +265,7 @@ impl AnyInstance {
         if ended.decided.is_some() {
             self.service.settled(completed.position);
         }
+        // `already` means that the delivery was completed before, so the events that were sent now did not enter the log.
         if let Some(complete) = ended.decided.filter(|_| !completed.already) {
             self.apply_committed(&ended.event, complete.events, &complete.guards, &completed.produced);
         }
@@ -303,6 +311,7 @@ impl AnyInstance {
         if version.next() != event.version {
             return;
         }
+        // The log's event may lack forgotten values that this copy has, so it is read from there.
         if taken && self.personal.may_lack_values(&event.event_type) {
             self.fetches.want(&event.key, None);
         } else if taken {
@@ -335,6 +344,7 @@ impl AnyInstance {
             && let Some(open) = self.deliveries.get_mut(conflict.position)
         {
             open.wake_at = self.now.monotonic + half;
+            // The keys whose heads are not the versions that the refused batch demanded.
             let moved = open.heads.iter().filter(|head| {
                 !super::identity::demands_known(&events, &guards, |key, version| {
                     *key != head.key || version == head.version

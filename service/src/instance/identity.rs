@@ -50,6 +50,7 @@ impl Witness {
 
     fn matches(&self, found: &Event) -> bool {
         match self {
+            // An event that has lost values to a forgetting is compared without its data, in the next arm.
             Self::Seen(event) if found.attributes.get(FORGOTTEN).is_none() => **event == *found,
             Self::Seen(event) | Self::Sent(event) => {
                 let place = |event: &Event| (event.position, event.version, event.time);
@@ -150,6 +151,7 @@ impl AnyInstance {
         self.states.forget_heads_after(proven);
         self.view.position = self.view.position.min(proven).max(self.service.followed());
         self.rebuild.position = self.rebuild.position.min(proven);
+        // What was decided on a version that is no longer known is decided again.
         let states = &self.states;
         let is_known = |key: &Key, version: Version| {
             version == Version::ZERO || states.version(key).is_some_and(|known| version <= known)

@@ -14,8 +14,11 @@ use crate::{backtrace::stack_of, service::Request};
 impl AnyInstance {
     pub(super) fn begin_invocation(&self, kind: Kind, event: Option<&Event>) {
         invocation::begin(|begun| {
-            (begun.host, begun.service) = (self.config.name.to_string(), self.name.to_string());
-            (begun.kind, begun.release, begun.rust_type) = (kind, self.service.code(), self.service.type_name());
+            begun.host = self.config.name.to_string();
+            begun.service = self.name.to_string();
+            begun.kind = kind;
+            begun.release = self.service.code();
+            begun.rust_type = self.service.type_name();
             if let Some(event) = event {
                 (begun.position, begun.key, begun.version) = (event.position, event.key.to_string(), event.version);
             }
@@ -37,6 +40,7 @@ impl AnyInstance {
     pub(super) fn traced_start(&self) -> Start {
         self.begin_invocation(Kind::Registration, None);
         let start = self.service.start();
+        // Only an invocation that is ended is recorded.
         if start != Start::Beginning {
             invocation::end();
         }

@@ -36,7 +36,8 @@ pub(crate) fn of<'a>(event: &'a Event, taken: &[EventType]) -> Option<&'a str> {
     let stream = without_version(event.event_type.as_str());
     let mut others = taken.iter().filter(|other| **other != event.event_type).map(EventType::as_str);
     let takes_another = others.any(|other| has_version(other) && without_version(other) == stream);
-    (versions != "1" || !takes_another).then_some(name)
+    let is_shared = versions != "1";
+    (is_shared || !takes_another).then_some(name)
 }
 
 /// Assigns keyed facts to the public events that the handler of `handled` has emitted.
@@ -46,6 +47,7 @@ pub(super) fn assign(service: &ServiceName, handled: &Event, events: &mut [NewEv
     }
     let parent = lineages::parent(Cause::Event(handled));
     for (stream, facts) in facts_by_stream(events) {
+        // A *subject* is a key with its version marked. The index tells apart several facts of one subject.
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for versions in facts.into_iter().skip_while(|it| it.iter().all(|event| is_on_key_of(handled, event))) {
             let earliest = versions.iter().min_by_key(|event| rank(&event.event_type)).expect("a fact has a version");

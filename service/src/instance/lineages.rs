@@ -22,6 +22,7 @@ pub(super) fn assign(service: &ServiceName, cause: Cause<'_>, slot: Slot, events
     if events.is_empty() {
         return;
     }
+    // A courier, which has the name of the calls that it handles, emits one response. Its lineage follows from the call's.
     if let (Cause::Event(call), [response]) = (cause, &mut *events)
         && call.event_type.as_str().strip_prefix(CALL_REQUESTED) == Some(service.as_str())
     {
@@ -29,6 +30,7 @@ pub(super) fn assign(service: &ServiceName, cause: Cause<'_>, slot: Slot, events
     }
     let mut step = Step { service, parent: parent(cause), counts: BTreeMap::new() };
     for event in events {
+        // Bookkeeping gets no lineage, except for the reserved types, such as that of a timer.
         if is_bookkeeping(&event.event_type) && !event.event_type.is_reserved() {
             continue;
         }

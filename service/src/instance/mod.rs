@@ -8,7 +8,7 @@
 //!
 //! | file | what lives there |
 //! |---|---|
-//! | `config`, `io` | how an instance is set up; its inputs, outputs and the [`Machine`] trait |
+//! | `config`, `io`, `forwarding` | how an instance is set up; its inputs, outputs, the [`Machine`] trait and its wrappers |
 //! | `public`, `erased` | the machine with the type of its service, and without it |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
 //! | `identity` | checking at the start of each session that the log has not been replaced |
@@ -21,6 +21,7 @@
 //! | `queries`, `pages` | whole keys and single pages, read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `narrowing` | which expectations and guards count only the types that are folded |
+//! | `lineages`, `facts`, `keyed_facts` | the names from which the idempotency keys of calls derive |
 //! | `deliveries`, `handling` | the open deliveries; handling them and processing the bus's reply |
 //! | `requests`, `record`, `former_numbers` | routes: idempotent publishing, answers; what is kept of a request, and how its digest reads numbers |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
@@ -329,6 +330,7 @@ impl AnyInstance {
             FromBus::Conflict(conflict) => self.on_conflict(conflict),
             FromBus::Fenced(fenced) => self.on_fenced(&fenced),
             FromBus::Rejected(rejected) => self.on_rejected(&rejected),
+            // These two pages answer no question. The bus sends them by itself, under reserved numbers.
             FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.on_notice(&page),
             FromBus::Events(page) if page.request == PAUSES_GRANTED => self.on_pauses_granted(),
             FromBus::Events(page) => self.on_events(page),

@@ -48,6 +48,8 @@ impl AnyInstance {
         versions: impl Iterator<Item = Version>,
     ) {
         let mut keys = BTreeSet::new();
+        // A key's first event in the batch has jumped if it did not get the version after the one that was read. The state may
+        // follow only if it is at least that new, and the batch was narrowed to exactly the service's types.
         for (event, version) in events.iter().zip(versions).filter(|(event, _)| keys.insert(&event.key)) {
             if let Expectation::Version(read) = event.expectation
                 && read.next() < version

@@ -33,6 +33,7 @@ impl<State: Default> super::Context<'_, State> {
     ) -> Result<(), crate::Interrupt> {
         let after = *read;
         let is_new = |event: &&Arc<Event>| event.version > after;
+        // A run on a recorded log has all events at hand, and needs no pages.
         if self.is_historical() {
             let events = self.events(key)?;
             events.iter().filter(is_new).for_each(take);
@@ -46,6 +47,7 @@ impl<State: Default> super::Context<'_, State> {
             self.check_lacking(&page.unreadable)?;
             page.events.iter().filter(is_new).for_each(take);
             *read = page.last.max(after);
+            // The page may be older than the state, so the reading ends only at the state's last folded event.
             if !page.has_more && *read >= entry.folded {
                 return Ok(());
             }

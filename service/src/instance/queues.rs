@@ -176,11 +176,13 @@ impl Queues {
     pub(super) fn on_written(&mut self, event: &Event, view_takes_it: bool, now: Timestamp) {
         let Some(queue) = self.by_key.get_mut(&event.key).filter(|queue| queue.written < event.version) else { return };
         let another_wrote = queue.commits > 0 && queue.written.next() != event.version;
-        (queue.commits, queue.written) = (queue.commits + 1, event.version);
+        queue.commits += 1;
+        queue.written = event.version;
         if view_takes_it {
             queue.viewed_at = event.position;
         }
-        // Without the view, each handover to another instance costs a conflict and a read.
+        // It pauses periodically, and when another instance has written too. The latter needs the view: without it, each handover
+        // to another instance costs a conflict and a read.
         let yields = (another_wrote && queue.is_viewed) || queue.commits.is_multiple_of(PAUSE_EVERY);
         if yields && !queue.waiters.is_empty() {
             let commit = Duration::from_micros(now.0.saturating_sub(queue.began.0));
@@ -200,6 +202,7 @@ impl Queues {
 
     /// Wakes the waiters whose turn has come. Readers go first, so that the bus checks their guards before the next write.
     pub(super) fn wake(&mut self, now: Timestamp, runnable: &mut VecDeque<Waiter>) {
+        // A pause that is over is removed, and its key counts as changed.
         self.paused.retain(|key, until| {
             self.changed.extend((*until <= now).then(|| key.clone()));
             *until > now

@@ -48,6 +48,7 @@ impl Rebuild {
 impl AnyInstance {
     /// Starts or resumes the rebuild if one is needed. Returns whether it did, so that `ready` must wait.
     pub(super) fn start_rebuild(&mut self) -> bool {
+        // A rebuild reads only the types that the service takes, so it would miss the events of types that it has dropped.
         let is_wanted = self.config.rebuild_at_start && !self.dropped.needs_whole_keys();
         if !is_wanted || self.rebuild.done || !self.connection.is_up() {
             return false;
@@ -80,6 +81,7 @@ impl AnyInstance {
                 Some(version) if version < event.version && self.rebuild.replayed.contains(&event.key) => {
                     self.apply(event, How::Rebuilt);
                 }
+                // The state has this event already, or is left to its hydration.
                 Some(_) => {}
             }
         }

@@ -63,7 +63,9 @@ impl AnyInstance {
         let last = page.heads.last().map(|head| head.key.clone());
         for Head { key, version: head } in page.heads {
             let Some(version) = self.states.version(&key).filter(|version| *version < head) else { continue };
-            if self.reconcile.suspects.get(&key).is_some_and(|seen| version < *seen) {
+            let was_behind_before =
+                self.reconcile.suspects.get(&key).is_some_and(|earlier_head| version < *earlier_head);
+            if was_behind_before {
                 self.mark(marks::RECONCILED);
                 self.fetches.want(&key, None);
             } else {

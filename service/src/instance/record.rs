@@ -34,6 +34,9 @@ const SECRET_PARTS: [&str; 13] = [
 /// A field is secret if a whole word of its name is one of these: `card_pin`, but not `shipping`.
 const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"];
 
+/// The room that is kept for the other fields of the event that holds a record.
+const EVENT_MARGIN_BYTES: usize = 1_024;
+
 /// The text that replaces a secret.
 const PLACEHOLDER: &str = "(secret)";
 
@@ -49,31 +52,27 @@ impl AnyInstance {
         digest == self.digest_without_secrets(request) || digest == self.digest_with(request, |_| None)
     }
 
-    /// A body with secrets is parsed again by `reread`. If that returns `None`, its numbers are taken exactly.
+    /// Returns the digest of a request whose secrets are replaced. A JSON body with secrets is written anew, from what `reread`
+    /// makes of it: that decides how its numbers are rounded. If `reread` returns `None`, they are taken exactly.
     fn digest_with(&self, request: &Request, reread: fn(&str) -> Option<Value>) -> String {
-        let (mut secrets, mut request) =
-            (Secrets { declared: self.service.secrets(), found: Vec::new() }, request.clone());
+        let mut secrets = Secrets { declared: self.service.secrets(), found: Vec::new() };
+        let mut request = request.clone();
         secrets.remove_from_parameters(&mut request.parameters);
+        // From here on, `found` tells whether the body has secrets.
         secrets.found.clear();
-        match serde_json::from_str(&request.body) {
-            Ok(mut body) => {
+        if let Ok(mut body) = serde_json::from_str(&request.body) {
+            secrets.remove_from(&mut body);
+            if !secrets.found.is_empty() {
+                let mut body = reread(&request.body).unwrap_or(body);
                 secrets.remove_from(&mut body);
-                if !secrets.found.is_empty() {
-                    let mut body = reread(&request.body).unwrap_or(body);
-                    secrets.remove_from(&mut body);
-                    request.body = body.to_string();
-                }
+                request.body = body.to_string();
             }
+        } else {
             // In a body that is not JSON, secrets cannot be separated from the rest, so all of it is replaced.
-            Err(_)
-                if request
-                    .body
-                    .split(|it: char| !it.is_alphanumeric() && !"_-".contains(it))
-                    .any(|it| secrets.detect(it)) =>
-            {
+            let mut words = request.body.split(|it: char| !it.is_alphanumeric() && !"_-".contains(it));
+            if words.any(|word| secrets.detect(word)) {
                 PLACEHOLDER.clone_into(&mut request.body);
             }
-            Err(_) => {}
         }
         ids::content(&request)
     }
@@ -90,6 +89,7 @@ impl AnyInstance {
     }
 
     /// Builds the record of a request. Returns `None` if the response leaves no room for it in an event.
+    /// `replaced` means that the bus refused the route's events as inconsistent, and `ran` has emitted others instead.
     pub(super) fn build_record(
         &self,
         request: &Request,
@@ -111,14 +111,15 @@ impl AnyInstance {
         record.left_out = secrets.found;
         record.caller.clone_from(&request.caller);
         record.key = request.idempotency_key.clone().unwrap_or_default();
+        // The last version seen of each key whose events (`listed`) or state (`reads`) the route has read.
         record.read = ran.listed.clone().into_iter().chain(ran.reads.clone()).collect();
         record.viewed = (ran.viewed && !self.view_types.is_empty()).then_some(self.view.position);
         record.emitted = ran.emitted.len() as u64;
         record.replaced = replaced;
         // A tick has the time of its interval, and must write the same after a restore.
         record.time = (self.records_times && !record.is_timer()).then_some(self.now.wall);
-        // The margin is for the other fields of the event.
-        (Data::of(&(&record, &response.body)).as_str().len() + 1_024 <= DATA_BYTES_MAX).then_some(record)
+        let bytes = Data::of(&(&record, &response.body)).as_str().len();
+        (bytes + EVENT_MARGIN_BYTES <= DATA_BYTES_MAX).then_some(record)
     }
 }
 
@@ -127,14 +128,19 @@ fn parse_body(text: &str) -> Option<Value> {
     if text.trim().is_empty() {
         return Some(Value::Null);
     }
-    let body: Value = (text.len() <= BODY_BYTES_MAX).then(|| serde_json::from_str(text).ok())??;
+    if text.len() > BODY_BYTES_MAX {
+        return None;
+    }
+    let body: Value = serde_json::from_str(text).ok()?;
     let encoded = Data::of(&body);
     // In the event, the body is nested two levels deep.
     (json::same(encoded.as_str(), text) && !encoded.is_deeper_than(DATA_DEPTH_MAX - 2)).then_some(body)
 }
 
 struct Secrets {
+    /// The names of the fields that the service has declared secret.
     declared: Vec<String>,
+    /// The names of the fields that were left out so far.
     found: Vec<String>,
 }
 

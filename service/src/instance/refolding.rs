@@ -52,7 +52,8 @@ impl AnyInstance {
         for key in &unread_keys {
             self.view.remove(key);
         }
-        (self.view.refolding.unread_keys, self.view.refolding.reads_in_flight) = (unread_keys, 0);
+        self.view.refolding.unread_keys = unread_keys;
+        self.view.refolding.reads_in_flight = 0;
         self.refold_next_keys();
     }
 
@@ -81,7 +82,8 @@ impl AnyInstance {
 
     pub(super) fn on_refolding_page(&mut self, page: &Events) {
         let view_end = self.view.position;
-        if !page.events.iter().take_while(|event| event.position <= view_end).all(|event| self.refold_event(event)) {
+        let mut events_in_view = page.events.iter().take_while(|event| event.position <= view_end);
+        if !events_in_view.all(|event| self.refold_event(event)) {
             return self.rebuild_view();
         }
         if let Some(last) = page.events.last().filter(|last| page.more && last.position < view_end) {

@@ -79,7 +79,7 @@ impl Phase {
     }
 }
 
-/// Whether a request has waited for its turn. Meanwhile a copy of it may take effect, so the look-up may be repeated.
+/// Whether a request has waited for its turn. Meanwhile a copy of it may take effect, so the look-up may be repeated, once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum WaitState {
     NeverWaited,
@@ -110,6 +110,7 @@ struct OpenRequest {
     awaited_heads: Vec<Head>,
     /// The keys of the states that its last run read or lacked.
     needed_keys: BTreeSet<Key>,
+    /// The versions behind the last failure, and behind the last response. The bus must confirm them; see `torn`.
     failure_reads: LastReads,
     response_reads: LastReads,
     /// A response that only lacks the bus's confirmation of its states. It is sent instead of a 503.
@@ -188,8 +189,9 @@ impl Requests {
     pub(super) fn record_wait(&mut self, waiter: Waiter) {
         if let Waiter::Request(id) = waiter
             && let Some(open) = self.open.get_mut(&id)
+            && open.waited == WaitState::NeverWaited
         {
-            open.waited = open.waited.max(WaitState::WaitedSinceLookUp);
+            open.waited = WaitState::WaitedSinceLookUp;
         }
     }
 
@@ -214,7 +216,9 @@ impl Requests {
 
     pub(super) fn record_forgetting(&mut self) {
         for open in self.open.values_mut() {
-            (open.predates_forgetting, open.refused, open.unconfirmed) = (true, None, None);
+            open.predates_forgetting = true;
+            open.refused = None;
+            open.unconfirmed = None;
         }
     }
 
@@ -245,11 +249,13 @@ impl AnyInstance {
     pub(super) fn open_request(&mut self, id: u64, request: Request) {
         // A GET has no effect to look up.
         let identity = if request.method == Method::Get { None } else { RequestIdentity::of(&self.name, &request) };
-        let (phase, request) = (Phase::initial(identity.as_ref()), Arc::new(request));
+        let phase = Phase::initial(identity.as_ref());
+        let request = Arc::new(request);
         let arrival = Moment { input: self.input, at: self.now.monotonic };
         let deadline = self.now.monotonic + self.config.request_deadline;
         let (awaited_heads, needed_keys) = (Vec::new(), BTreeSet::new());
-        let trace = self.requests.next_trace.take_if(|(of, _)| *of == id).map(|(_, trace)| trace).unwrap_or_default();
+        let own_trace = self.requests.next_trace.take_if(|(traced_id, _)| *traced_id == id);
+        let trace = own_trace.map(|(_, trace)| trace).unwrap_or_default();
         self.requests.open.insert(
             id,
             OpenRequest {
@@ -325,8 +331,9 @@ impl AnyInstance {
 
     /// Advances a request as far as is possible now. If it must wait, it is woken later.
     pub(super) fn step_request(&mut self, id: u64) {
+        // Nothing happens until it is known which log the session has. The request is woken then.
         if self.connection.is_identifying() {
-            return; // It is woken when that is known.
+            return;
         }
         let is_up = self.connection.is_up();
         let Some(open) = self.requests.open.get_mut(&id) else { return };
@@ -358,6 +365,7 @@ impl AnyInstance {
         }
     }
 
+    /// Runs the request's code. Then the request waits for what the run has lacked, publishes, or responds.
     fn run_route(&mut self, id: u64) {
         let Some(open) = self.requests.open.get(&id) else { return };
         let (request, arrival, heads) = (Arc::clone(&open.request), open.arrival, open.awaited_heads.clone());
@@ -369,6 +377,7 @@ impl AnyInstance {
         if self.must_wait_to_run(Waiter::Request(id)) {
             return;
         }
+        // After a refusal, the service's `inconsistent` runs instead of the route, and the route's response is kept.
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
         let was_refused = refused.is_some();
         self.read_models.step_input = arrival.input;
@@ -393,6 +402,7 @@ impl AnyInstance {
         }
         self.fetches.want_all(&ran.all_missing, Waiter::Request(id));
         self.end_turn(Waiter::Request(id), result.as_ref().err());
+        // A run that has lacked something is void. Each `waits_` function that returns `true` sees to it that the request is woken.
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.await_state(&key, id),
             _ if self.waits_for_read_model(Waiter::Request(id), &ran) => return,
@@ -408,11 +418,13 @@ impl AnyInstance {
         if ran.viewed && !self.view_suffices(Waiter::Request(id), at_least) {
             return;
         }
-        if (response.status < 400 || ran.emits_on_refusal) && !ran.emitted.is_empty() {
+        let keeps_events = response.status < 400 || ran.emits_on_refusal;
+        if keeps_events && !ran.emitted.is_empty() {
             return self.publish(id, ran, response);
         }
-        // The response of a route whose events were refused is stored, even if no other events replace them.
-        if response.status < 500 && (was_refused || !ran.reads.is_empty()) && self.may_have_an_effect(id) {
+        // A response that depends on states is stored without events. So is that of a route whose events were refused.
+        let depends_on_states = was_refused || !ran.reads.is_empty();
+        if response.status < 500 && depends_on_states && self.may_have_an_effect(id) {
             return self.publish(id, HandlerRun { emitted: Vec::new(), unguarded: false, ..ran }, response);
         }
         // The bus does not check a response that is not stored. It may result from a copy's effect, so look up once more.
@@ -437,6 +449,7 @@ impl AnyInstance {
         let records = std::mem::take(&mut ran.records);
         // With `state_fresh_for`, the user has chosen not to ask the bus.
         let confirms_responses = !self.trusts_responses && self.config.state_fresh_for.is_zero();
+        // Against torn reads, a failure and a response have their states confirmed. Only older plans trust them without that.
         if response.status == 500 && !self.trusts_failures {
             stale.extend(open.failure_reads.unconfirmed(ran.reads, self.input, &self.states));
         } else if response.status < 500 && confirms_responses {
@@ -472,7 +485,8 @@ impl AnyInstance {
     pub(super) fn is_fresh(&self, key: &Key, arrival: Moment) -> bool {
         let window = self.config.state_fresh_for;
         self.states.get(key).and_then(|entry| entry.compared).is_some_and(|compared| {
-            compared.input >= arrival.input || (!window.is_zero() && compared.at + window >= arrival.at)
+            let is_after_arrival = compared.input >= arrival.input;
+            is_after_arrival || (!window.is_zero() && compared.at + window >= arrival.at)
         })
     }
 

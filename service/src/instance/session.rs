@@ -91,6 +91,7 @@ pub(super) struct Connection {
     pub(super) is_courier: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
+    /// The number of the last ping.
     nonce: u64,
 }
 
@@ -229,11 +230,13 @@ impl AnyInstance {
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;
+        // Personal fields are declared first, from the first rule on. Then the log is identified, and `resume` is called.
         self.declare(0);
     }
 
     /// Resumes all work, once the log has been identified.
     pub(super) fn resume(&mut self) {
+        // If forgettings of personal data were missed, they are read first, and this is called again.
         if self.start_reading_missed() {
             return;
         }
@@ -262,6 +265,7 @@ impl AnyInstance {
     }
 
     /// Handles an `error` frame within a session. An error about a question that is no longer open is ignored.
+    /// A question that can do without its answer is ended. Otherwise the instance hangs up, and asks again in the next session.
     pub(super) fn on_error_frame(&mut self, error: &wire::Error) {
         let is_transient = matches!(error.code, ErrorCode::Unavailable | ErrorCode::LimitReached);
         match error.request.map(|number| (number, self.questions.purpose(number).cloned())) {
@@ -279,6 +283,7 @@ impl AnyInstance {
                 self.questions.end(number);
                 self.answer_refusal(id, &format!("the bus did not take the events: {}; {}", error.message, error.help));
             }
+            // The bus says this of a stream that it does not have, such as one that got credit after its end.
             _ if error.code == ErrorCode::NotFound => {}
             _ => self.hang_up(is_permanent(error.code)),
         }
@@ -309,6 +314,7 @@ impl AnyInstance {
     }
 
     pub(super) fn begin_shutdown(&mut self) {
+        // A second demand to exit ends the instance at once. In the plans of 0.6.0, so does the first.
         if std::mem::replace(&mut self.is_leaving, true) || self.behaves_as_0_6 {
             return self.shut_down();
         }

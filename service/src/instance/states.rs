@@ -148,6 +148,7 @@ impl States {
     }
 
     /// Folds one event into its key's state; returns the version that was folded before it, or none after a panic.
+    /// `formed` is the event in the current form of its type, or the reason why it has none.
     pub(super) fn fold(
         &mut self,
         service: &dyn AnyService,
@@ -157,8 +158,9 @@ impl States {
     ) -> Option<Version> {
         let entry = self.get_or_create(&event.key);
         assert!(event.version > entry.version, "an event goes into a state once: {} {}", event.key, event.version);
-        let panicked = entry.panicked.iter().find(|panicked| panicked.position == Some(event.position));
-        match panicked.map_or(formed, Err) {
+        let earlier_panic = entry.panicked.iter().find(|panicked| panicked.position == Some(event.position));
+        // An event at which `apply` has panicked before counts as unreadable.
+        match earlier_panic.map_or(formed, Err) {
             // Nothing can read this state any more, and each further panic would cost a fold of the whole key.
             Ok(_) if !entry.panicked.is_empty() && entry.unreadable.len() > UNREADABLE_MAX => {}
             Ok(formed) => {
@@ -189,7 +191,9 @@ impl States {
     /// Forgets the heads that were reported when the log had grown beyond `position`. What was folded stays.
     pub(super) fn forget_heads_after(&mut self, position: Position) {
         for entry in self.entries.values_mut().filter(|entry| entry.reported_at > position) {
-            (entry.version, entry.compared, entry.reported_at) = (entry.folded, None, Position::ZERO);
+            entry.version = entry.folded;
+            entry.compared = None;
+            entry.reported_at = Position::ZERO;
         }
     }
 

@@ -69,8 +69,9 @@ impl Timers {
 
     pub(super) fn next_deadline(&self, now: Now) -> Option<Timestamp> {
         let idle = self.all.iter().filter(|it| it.interval.is_some() && it.open_id.is_none());
-        let next = |every_us: u64| Timestamp(now.monotonic.0.saturating_add(every_us - now.wall.0 % every_us));
-        idle.flat_map(|it| it.retry_at.into_iter().chain([next(it.timer.interval_us)])).min()
+        let next_interval =
+            |interval_us: u64| Timestamp(now.monotonic.0.saturating_add(interval_us - now.wall.0 % interval_us));
+        idle.flat_map(|it| it.retry_at.into_iter().chain([next_interval(it.timer.interval_us)])).min()
     }
 
     /// Returns the tick that a request stands for, if the request is a timer's.
@@ -111,7 +112,7 @@ impl Timers {
         }
     }
 
-    /// Handles the bus's answer to a failure report. A refused report is not repeated, since an older bus refuses them all.
+    /// Handles the bus's answer to a failure report. It is repeated only if the bus was busy: an older bus refuses all reports.
     pub(super) fn report_answered(&mut self, timer: usize, was_busy: bool) {
         self.all[timer].health.is_unreported &= was_busy;
     }
@@ -127,13 +128,15 @@ impl Timers {
 
     /// Starts the tick of a timer that is due, and returns its request with the request's id.
     fn start_due_tick(&mut self, now: Now) -> Option<(u64, Request)> {
-        let interval = |it: &RunningTimer| now.wall.0 / it.timer.interval_us;
-        let is_due =
-            |it: &RunningTimer| it.interval != Some(interval(it)) || it.retry_at.is_some_and(|at| at <= now.monotonic);
+        let current_interval = |it: &RunningTimer| now.wall.0 / it.timer.interval_us;
+        let is_retry_due = |it: &RunningTimer| it.retry_at.is_some_and(|at| at <= now.monotonic);
+        let is_due = |it: &RunningTimer| it.interval != Some(current_interval(it)) || is_retry_due(it);
         let running = self.all.iter_mut().find(|it| it.open_id.is_none() && is_due(it))?;
-        let interval = interval(running);
+        let interval = current_interval(running);
         self.last_id += 1;
-        (running.interval, running.open_id, running.retry_at) = (Some(interval), Some(self.last_id), None);
+        running.interval = Some(interval);
+        running.open_id = Some(self.last_id);
+        running.retry_at = None;
         let request = Request {
             method: Method::Post,
             route: running.timer.route,
@@ -187,6 +190,7 @@ impl AnyInstance {
             }
             return true;
         }
+        // The log is a fork on which timers have no effect. That is neither a failure nor a success.
         if body.contains(TIMERS_HELD) {
             if !std::mem::replace(&mut self.timers.logged_held, true) {
                 tracing::warn!("{TIMERS_HELD}");

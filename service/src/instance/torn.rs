@@ -20,6 +20,7 @@ pub(super) struct LastReads {
     versions: BTreeMap<Key, Version>,
     /// The number of the input at which the handler first ran on these versions.
     since_input: u64,
+    /// How many different sets of versions its runs have read so far.
     rounds: u32,
 }
 
@@ -34,6 +35,7 @@ impl LastReads {
         if versions != self.versions {
             *self = Self { versions, since_input: input, rounds: self.rounds.saturating_add(1) };
         }
+        // A single state cannot be torn.
         if self.versions.len() < 2 || self.rounds > ROUNDS_MAX {
             return BTreeSet::new();
         }
@@ -50,7 +52,7 @@ impl LastReads {
         if versions.len() < 2 || states.share_reported_position(versions.keys()) {
             return BTreeSet::new();
         }
-        // Each state that arrives makes the route run again, so one round would otherwise count once for each changed key.
+        // Finish the current round first: each state that arrives makes the route run again, which would count as a new round.
         let mut awaited = self.awaited_keys(states);
         awaited.retain(|key| versions.contains_key(key));
         if awaited.is_empty() { self.unconfirmed(versions, input, states) } else { awaited }

@@ -28,7 +28,7 @@ impl AnyInstance {
                 return true;
             }
         }
-        // The writes of the previous turn must have reached the states and the view.
+        // The writes of the previous turn must have reached the states, and the view if the key's waiters read that.
         let mut viewed_at = None;
         for key in self.queues.place(waiter).into_iter().flat_map(|place| place.claims.keys()) {
             let Some(queue) = self.queues.get(key) else { continue };
@@ -55,6 +55,7 @@ impl AnyInstance {
         }
         let Some((ticket, ..)) = self.work_of(waiter) else { return false };
         let mut claims = if is_to_be_sent { claims(ran, self.config.planted) } else { Claims::new() };
+        // `turns` holds the keys that a script writes in turns, each with its version, or `None` if the view is behind.
         for (key, version) in &ran.turns {
             self.states.advance(key, version.unwrap_or_default());
             claims.insert(key.clone(), Claim::Writes);
@@ -65,7 +66,8 @@ impl AnyInstance {
         }
         self.requests.record_wait(waiter);
         self.queries.forget(ran.listed.keys());
-        self.queues.enter(ticket, claims, ran.viewed_values || !ran.turns.is_empty());
+        let is_viewed = ran.viewed_values || !ran.turns.is_empty();
+        self.queues.enter(ticket, claims, is_viewed);
         if !self.queues.sleep_if_blocked(waiter) {
             self.await_view_advance(waiter);
         }
@@ -121,8 +123,10 @@ mod of_scripts {
         pub(crate) fn followed_version(&mut self, key: &Key, followed: Version) -> Result<Version, Interrupt> {
             self.viewing();
             let (known, _) = self.version(key)?;
-            // The view skips events of types that it does not consume, so `followed` does not count them.
-            if known > followed && self.states.head_reported_at(key).is_none_or(|at| at > self.view.position) {
+            // The view skips events of types that it does not consume, so `followed` does not count them. A greater version is
+            // harmless if the view has reached the position at which the bus reported it.
+            let may_be_behind = known > followed;
+            if may_be_behind && self.states.head_reported_at(key).is_none_or(|at| at > self.view.position) {
                 return Err(Interrupt::Behind);
             }
             Ok(known.max(followed))

@@ -152,6 +152,7 @@ impl AnyInstance {
         self.view.probe = None;
         for request in self.questions.numbers_of(&[Purpose::View, Purpose::Probe]) {
             self.questions.end(request);
+            // A credit of 0 ends a stream.
             self.send(Credit { request: Some(request), credit: 0 });
         }
         for request in self.questions.numbers_of(&[Purpose::Refolding]) {
@@ -185,6 +186,7 @@ impl AnyInstance {
         self.advance_view(page.position);
     }
 
+    /// Applies a followed event to its key's state too, if the service wishes that, takes the type, and has all earlier events.
     fn apply_followed(&mut self, event: &Event) {
         if self.service.applies_when_followed(&event.event_type)
             && self.types.binary_search(&event.event_type).is_ok()
@@ -208,15 +210,17 @@ impl AnyInstance {
         self.send(Credit { request: Some(request), credit });
     }
 
+    /// Shows an event to the service's `follow` and adds it to the view, both in the current form of its type.
     pub(super) fn contribute(&mut self, event: &Event) {
         let stored = event;
-        let event = &*match self.convert(event) {
+        let converted = match self.convert(stored) {
             Ok(formed) => formed,
             Err(unreadable) => {
                 self.service.cannot_follow(event, &unreadable);
                 return self.view.leave_out(unreadable);
             }
         };
+        let event = &*converted;
         if let Some(digest) = self.service.follow_stored(event, stored) {
             self.record_viewed(event, digest);
         }

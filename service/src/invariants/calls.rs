@@ -47,6 +47,7 @@ pub struct OpenCall {
 impl OpenCall {
     /// Parses an event that requests a call. Any part of the request may have been forgotten.
     pub(super) fn from_event(event: &Event) -> Option<Self> {
+        // Only events whose types have this prefix request a call.
         event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
         let data: Value = event.data.to().ok()?;
         let request = &data["call"]["request"];

@@ -95,6 +95,7 @@ impl Cases {
         let step = steps.step_of(event);
         let begins_again = steps.repeats && steps.begins.contains(&step) && entry.not_judged.is_none();
         let is_new = begins_again || self.list.is_empty();
+        // A further step belongs to the oldest open case, or else to the last one, so that case must stay as the first in the list.
         let retained = if is_new { self.open } else { self.open.max(1) };
         let ended = self.list.drain(..self.list.len().saturating_sub(retained)).collect();
         if is_new {

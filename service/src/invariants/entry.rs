@@ -107,6 +107,7 @@ impl Entry {
         let since = previous.as_ref().map_or(self.time, |previous| previous.since);
         let since = since.max(self.cases.front().copied().unwrap_or(since));
         if let Some(previous) = previous {
+            // If `since` has moved, the oldest case has ended, although a later one is still open.
             let has_recovered = objection.is_none() || since > previous.since;
             self.is_late |= has_recovered && previous.is_overdue(within, self.time);
         }

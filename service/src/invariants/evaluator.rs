@@ -1,7 +1,8 @@
 //! Judges a log by its declarations. It does no IO and reads no clock, so simulations and real logs get the same verdicts.
 //!
 //! * Events come in log order, as stored or in the form that their script gives them. A declaration sees only the types it names.
-//! * A violation belongs to one id, whose fold continues. No declaration affects another.
+//! * An objection is a *violation*, or a *mistake* of the function itself. A violation belongs to one id, whose fold
+//!   continues. No declaration affects another.
 //! * An imported event counts by its own time.
 //! * An id is *not judged* from the event at which a function reads a forgotten value, or fails. The other ids continue.
 //! * If `by` does that, the ids that it still returned are not judged. If it returned none, the event's key stands for them.
@@ -214,7 +215,8 @@ impl Evaluator {
         let Some(record) = self.announced.front_mut().filter(|record| record.first <= event.position) else {
             return cause_time;
         };
-        let (time, request) = (record.time, record.request.take());
+        let time = record.time;
+        let request = record.request.take();
         if let Some(request) = request.filter(|_| record.first == event.position) {
             self.rulings.extend(self.judge_request(memory, &[Arc::new(request)]));
         }
@@ -233,14 +235,17 @@ impl Evaluator {
         let has_forgotten =
             event.attributes.get(FORGOTTEN).is_some() || call.as_ref().is_some_and(|it| !it.forgotten.is_empty());
         let is_spared = self.spares_forgotten && has_forgotten;
-        let (mut stored, formed) = (Observed::with_context(event, call), OnceCell::new());
+        let mut stored = Observed::with_context(event, call);
+        // The event in the form that the script gives it. It is computed once for all declarations.
+        let formed = OnceCell::new();
         if is_spared {
             stored.forgotten.clear();
         }
 
         for &index in indices {
             let declaration = &self.declarations.list[index];
-            let (is_folded, rules) = (declaration.type_of(event).is_some(), declaration.rules_for(event));
+            let is_folded = declaration.type_of(event).is_some();
+            let rules = declaration.rules_for(event);
             if (!is_folded && rules.is_empty()) || !memory.gives_turn(index) {
                 continue;
             }
@@ -261,6 +266,7 @@ impl Evaluator {
             if let Some(history) = self.history.as_mut().filter(|_| !declaration.rules.is_empty()) {
                 record_states(history, memory, own, event.position);
             }
+            // A ruling belongs to the event's first id, if it has one.
             for outcome in &mut rulings {
                 outcome.id = own.first().map_or(&outcome.id, |notice| &notice.id).clone();
             }
@@ -284,6 +290,7 @@ impl Evaluator {
             let live = memory.live_states().and_then(|all| all.0.remove(&slot));
             let (declaration, entry) = (&self.declarations.list[index], memory.entry(index, id));
             let verdict = match &declaration.logic {
+                // The id is not judged any more, or no event has reached its fold.
                 _ if entry.not_judged.is_some() || entry.position == Position::ZERO => continue,
                 Logic::Steps(steps) => steps.at_rest(entry),
                 Logic::Fold(fold) => fold.at_rest(&mut entry.state, live.as_deref(), id, entry.time),
@@ -377,11 +384,13 @@ impl Turn<'_, '_> {
         let (mut ids, verdict) = ids.map_or_else(|objection| (BTreeSet::new(), Err(objection)), |ids| (ids, Ok(())));
         match self.unless_forgotten(memory, verdict) {
             Ok(()) => {}
+            // If `by` fails on a spared event, the event's key stands for its ids. `fold` then stops judging that.
             Err(_) if self.is_spared => ids = [key.to_owned()].into(),
             Err(Failure::Objection(violation)) if !violation.is_mistake => {
                 return notices.push(Notice::new(declaration, key.to_owned(), Some(violation)));
             }
             Err(failure) => {
+                // An id that is made of the placeholder for a forgotten text is no real one.
                 ids.retain(|id| !id.to_lowercase().contains(STAND_IN));
                 if ids.is_empty() {
                     return notices.push(self.abandon_key(memory, failure));
@@ -410,13 +419,15 @@ impl Turn<'_, '_> {
     fn abandon_key(&self, memory: &mut dyn Memory, failure: Failure) -> Notice {
         let (declaration, id) = (self.index, self.event.key.to_string());
         let entry = memory.entry(declaration, &id);
-        let is_guess = self.declaration.by.is_some() && entry.not_judged.is_none();
+        // Without `by` the key is the id. With it, the key is only a guess.
+        let has_by = self.declaration.by.is_some();
+        let is_guess = has_by && entry.not_judged.is_none();
         let objection = failure.apply_to(entry, self.event.position);
         if let Some(reason) = entry.not_judged.as_mut().filter(|_| is_guess) {
             reason.message.push_str(UNKNOWN_ID);
         }
-        let is_lost = self.declaration.by.is_some() && objection.is_some();
-        Notice { declaration, id, objection, is_lost, is_missed: self.declaration.by.is_some() }
+        let is_lost = has_by && objection.is_some();
+        Notice { declaration, id, objection, is_lost, is_missed: has_by }
     }
 
     fn fold(

@@ -45,11 +45,13 @@ impl Forgotten {
     pub(super) fn in_data(field: &str, mut data: &Value) -> Self {
         let (mut path, mut rest) = (vec![DATA.to_owned()], field);
         while let Value::Object(members) = data {
-            // A member's own name may have a dot.
-            let split = rest.split_once('.').filter(|_| !members.contains_key(rest));
-            let name = split.map_or(rest, |(first, _)| first);
+            // A member's own name may have a dot, so the rest is split only if no member has all of it as its name.
+            let Some((name, below)) = rest.split_once('.').filter(|_| !members.contains_key(rest)) else {
+                path.push(rest.to_owned());
+                break;
+            };
             path.push(name.to_owned());
-            let Some(((_, below), member)) = split.zip(members.get(name)) else { break };
+            let Some(member) = members.get(name) else { break };
             (rest, data) = (below, member);
         }
         Self { field: field.to_owned(), path }

@@ -126,7 +126,7 @@ impl<'a> Observed<'a> {
         self.json.get()
     }
 
-    /// Returns this event with its data converted by a form.
+    /// Returns this event with its data converted by a *form*: a script's function that brings old data up to date.
     ///
     /// If the form has read a forgotten value, only the fields that it left unchanged are known. If it has failed on one,
     /// nothing is known, and the stored data serves only to find the ids.
@@ -140,7 +140,9 @@ impl<'a> Observed<'a> {
         let formed = form(&marked);
         let read = self.take_reads().forgotten.first().map(|(index, _)| &self.forgotten[*index]);
         let data = match (formed, in_data.first(), read) {
+            // The data has no forgotten value.
             (formed, None, _) => formed?,
+            // The form has read none, so at most it has moved their placeholders.
             (Ok(data), Some(_), None) => {
                 forgotten.extend(Forgotten::in_formed(&data));
                 data
@@ -152,6 +154,7 @@ impl<'a> Observed<'a> {
                 forgotten.push(read.as_all_absent_fields());
                 data
             }
+            // The form has failed, or has read a forgotten value and returned no object.
             (_, Some(first), read) => {
                 forgotten.push(read.unwrap_or(first).as_whole_event());
                 marked
@@ -174,7 +177,9 @@ impl<'a> Observed<'a> {
     /// Records that a closure has obtained everything below this path.
     fn record_access(&self, path: &[&str]) {
         for (index, value) in self.forgotten.iter().enumerate().filter(|(_, it)| it.is_reached_by(path)) {
-            self.reads().forgotten.push((index, value.path.len() <= path.len()));
+            // If the forgotten value lies deeper than the path, the closure may have used only what lies beside it.
+            let is_sure = value.path.len() <= path.len();
+            self.reads().forgotten.push((index, is_sure));
         }
     }
 

@@ -128,8 +128,10 @@ impl Reading {
         for name in real {
             let part = last_part(name);
             let distance = strsim::osa_distance(&wrong, &part);
-            if distance <= wrong.len().div_ceil(3) || part.contains(&wrong) || (part.len() > 3 && wrong.contains(&part))
-            {
+            let is_misspelt = distance <= wrong.len().div_ceil(3);
+            // A name of up to three letters is part of too many others.
+            let has_name_in_it = part.len() > 3 && wrong.contains(&part);
+            if is_misspelt || part.contains(&wrong) || has_name_in_it {
                 near.push((distance, name));
             }
         }

@@ -147,6 +147,7 @@ impl Steps {
         let begins_case = self.begins.contains(step) && (self.repeats || entry.step.is_none());
         let has_case = begins_case || !entry.cases.is_empty();
         let violation = self.order_violation(entry.step.as_ref(), step, has_case);
+        // A wrong step outside a case changes nothing.
         if has_case || violation.is_none() {
             // `next` may let a step follow an ending, which opens the case again.
             if begins_case || !has_case {
@@ -164,6 +165,7 @@ impl Steps {
         violation.map_or(Ok(()), |why| Err(why.into()))
     }
 
+    /// Returns why `step` may not follow `last`, if it may not. `has_case` says that a case is open, or begins with this step.
     fn order_violation(&self, last: Option<&EventType>, step: &EventType, has_case: bool) -> Option<String> {
         let Some(last) = last else {
             return (!has_case).then(|| format!("{step} comes before its beginning"));

@@ -66,7 +66,7 @@ impl LuaService {
         event.source.as_str() == self.name.as_str() && !event.id.as_str().starts_with(timer::ID_PREFIX)
     }
 
-    /// Calls one handler with an event as its arguments.
+    /// Calls one handler with an event as its arguments. `status` is given to a receipt listener, as its first argument.
     pub(super) fn call_handler(
         &self,
         event: &Event,
@@ -77,6 +77,7 @@ impl LuaService {
     ) -> CallOutcome<MultiValue> {
         let mut run = Run::new(doing, digest_of(salt::current(), event.id.as_str()), event.time);
         run.correlation = Some(event.correlation.clone());
+        // For a story, the open invocation learns where the handler was registered.
         invocation::note(|open| match (doing, open.kind) {
             (CallKind::Listening, Kind::Delivery) => {
                 (open.kind, open.stack) = (Kind::Handler, handler.caller.stack(self.script()));
@@ -300,6 +301,7 @@ fn event_arguments(lua: &Lua, event: &Event, status: Option<&'static str>) -> ml
     let data: Value = event.data.to().map_err(|error| mlua::Error::RuntimeError(error.to_string()))?;
     let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
     let data = value::to_lua(lua, &data)?;
+    // A script of the old platform gets the correlation as a number, and seconds instead of milliseconds.
     let (correlation, timestamp) = if is_old(lua) {
         (lua.pack(event.correlation.number())?, event.time.0 / 1_000_000)
     } else {

@@ -87,10 +87,11 @@ fn failure_in_order(service: &LuaService, event: &Event, run: &Run, sentence: &s
 
 /// Describes how the rebuild handler's writes differ from the listener's. `None` if they agree.
 pub(super) fn diff_rebuild(service: &LuaService, event: &Event, visible: &VisibleState, run: &Run) -> Option<String> {
-    // If the listener writes nothing itself, there is nothing to compare.
+    // If the listener writes nothing but taken numbers, which reach the log as events of their own, there is nothing to compare.
     run.writes.keys().find(|key| !run.has_taken(key))?;
     let base = |key: &str| service.visible_value(visible, key);
     let Some(called) = service.rebuild(event, &mut |asked| Ok(base(asked))) else {
+        // There is no rebuild handler. A write is still safe if the listener sends an event whose rebuild handler makes it.
         let (first, ValueWrite { value, line }) =
             run.writes.iter().find(|(key, _)| !run.has_taken(key) && !service.is_sent_on(key, event, run))?;
         return Some(format!(

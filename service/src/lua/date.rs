@@ -10,6 +10,7 @@ const CYCLE_DAYS: i64 = 146_097;
 /// Returns the seconds from 1970 to a date in UTC. As in Lua, the default hour is noon, and month 13 is the next January.
 pub(super) fn seconds_of(date: &Table) -> mlua::Result<i64> {
     let field = |name: &str, default: Option<i32>| {
+        // An absent field takes its default. One of another type does not.
         let given = date.get::<Option<i32>>(name).map_or(None, |given| given.or(default));
         let wrong = || Error::RuntimeError(format!("os.time: the field {name} of the date is not a whole number"));
         given.map(i64::from).ok_or_else(wrong)

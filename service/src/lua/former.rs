@@ -34,6 +34,7 @@ impl Former {
         writes: impl Iterator<Item = &'a Self>,
         present: impl FnOnce() -> Option<Arc<Value>>,
     ) -> Option<Arc<Value>> {
+        // Start from the first value that was kept whole, or else from the present one, and undo the writes before it.
         let (mut undos, mut whole) = (Vec::new(), None);
         for write in writes {
             match write {
@@ -58,7 +59,9 @@ pub(super) enum Undo {
     Set(Value),
     /// A field whose undo is `None` was added by the write.
     Fields(Vec<(String, Option<Self>)>),
+    /// For a list that has kept its length: the undo of each item that has changed.
     Items(Vec<(usize, Self)>),
+    /// For any other list: a range of its present items, and those that stood there before.
     Splice(Range<usize>, Vec<Value>),
 }
 

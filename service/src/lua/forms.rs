@@ -67,7 +67,10 @@ impl LuaService {
     pub(super) fn gather_unreadable(&self, event: &Event, unreadable: &Unreadable) -> Change {
         let mut names = vec![event.key.to_string()];
         if let Some(tried) = self.rebuild(event, &mut |asked| Ok(self.gathered().value(asked))) {
-            names.extend(tried.run.writes.into_keys().chain(tried.result.is_err().then(|| ANY_VALUE.to_owned())));
+            names.extend(tried.run.writes.into_keys());
+            if tried.result.is_err() {
+                names.push(ANY_VALUE.to_owned());
+            }
         }
         let mark_lacking = |name: &String| {
             let mut list = self.missing_events(name);

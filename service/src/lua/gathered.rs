@@ -1,5 +1,6 @@
 //! *Gathered* state depends on events of several keys (a user's list of accounts, a counter). The rebuild handlers compute it
 //! from the whole log, in order. A name is *foreign* if the events of another key write it.
+//! A name is *linked* if it cannot be folded again from its own key's events alone. A hidden *mark* records that.
 //!
 //! Every instance follows the log by itself, so all have the same values at the same position. The state of a single
 //! key is read from that key's own events instead, which is more recent. A state store saves these values with their
@@ -123,7 +124,8 @@ impl GatheredView {
     pub(super) fn follow_again(&mut self) {
         let Self { live, position, refollow_until, tables, .. } = std::mem::take(self);
         self.tables = tables.emptied();
-        (self.live, self.refollow_until) = (live, position.max(refollow_until));
+        self.live = live;
+        self.refollow_until = position.max(refollow_until);
     }
 
     /// Starts over on another log. Only the values that no rebuild handler has ever written stay. Returns their keys.
@@ -201,6 +203,7 @@ impl GatheredView {
             if key != event.key.as_str() && !is_hidden(&key) && self.tables.make_foreign(&key) {
                 change.foreign.push(key.clone());
             }
+            // The log's value replaces what a listener wrote, unless the event is only being followed again.
             if event.position > self.refollow_until && self.live.remove(&key).is_some() {
                 change.live.push((key.clone(), None));
             }
@@ -312,6 +315,7 @@ impl GatheredView {
     fn undo_for(&self, name: &str, after: Option<&Arc<Value>>, keep_old: bool) -> Former {
         let before = self.value(name);
         let previous = || self.recent.iter().rev().find_map(|recent| recent.before.get(name));
+        // An earlier difference is undone from this value, so it must be kept even if nobody needs the value itself.
         let is_built_on =
             || before.as_deref().is_some_and(is_large) && matches!(previous(), Some(Former::Difference(_)));
         if keep_old || is_built_on() { Former::of(before, after) } else { Former::Whole(None) }

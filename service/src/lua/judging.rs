@@ -42,7 +42,9 @@ pub(super) fn call(
     time: WallTime,
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
-    let (run, mut is_mistake) = (Run::new(CallKind::Judging, digest_of(0, &handler.line), time), true);
+    let run = Run::new(CallKind::Judging, digest_of(0, &handler.line), time);
+    // Any failure is a mistake, unless the function has raised it by `error` or `assert`.
+    let mut is_mistake = true;
     let called = vm.invoke_with(run, None, &handler.function, arguments, |it| is_mistake = !is_raised(it));
     let is_endless = called.run.instructions > vm.limits.instructions;
     called.result.map_err(|error| {

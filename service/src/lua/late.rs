@@ -56,6 +56,7 @@ impl Milestones {
             return;
         }
         if self.event_count.is_multiple_of(MILESTONE_EVERY) && event.version > Version(1) {
+            // Each higher rank comes half as often, which makes the distances double.
             let rank = self.event_count.trailing_zeros();
             self.list.retain(|milestone| milestone.rank != rank);
             self.list.push(Milestone { rank, version: Version(event.version.0 - 1), value: value.cloned() });
@@ -129,6 +130,7 @@ impl LuaService {
         }
         let mut needs_state = false;
         let result = self.call_listeners(Run::idle(), event, &mut |asked| {
+            // The state is needed for the event's own key, and for values that several keys write. The error only ends the call.
             needs_state |= asked == event.key.as_str() || self.gathered().is_foreign(asked);
             if needs_state { Err(Interrupt::Behind) } else { self.read_key(context, None, asked) }
         });
@@ -149,6 +151,7 @@ impl LuaService {
         let mut shared = state.backlog.lock();
         let backlog = &mut **shared.get_or_insert_default();
         let Milestone { version, value, .. } = state.milestones.before(event.version);
+        // Start again at the milestone if the backlog is past this event, or has not even been read up to the milestone.
         if backlog.folded >= event.version || backlog.read < version {
             *backlog = Backlog { base: value, folded: version, read: version, ..Backlog::default() };
         }
@@ -177,8 +180,11 @@ impl LuaService {
     fn fold_later(&self, backlog: &mut Backlog, version: Version) -> usize {
         let index_after =
             |waiting: &VecDeque<Waiting>, version| waiting.partition_point(|next| next.event.version <= version);
-        let (mut value, mut index, mut folds) = (backlog.base.clone(), index_after(&backlog.waiting, version), 0);
+        let mut value = backlog.base.clone();
+        let mut index = index_after(&backlog.waiting, version);
+        let mut folds = 0;
         while let Some(next) = backlog.waiting.get_mut(index) {
+            // The previous listener's fold had the same value here, so its result holds for this one too.
             if next.input.as_ref().is_some_and(|After(input)| *input == value) {
                 value.clone_from(&backlog.shown);
                 index = index_after(&backlog.waiting, backlog.shown_up_to);

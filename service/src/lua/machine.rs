@@ -54,6 +54,7 @@ impl Machine for LuaMachine {
             // Any other output may be based on a value that is missing.
             return (!std::mem::replace(&mut self.has_failed, true)).then_some(Output::Exit);
         }
+        // The start-up phase keeps the outputs that are meant for it.
         let mut outputs = std::iter::from_fn(|| self.instance.poll_output());
         outputs.find(|output| !self.beginning.as_mut().is_some_and(|beginning| beginning.consume(output)))
     }

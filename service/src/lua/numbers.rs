@@ -83,6 +83,7 @@ impl LuaService {
         }
         let before = self.gathered().found_by(event.position);
         // With another number, a listener may take another path and change other values. So repeat until nothing new is shown.
+        // `in_order` has the names seen so far. The log's order decides a value (`true`), unless a number was ever taken from it.
         let mut in_order: BTreeMap<String, bool> = BTreeMap::new();
         loop {
             let mut shown = Writes::new();
@@ -101,12 +102,15 @@ impl LuaService {
             }
             run = self.listen(event, visible, context)?;
         }
+        // Now decide what the commit must say of each value that the listener has changed.
         for name in run.changed(&event.key) {
             if !run.counted.contains_key(&name) {
+                // It is no counter. If no rebuild handler writes it, the sends must not depend on it.
                 if !folds && !repeating(|| self.is_sent_on(&name, event, &run)) {
                     self.refuse_if_decisive(&name, event, visible, &run, context)?;
                 }
             } else if in_order.get(&name) == Some(&true) {
+                // The log's order has given the number. It is recorded only if it is sent.
                 if self.affects_sends(&name, event, visible, &run, context)? {
                     run.record_count(&name, false);
                 }
@@ -191,7 +195,10 @@ impl LuaService {
         {
             let folded = gathered.value(&counter).and_then(|value| value.as_i64());
             // A rebuild handler may have counted further meanwhile.
-            let to = to.as_i64().filter(|to| *to > from).map_or(to, |to| folded.unwrap_or(to).max(to).into());
+            let to = match to.as_i64() {
+                Some(number) if number > from => Value::from(folded.unwrap_or(number).max(number)),
+                _ => to,
+            };
             writes.insert(hidden("taken", &counter), Some(Arc::new(true.into())));
             writes.insert(counter, (!to.is_null()).then(|| Arc::new(to)));
         }

@@ -38,6 +38,7 @@ impl LuaService {
         }
         let Some(value) = refolding.values.get_mut(event.key.as_str()) else { return false };
         let Some((called, read_other)) = self.rebuild_own(value.as_ref(), event) else {
+            // There is no rebuild handler, so the event changes nothing, unless it records the number of a counter.
             return event.event_type.as_str() != SCRIPT_COUNTED;
         };
         if let Some(written) = called.run.writes.get(event.key.as_str()) {

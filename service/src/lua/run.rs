@@ -168,6 +168,7 @@ impl Run {
 
     /// Returns the call's next random number.
     pub(super) fn random(&mut self) -> u64 {
+        // The step of `SplitMix64`. The digest then mixes the bits.
         self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
         digest_of(0, &self.random)
     }

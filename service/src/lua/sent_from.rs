@@ -20,6 +20,7 @@ fn digest(event_type: &EventType, key: &Key, data: &Data, cause: &str) -> u64 {
 /// Records the line that sent an event. Two lines may send the same event. The `cause` tells them apart: it is the id of the
 /// handled event, or the correlation of the request.
 pub(super) fn record(event_type: &EventType, key: &Key, data: &Data, cause: &str, line: &str) {
+    // The entry without a cause is the fallback for an event whose cause matches none.
     let entries = [cause, ""].map(|cause| (digest(event_type, key, data, cause), line.to_owned()));
     LINES.with_borrow_mut(|lines| lines.extend(entries));
 }

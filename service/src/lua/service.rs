@@ -63,6 +63,7 @@ pub struct LuaService {
     pub(super) settings: LuaSettings,
     pub(super) name: ServiceName,
     pub(super) vm: Vm,
+    /// Whether the script is of the old platform, whose listeners and routes write the state themselves.
     pub(super) is_old: bool,
     may_count: bool,
     journal: Mutex<Journal>,
@@ -326,9 +327,11 @@ impl Service for LuaService {
             state.step(event, after, self.is_handled(&event.event_type));
             return;
         }
+        // `read_other` says that the handler has asked for another name than its key, whose value this fold does not have.
         let Some((called, read_other)) = self.rebuild_own(state.value.as_ref(), event) else { return };
         self.cache_result(event, state.value.as_ref(), &called, read_other);
-        if let (Err(CallError::Failed(sentence)), false) = (&called.result, read_other) {
+        // A failure for lack of such a value is not the script's fault.
+        if !read_other && let Err(CallError::Failed(sentence)) = &called.result {
             tracing::error!(target: "lua", script = self.script.file(), %key, "{sentence}");
             state.broken = Some(sentence.as_str().into());
             return;
@@ -366,6 +369,7 @@ impl Service for LuaService {
             // The listener must see what the lane's earlier events gathered, and this event's writes must be known to be undone.
             context.must_have_seen(event.position);
         }
+        // In production, a listener whose event lies far back is first tried without its state, which would be costly to fold.
         if !self.settings.compares
             && let Some(run) = self
                 .listen_without_state(event, context)

@@ -216,6 +216,7 @@ unsafe fn push_list(state: *mut ffi::lua_State, items: &[serde_json::Value]) {
             ffi::lua_rawseti(state, -2, index);
         }
         let values = items.iter().filter(|item| !item.is_null()).count();
+        // The metatable is `mark` (at index 1), or else the result of `nulls_meta` (at index 2).
         if values == items.len() {
             ffi::lua_pushvalue(state, 1);
         } else {

@@ -195,6 +195,7 @@ impl Converter {
         }
     }
 
+    /// Tells from a table's metatable what kind of table it is.
     fn mark_of(&self, meta: stack::Table<'_>) -> Result<TableMark, StackFull> {
         if meta.address() == self.mark {
             return Ok(TableMark::List);
@@ -202,7 +203,8 @@ impl Converter {
             return Ok(TableMark::Partial);
         }
         let (mut length, mut values) = (None, None);
-        if meta.meta(|its| its.address() == self.mark)? == Some(true) {
+        let is_list_with_nulls = meta.meta(|its| its.address() == self.mark)? == Some(true);
+        if is_list_with_nulls {
             meta.for_each::<StackFull>(|name, number| {
                 match (name, number) {
                     (Item::Text(name), Item::Integer(n)) if name == LENGTH.as_bytes() => length = n.try_into().ok(),
@@ -228,6 +230,7 @@ impl Converter {
             (own, _) => own,
         };
         let (mut items, mut fields) = (vec![Value::Null; length], Map::new());
+        // The number of items that the table has, and the greatest index among them.
         let (mut filled, mut last) = (0, 0);
         table.for_each(|key, value| {
             match key {
@@ -245,12 +248,12 @@ impl Converter {
             }
             Ok(())
         })?;
+        // Once a script has removed an item, the nulls are not kept, and the list ends where Lua ends it.
+        let keeps_nulls = matches!(mark, TableMark::WithNulls { values, .. } if filled >= values);
+        let empty_is_list = self.is_old || mark != TableMark::Plain;
         match (filled, fields.is_empty()) {
-            // Once a script has removed an item, the nulls are not kept, and the list ends where Lua ends it.
-            (_, true) if matches!(mark, TableMark::WithNulls { values, .. } if filled >= values) => {
-                Ok(Value::Array(items))
-            }
-            (0, true) if self.is_old || mark != TableMark::Plain => Ok(Value::Array(Vec::new())),
+            (_, true) if keeps_nulls => Ok(Value::Array(items)),
+            (0, true) if empty_is_list => Ok(Value::Array(Vec::new())),
             (0, _) => Ok(Value::Object(fields)),
             (_, true) if filled == last => {
                 items.truncate(last);

@@ -143,6 +143,7 @@ impl LuaService {
         if let Some(reason) = &state.broken {
             return Err(Interrupt::Failed(format!("the state of {} cannot be used: {reason}", event.key)));
         }
+        // A number that the state's rebuild handlers drew from a counter is known only once the view has reached that event.
         if state.counted_at > dacapo_core::Position::ZERO {
             context.must_have_seen(state.counted_at);
         }
@@ -155,6 +156,7 @@ impl LuaService {
             self.own_without(state, event.version)
         };
         let mut visible = VisibleState { key: event.key.as_str().to_owned(), own, overlay: BTreeMap::new() };
+        // Undo the event in the gathered values too, and apply the later events that changed them again.
         let Some((before, later)) = self.gathered().before(event.position) else { return Ok(visible) };
         visible.overlay = before;
         for event in later {
@@ -179,11 +181,13 @@ impl LuaService {
         if event.event_type.as_str() == SCRIPT_COUNTED {
             return self.gather_number(event);
         }
-        let (own, keep_old) = (self.gathered().value(event.key.as_str()), self.is_handled(&event.event_type));
+        let own = self.gathered().value(event.key.as_str());
+        let keep_old = self.is_handled(&event.event_type);
         if let Some(After(value)) = self.cached_result(event, own.as_ref()) {
             let written = ValueWrite { value, line: String::new() };
             return self.gathered().apply(event, [(event.key.as_str().to_owned(), written)].into(), keep_old);
         }
+        // The names that cannot be folded alone any more: those that the handler reads, and then its own key.
         let mut linked = Vec::new();
         let outcome = self.rebuild(event, &mut |asked| {
             linked.extend((asked != event.key.as_str()).then(|| asked.to_owned()));
@@ -214,7 +218,8 @@ impl LuaService {
             && self
                 .rebuild_own(own.as_ref(), event)
                 .is_some_and(|(alone, _)| alone.run.writes.get(key) != run.writes.get(key));
-        let (changed, registered) = (run.changed(&event.key), &self.vm.registered);
+        let changed = run.changed(&event.key);
+        let registered = &self.vm.registered;
         let mut gathered = self.gathered();
         let mut change = gathered.apply(event, run.writes, keep_old);
         for name in linked {
@@ -243,12 +248,8 @@ impl LuaService {
         read_other: bool,
     ) {
         let writes = &outcome.run.writes;
-        if self.settings.compares
-            || read_other
-            || outcome.result.is_err()
-            || writes.len() != 1
-            || !outcome.run.counted.is_empty()
-        {
+        let is_self_contained = !read_other && writes.len() == 1 && outcome.run.counted.is_empty();
+        if self.settings.compares || outcome.result.is_err() || !is_self_contained {
             return;
         }
         if let Some(written) = writes.get(event.key.as_str()) {
@@ -268,7 +269,8 @@ impl LuaService {
         }
     }
 
-    /// Reads the value of any name for a listener or route.
+    /// Reads the value of any name for a listener or route. It is the first of these: a *live* value, which only listeners write;
+    /// a *foreign* one, which events of other keys write; the state of the key. Special prefixes ask for events or for names.
     pub(super) fn read_key(
         &self,
         context: &mut Context<'_, LuaState>,

@@ -187,6 +187,7 @@ impl Vm {
         *self.shared.lock() = run;
         let was_without_states = self.is_without_states.swap(read.is_none(), Ordering::Relaxed);
         let result = match read {
+            // A call without `read` gets `null_reader`, unless that is still installed from the previous call.
             None if was_without_states => body(&self.lua),
             None => self.reader.raw_set(1, &self.null_reader).and_then(|()| body(&self.lua)),
             Some(read) => self.lua.scope(|scope| {
@@ -343,8 +344,10 @@ pub(super) fn is_raised(error: &Error) -> bool {
     let stack = text.rsplit_once("stack traceback:\n").map_or("", |(_, stack)| stack);
     // The handler that has made the stack is on it, without a name.
     let mut frames = stack.lines().map(str::trim_start).skip_while(|frame| *frame == "[C]: in ?");
-    frames.next().is_some_and(|it| it.starts_with("[C]") && (it.ends_with("'error'") || it.ends_with("'assert'")))
-        && !frames.next().is_some_and(is_prelude)
+    let is_raising =
+        |frame: &str| frame.starts_with("[C]") && (frame.ends_with("'error'") || frame.ends_with("'assert'"));
+    // The next frame is the one that has called it. If that is the prelude, the error is the host's.
+    frames.next().is_some_and(is_raising) && !frames.next().is_some_and(is_prelude)
 }
 
 /// Splits a text at `end` into a leading location such as `shop.lua:12`, and the rest.

@@ -422,6 +422,7 @@ impl LuaWorkload {
     /// Whether the function of `bus:at_the_end` with this name has a parameter for the responses.
     #[doc(hidden)]
     pub fn takes_responses(&self, name: &str) -> bool {
+        // On a bus, its parameters are the events and then the responses.
         self.has_parameter(name, 2)
     }
 
@@ -486,9 +487,11 @@ impl LuaWorkload {
             return false;
         };
         let info = handler.function.info();
-        let is_here = info.source.is_some_and(|source| source.ends_with(self.script.file()));
-        let lines = self.script.text().lines().take(info.last_line_defined.filter(|_| is_here).unwrap_or(0));
-        let mut lines = lines.skip(info.line_defined.unwrap_or(0).saturating_sub(1));
+        // The lines are counted from 1. Those of a function in a module are not searched.
+        let is_in_main_script = info.source.is_some_and(|source| source.ends_with(self.script.file()));
+        let last_line = info.last_line_defined.filter(|_| is_in_main_script).unwrap_or(0);
+        let first_line = info.line_defined.unwrap_or(0);
+        let mut lines = self.script.text().lines().take(last_line).skip(first_line.saturating_sub(1));
         lines.any(|line| ['"', '\''].iter().any(|mark| line.contains(&format!("{mark}{word}{mark}"))))
     }
 
@@ -537,7 +540,8 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
     let Value::Object(fields) = request else { return Ok(details) };
     if let Some(Value::String(method)) = fields.get_mut("method") {
         let nearest = method_name(nearest_method(method));
-        details.method = Some(std::mem::replace(method, nearest.to_owned())).filter(|name| name != nearest);
+        let given = std::mem::replace(method, nearest.to_owned());
+        details.method = (given != nearest).then_some(given);
     }
     details.after_event = fields.remove("after_event").as_ref().map(awaited::parse).transpose()?;
     // An empty table may have been converted to a list.
@@ -551,9 +555,8 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
         _ => Err(format!("{name} is a table; use a string")),
     };
-    for (name, value) in
-        fields.remove("headers").map(|headers| table("headers", headers)).transpose()?.unwrap_or_default()
-    {
+    let headers = fields.remove("headers").map(|headers| table("headers", headers)).transpose()?;
+    for (name, value) in headers.unwrap_or_default() {
         let value = text(&format!("the header {name}"), value)?;
         details.headers.insert(name.to_ascii_lowercase(), value);
     }

@@ -30,9 +30,10 @@ pub(super) fn decode(headers: &HeaderMap, mut bytes: Vec<u8>) -> Body {
         }
     }
     let declared = charset(headers).map_or(Some(UTF_8), |label| Encoding::for_label(label.as_bytes()));
+    // A byte order mark overrides the declared encoding. One of UTF-16 counts only in text, as binary data may begin alike.
     let from_bom = Encoding::for_bom(&bytes).filter(|(encoding, _)| *encoding == UTF_8 || is_text(headers));
-    let text = from_bom.or(declared.map(|encoding| (encoding, 0))).and_then(|(encoding, mark)| {
-        encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..]).map(String::from)
+    let text = from_bom.or(declared.map(|encoding| (encoding, 0))).and_then(|(encoding, bom_length)| {
+        encoding.decode_without_bom_handling_and_without_replacement(&bytes[bom_length..]).map(String::from)
     });
     // Plain ASCII is still read if the name of the character set is unknown.
     match text.or_else(|| String::from_utf8(bytes.clone()).ok().filter(|text| text.is_ascii())) {

@@ -25,10 +25,12 @@ pub(super) struct BusClock {
 impl BusClock {
     pub(super) fn on_delivery(&mut self, own: Now, call: &Event) {
         self.latest = delivered_at(call).map(|wall| Now { wall, ..own });
+        // A call that was given back is here again, so the lead that it showed was real.
         if let Some(&lead_us) = self.given_back.get(&call.position) {
             self.lead_us = lead_us;
             self.given_back.clear();
         }
+        // The known lead is never more than a delivery shows.
         self.lead_us = if self.latest.is_some() { self.lead_us.min(self.apparent_lead_us(own)) } else { 0 };
     }
 

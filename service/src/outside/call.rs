@@ -195,6 +195,7 @@ impl Call {
         Self { about: Data::of(about), ..self }
     }
 
+    /// Whether this status ends the call. 408 (Request Timeout), 425 (Too Early), 429 (Too Many Requests) and 5xx do not.
     pub(super) fn is_final(&self, status: u16) -> bool {
         !matches!(status, 408 | 425 | 429 | 500..) && !self.retry_on.contains(&status)
     }
@@ -203,6 +204,7 @@ impl Call {
     /// 424 says that a system behind the outside has failed, as 502 does.
     pub(super) fn may_have_acted(&self, status: u16) -> bool {
         match status {
+            // It was turned away unprocessed: unauthorised, forbidden, too early, or one of too many.
             401 | 403 | 425 | 429 => false,
             ..300 | 302 | 303 | 424 => true,
             _ => !self.is_final(status),

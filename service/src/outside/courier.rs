@@ -214,6 +214,7 @@ impl<T: Transport> Courier<T> {
             let Entry::Vacant(slot) = self.open.entry(position) else { continue };
             let open = slot.insert(Open::new(event, self.instance.inner.past_deliveries(position), now));
             if let Some((_, progress)) = self.paused.remove(&position).filter(|(id, _)| *id == event.id) {
+                // A call that is delivered before its next attempt is due goes back. A transport *hurries* near the end of a simulated run.
                 if progress.not_before > now.monotonic && !self.transport.hurries() {
                     open.due = progress.not_before;
                     too_early.push((position, open.due.since(now.monotonic)));
@@ -290,23 +291,28 @@ impl<T: Transport> Courier<T> {
         let is_unauthorized = matches!(status, Some(401 | 403)) || sent == SendStatus::LacksHeaders;
         let mut retry = match status {
             _ if is_unauthorized && self.holds_unauthorized => Retry::Held,
+            // `AfterConflict` repeats the call, but keeps this status for the outcome if the deadline comes first.
             _ if retries_body => Retry::AfterConflict,
             Some(status) if open.call.is_final(status) => Retry::Never,
             _ => Retry::AfterFailure,
         };
         let mut in_doubt = false;
         if let Some(doubts) = &mut self.instance.service_mut().doubts {
-            if status.map_or(sent == SendStatus::MaybeSent, |status| open.call.may_have_acted(status)) {
+            let may_have_acted =
+                status.map_or(sent == SendStatus::MaybeSent, |status| open.call.may_have_acted(status));
+            if may_have_acted {
                 doubts.record_possible_effect(&open.event);
             }
             let needs_read = status.is_some_and(|status| doubts.depends_on_earlier_calls(&open.event, status));
             if retry == Retry::Never && open.has_explicit_key && needs_read {
                 // Assume that an earlier call has used the same idempotency key, unless the read proves otherwise in time.
                 doubts.set_asked_again(&open.event, true);
-                (open.refusal, open.due) = (Some(body), now.monotonic + READ_DEADLINE);
+                open.refusal = Some(body);
+                open.due = now.monotonic + READ_DEADLINE;
                 let after = open.uses.insert(self.used_keys.take(&open.event.key)).read_up_to;
                 return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, after));
             }
+            // A 409 or 422 may mean that the outside is still busy with an earlier attempt.
             if retry == Retry::Never
                 && let Some(status @ (409 | 422)) = status
                 && doubts.record_conflict(&open.event, status)
@@ -328,6 +334,7 @@ impl<T: Transport> Courier<T> {
                 }
                 self.finish(position, outcome);
             }
+            // There is no time for a pause, so the call stays open for its next attempt.
             Next::Pause(_) if self.transport.hurries() => {}
             Next::Pause(pause) => self.pause(position, pause),
         }
@@ -337,6 +344,7 @@ impl<T: Transport> Courier<T> {
     fn on_earlier_calls(&mut self, now: Now, page: &Events) {
         let attempt = page.request - READS_FROM;
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
+        // `uses` has the idempotency keys of the calls read so far. If it was dropped as outdated, the read starts again.
         let Some(uses) = &mut open.uses else {
             let after = open.uses.insert(self.used_keys.take(&open.event.key)).read_up_to;
             return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, after));
@@ -365,6 +373,7 @@ impl<T: Transport> Courier<T> {
                 answering.outcomes.remove(&completed.position);
                 answering.broken.forget(completed.position);
             }
+            // The bus asks for the calls that are not being attempted.
             FromBus::Events(Events { request: GIVE_BACK, .. }) => self.is_recalled = true,
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
                 let now = self.clock.now(now);
@@ -414,6 +423,7 @@ impl<T: Transport> Courier<T> {
     fn finish(&mut self, position: Position, outcome: Outcome) {
         let Some(open) = self.open.remove(&position) else { return };
         let CallService { outcomes, broken, .. } = self.instance.service_mut();
+        // An empty body with an error has broken off or is too large. Unless a 2xx is whole, the first broken one counts.
         let is_whole_success = outcome.succeeded() && (outcome.error.is_none() || !outcome.body.is_empty());
         let outcome = broken.first_of(&open.event).filter(|_| !is_whole_success).cloned().unwrap_or(outcome);
         if outcomes.len() >= OUTCOMES_MAX {

@@ -49,9 +49,12 @@ pub(super) struct Doubts {
     calls: BTreeMap<Position, Doubt>,
     /// A previous bus may have delivered the calls up to this position.
     inherited_up_to: Position,
+    /// How often the instance has noticed a restore.
     logs_replaced: u64,
+    /// A call that is first delivered before this time counts as asked again.
     restored_until: Timestamp,
     term: Term,
+    /// A call that is first delivered before this time may come from a bus on a restored store.
     new_bus_until: Timestamp,
 }
 
@@ -84,11 +87,14 @@ impl Doubts {
         }
         match frame {
             FromBus::Welcome(welcome) => {
-                if welcome.term != self.term && welcome.term > Term(1) {
+                let is_first_bus_of_log = welcome.term <= Term(1);
+                if welcome.term != self.term && !is_first_bus_of_log {
                     self.new_bus_until = self.new_bus_until.max(now + AFTER_RESTORE);
                 }
-                (self.inherited_up_to, self.term) = (welcome.position, welcome.term);
+                self.inherited_up_to = welcome.position;
+                self.term = welcome.term;
             }
+            // This frame follows the welcome, and says up to where earlier buses have delivered events.
             FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.inherited_up_to = grant.position,
             FromBus::Deliver(deliver) => self.record_delivery(now, deliver),
             FromBus::Completed(completed) => drop(self.calls.remove(&completed.position)),
@@ -104,6 +110,7 @@ impl Doubts {
             (Some(PAYMENT_DECLINED), Some(doubt)) => doubt.may_have_acted,
             (Some(400 | 401 | 403 | 409 | 422), Some(doubt)) if doubt.follows_new_bus => true,
             (Some(409), Some(doubt)) => doubt.is_repeat() || doubt.conflicts < CONFLICTS_MAX,
+            // After a 409 (conflict), another request with this idempotency key may be in progress.
             (Some(_), Some(doubt)) => doubt.is_repeat() || doubt.conflicts > 0,
         }
     }
@@ -162,7 +169,8 @@ impl Doubts {
         if self.calls.len() >= CALLS_MAX {
             self.calls.pop_first();
         }
-        let may_have_acted = (token.attempt > 1 || event.position <= self.inherited_up_to) && !is_untried;
+        let may_have_been_delivered = token.attempt > 1 || event.position <= self.inherited_up_to;
+        let may_have_acted = may_have_been_delivered && !is_untried;
         let mut doubt = Doubt {
             call: event.id.clone(),
             last_delivery: *token,
@@ -175,6 +183,7 @@ impl Doubts {
         if now < self.restored_until {
             doubt.is_asked_again = Some(true);
         } else if *previous == Version::ZERO {
+            // It is the first call of its key.
             doubt.is_asked_again = Some(false);
         }
         self.calls.insert(event.position, doubt);

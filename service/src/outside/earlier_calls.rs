@@ -33,7 +33,9 @@ pub(super) struct History {
     call_type: EventType,
     answer_type: EventType,
     read_up_to: Version,
+    /// The calls that count, each with the time from which it may have taken effect.
     calls: BTreeMap<(CallIdentity, Version), WallTime>,
+    /// Where in `calls` each call without a response is.
     unanswered: BTreeMap<EventId, (CallIdentity, Version)>,
 }
 
@@ -47,6 +49,7 @@ enum CallIdentity {
 impl CallIdentity {
     fn from_call(call: &Event) -> Self {
         match call.data.to() {
+            // Forgetting leaves the path empty.
             Ok(RequestedCall { call, .. }) if !call.request.path.is_empty() => {
                 Self::IdempotencyKey(call.request.idempotency_key)
             }
@@ -72,7 +75,8 @@ impl History {
             self.unanswered.insert(event.id.clone(), call);
         } else if let Some(call) = event.causation.as_ref().and_then(|id| self.unanswered.remove(id)) {
             let effect = event.data.to::<Outcome>().map_or(Effect::Unknown, |outcome| outcome.effect());
-            if matches!((effect, &call.0), (Effect::Refused, _) | (Effect::Done, CallIdentity::Forgotten(_))) {
+            let is_forgotten = matches!(call.0, CallIdentity::Forgotten(_));
+            if matches!(effect, Effect::Refused) || (is_forgotten && matches!(effect, Effect::Done)) {
                 self.calls.remove(&call);
             }
         }

@@ -48,6 +48,7 @@ pub struct Flow<'f, 'a, State> {
     past: Past,
     /// How many of the steps in `past` this run has replayed or recorded.
     next_step: usize,
+    /// Set when the handler has asked for a new call. This run must then stay pending at that call.
     is_calling: &'f Cell<bool>,
 }
 
@@ -90,6 +91,7 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Context<'_, State> {
         }
         let past = if event.event_type == answers {
             let mut outcome: Outcome = event.data.to()?;
+            // `about` holds the `Past`. Forgetting personal data leaves an empty object there.
             if outcome.about.as_str() == "{}" {
                 tracing::warn!(
                     key = event.key.as_str(),
@@ -199,6 +201,7 @@ fn drive(handler: impl Future<Output = Result<(), Interrupt>>, is_calling: &Cell
             Poll::Ready(_) if is_calling.get() => return Err(dropped_call_error()),
             Poll::Ready(result) => return result,
             Poll::Pending if is_calling.get() => return Ok(()),
+            // The handler has only yielded, so it is polled again.
             Poll::Pending if woken.0.swap(false, Ordering::Relaxed) => {}
             Poll::Pending => break,
         }

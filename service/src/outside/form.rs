@@ -7,6 +7,7 @@ pub(super) fn flatten(form: &Map<String, Value>) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     for (name, value) in form {
         match value {
+            // A flat list at the top repeats its name, as in `tag=a&tag=b`. Other lists get indices.
             Value::Array(items) if !items.iter().any(is_nested) => {
                 for item in items {
                     add_fields(&mut fields, name.clone(), item);

@@ -180,6 +180,7 @@ impl Shared {
         let timeout = timeout.saturating_sub(timeout / 50);
         let headers = tokio::time::timeout(timeout, self.current_headers()).await;
         let headers = headers.unwrap_or_else(|_| Err("it took longer than the call's timeout".to_owned()));
+        // The outer error is that of the header function. The inner one means that the request is invalid.
         let ask = match headers.map(|headers| self.to_http(request, headers, header_names.key_header())) {
             Ok(Ok(ask)) => ask,
             Ok(Err(why)) => return Heard::Unsent(id, why),
@@ -197,6 +198,7 @@ impl Shared {
                 let Some(status) = failure.status else {
                     return if failure.may_have_arrived { Heard::Ended(id, Err(why)) } else { Heard::Unsent(id, why) };
                 };
+                // A status has arrived, though the rest of the head is broken. So there is no `Retry-After`.
                 self.report(Heard::Status(id, status, Duration::ZERO));
                 return Heard::Body(id, Body::Missing(format!("the head of the answer cannot be read: {why}")));
             }

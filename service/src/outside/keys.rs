@@ -42,6 +42,7 @@ pub(crate) enum Slot {
 }
 
 impl<'a> Cause<'a> {
+    /// What identifies the cause in the hash. An event with the attribute `FACT` is a public one.
     fn name(self, handled_types: &[EventType]) -> &'a str {
         match self {
             Self::Event(event) => match event.attributes.get(FACT) {
@@ -102,6 +103,7 @@ fn decode_call(event: &NewEvent) -> Option<RequestedCall> {
     if event.event_type.as_str().starts_with(CALL_REQUESTED) { event.data.to().ok() } else { None }
 }
 
+/// Writes a default key into `slot`. The attribute `PLACE` gets `index`, the number of like calls before this one.
 fn store_key(event: &mut NewEvent, mut requested: RequestedCall, key: String, index: usize, slot: Slot) {
     let mut attributes = BTreeMap::from([(PLACE.to_owned(), index.to_string())]);
     match slot {

@@ -93,6 +93,7 @@ pub(super) enum Next {
 impl Open {
     pub(super) fn new(event: &Arc<Event>, attempts: u32, now: Now) -> Self {
         let RequestedCall { mut call, .. } = event.data.to().expect("it was read before it was deferred");
+        // Without a key of its own, a call has its default key in the attribute `FACT`, or else gets a hash of its id.
         let has_explicit_key = !call.request.idempotency_key.is_empty();
         if !has_explicit_key {
             // Providers allow 45 characters or more; an id may have 256.
@@ -179,7 +180,8 @@ impl Open {
         self.progress.attempts = self.progress.attempts.saturating_add(1);
         self.hurried_attempts += u32::from(is_hurried);
         let timeout = Duration::from_millis(self.call.timeout_ms);
-        (self.attempt, self.due) = (Some(id), now + timeout);
+        self.attempt = Some(id);
+        self.due = now + timeout;
         let (event, request) = (Arc::clone(&self.event), self.call.request.clone());
         Attempt { id, number: self.progress.attempts, event, request, timeout, header_names }
     }
@@ -205,23 +207,24 @@ impl Open {
 
     /// Handles the end of an attempt: finishes the call, or schedules the next attempt.
     pub(super) fn end_attempt(&mut self, now: Now, body: Body, retry: Retry) -> Next {
-        let (age, now) = (age_of(&self.event, now), now.monotonic);
+        let age = age_of(&self.event, now);
+        let now = now.monotonic;
         self.attempt = None;
         let (status, retry_after) = self.status.take().unzip();
         let retry_after = retry_after.unwrap_or_default();
-        let is_last = self.progress.deadline.since(now) <= retry_after || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX;
+        let is_out_of_time = self.progress.deadline.since(now) <= retry_after;
+        let is_last = is_out_of_time || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX;
         let until_expiry = self.progress.expiry.map(|expiry| expiry.since(now));
         let expires_first = until_expiry.is_some_and(|left| left <= self.back_off().max(retry_after));
-        if retry == Retry::Never || (retry == Retry::AfterConflict && (is_last || expires_first)) {
+        let has_final_status = match retry {
+            Retry::Never => true,
+            Retry::AfterConflict => is_last || expires_first,
+            Retry::AfterFailure | Retry::Held => false,
+        };
+        if has_final_status {
             return Next::Finish(self.outcome(status, body));
         }
-        let why = match (status, body) {
-            (Some(status @ 200..300), Body::BrokenOff(why)) => format!("status {status}, but {why}"),
-            (Some(status), _) => format!("status {status}"),
-            (None, Body::Missing(why)) => why,
-            (None, _) => "a body without a status".to_owned(),
-        };
-        let why = if retry == Retry::Held { format!("{why}, held until the credentials work") } else { why };
+        let why = describe_failure(status, body, retry);
         self.progress.last_failure = Some(why.clone());
         if until_expiry.is_some_and(|left| left.is_zero()) {
             return Next::Finish(self.expired());
@@ -248,6 +251,7 @@ impl Open {
         Next::Pause(pause)
     }
 
+    /// The pause before the next attempt, which doubles each time. The shift is bounded so that it cannot overflow.
     fn back_off(&self) -> Duration {
         let attempts = self.progress.attempts;
         let half = PAUSE_FIRST.saturating_mul(1 << (attempts - 1).min(20)).min(PAUSE_MAX) / 2;
@@ -259,6 +263,17 @@ impl Open {
         let headers = if status.is_some() { self.headers.clone() } else { BTreeMap::new() };
         Outcome { headers, ..Outcome::new(status, body, self.call.about.clone()) }
     }
+}
+
+/// Says why an attempt has failed.
+fn describe_failure(status: Option<u16>, body: Body, retry: Retry) -> String {
+    let why = match (status, body) {
+        (Some(status @ 200..300), Body::BrokenOff(why)) => format!("status {status}, but {why}"),
+        (Some(status), _) => format!("status {status}"),
+        (None, Body::Missing(why)) => why,
+        (None, _) => "a body without a status".to_owned(),
+    };
+    if retry == Retry::Held { format!("{why}, held until the credentials work") } else { why }
 }
 
 /// Adds the trace of the event, unless the call names its own. `baggage` may hold anything, so no other system gets it.

@@ -33,6 +33,7 @@ impl Uses {
     pub(super) fn add(&mut self, calls: &[Arc<Event>]) {
         for call in calls {
             let request = call.data.to::<RequestedCall>().ok().map(|requested| requested.call.request);
+            // Forgetting leaves the path of a request empty.
             let key = request.filter(|request| !request.path.is_empty()).map(|request| request.idempotency_key);
             self.first_use.entry(key).or_insert(call.version);
             self.read_up_to = call.version;

@@ -59,8 +59,8 @@ impl LoggingMachine {
         for sentence in known.unforgettable() {
             tracing::warn!("{sentence}");
         }
-        let (dropped_types, routes) =
-            (known.has_states().then(|| DroppedTypes::new(known)), logs_failures.then(BTreeMap::new));
+        let dropped_types = known.has_states().then(|| DroppedTypes::new(known));
+        let routes = logs_failures.then(BTreeMap::new);
         Self { machine, logger: Logger { old_events, counts_passed_over, dropped_types, routes, ..Logger::default() } }
     }
 }
@@ -81,6 +81,7 @@ impl Logger {
         {
             return false;
         }
+        // `notices` is `Some` while there is a session, and `REQUEST` is the id of its reads.
         match (frame, &mut self.notices) {
             (FromBus::Events(page), Some(notices)) if page.request == REQUEST => {
                 notices.log(page, self.now);
@@ -138,7 +139,8 @@ impl Logger {
         let next = self.now + PROGRESS_EVERY;
         if *self.progress_due.get_or_insert(next) <= self.now {
             tracing::info!("{progress}");
-            (self.progress_due, self.has_logged_progress) = (Some(next), true);
+            self.progress_due = Some(next);
+            self.has_logged_progress = true;
         }
     }
 
@@ -152,6 +154,7 @@ impl Logger {
 
     /// Returns the next frame that the logger itself needs to send, while there is a session.
     fn frame_if_due(&mut self) -> Option<ToBus> {
+        // Without a session there are no `notices`, and nothing is sent.
         self.notices.as_ref()?;
         self.read_if_due().map(ToBus::from).or_else(|| self.passed_over.as_mut()?.poll_frame())
     }
@@ -220,6 +223,7 @@ impl Machine for LoggingMachine {
     fn poll_output(&mut self) -> Option<Output> {
         let output = match self.machine.poll_output() {
             None => return Some(Output::Send(self.logger.frame_if_due()?)),
+            // This asks the bus to list the service's types in the log, where `DroppedTypes` reads them.
             Some(Output::Send(ToBus::Hello(hello))) if self.logger.dropped_types.is_some() => {
                 Output::Send(hello.with_list_types(true).into())
             }

@@ -275,6 +275,7 @@ impl ServiceRunner {
             Some(signal) => signal,
             None => Box::pin(signals().map_err(RunError::Signals)?),
         };
+        // A default name stays reserved for as long as `_claimed` lives.
         let (name, _claimed) = if let Some(name) = self.instance {
             (InstanceName::new(name)?, None)
         } else {
@@ -282,8 +283,8 @@ impl ServiceRunner {
             (claimed.name.clone(), Some(claimed))
         };
         let listener = if let Some(listen) = self.listen { Some(open_listener(listen).await?) } else { None };
-        let http = listener.as_ref().and_then(|listener| listener.local_addr().ok());
-        let http = http.map(|address| tracing::field::display(format!("http://{address}")));
+        let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
+        let http = address.map(|address| tracing::field::display(format!("http://{address}")));
         tracing::info!(service = %self.service, instance = %name, bus = buses.names(), http, "the service is running");
 
         let world = system::world(NodeName::of(name.as_str()));
@@ -298,12 +299,13 @@ impl ServiceRunner {
         // The port stays open until the couriers have ended too, so that no caller finds it closed while the process lives.
         let server = listener.map(|listener| driver::HttpServer::start(listener, &self.requests, &*machine, &world));
         // Only the first driver, which runs the instance, gets the HTTP requests.
-        let mut http = self.requests;
-        // A script logs its own failures.
+        let mut requests = self.requests;
+        // A script, which has no `routes` here, logs its own failures.
         let logs_failures = self.routes.is_some();
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
             let machine = Box::new(LoggingMachine::new(machine, logs_failures, self.counts_passed_over));
-            let (http, gives_up) = (std::mem::take(&mut http), self.exits_if_refused);
+            let http = std::mem::take(&mut requests);
+            let gives_up = self.exits_if_refused;
             let (world, ending) = (world.clone(), ending.clone());
             async move {
                 let refused = driver::run_woken(machine, buses, http, world, ending, &wake, gives_up).await?;

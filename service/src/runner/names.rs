@@ -16,10 +16,10 @@ use dacapo_core::{InstanceName, ServiceName, digest::digest_of};
 /// The highest number that is tried. It is the default limit of instances per service.
 const NUMBER_MAX: u32 = 256;
 
-/// The longest host name that leaves room for a hyphen and a number.
+/// The longest host name that leaves room for a hyphen and a number of 10 digits.
 const HOST_BYTES_MAX: usize = InstanceName::BYTES_MAX - 11;
 
-/// How much of a longer host name is kept, before a hyphen and a hash of all of it.
+/// How much of a longer host name is kept, before a hyphen and a hash of all of it in 16 hex digits.
 const HOST_BYTES_KEPT: usize = HOST_BYTES_MAX - 17;
 
 /// An instance name that is reserved until this is dropped.
@@ -34,6 +34,7 @@ impl Claimed {
     pub fn of(service: &ServiceName) -> Self {
         let host = shorten(&host());
         let free = (1..=NUMBER_MAX).find_map(|number| Some((number, held::Number::take(service, number)?)));
+        // If no number can be reserved, the process id takes its place.
         let (number, held) = free.map_or_else(|| (std::process::id(), None), |(number, held)| (number, Some(held)));
         Self { name: InstanceName::of(format!("{host}-{number}")), _held: held }
     }

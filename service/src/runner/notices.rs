@@ -32,6 +32,7 @@ pub(super) struct Notices {
     key: Key,
     /// The end of the log at the `welcome`. The event there may be the change that the `hello` has made.
     from: Position,
+    /// The version after which the next read starts.
     after: Version,
     /// When the next read is due. `None` while a read is in flight.
     pub(super) due: Option<Timestamp>,
@@ -69,10 +70,13 @@ impl Notices {
             }
         }
         let head = page.heads.first().map_or(Version::ZERO, |head| head.version);
-        (self.after, self.due) = match page.events.last() {
-            _ if self.after == BEYOND_THE_HEAD => (Version(head.0.saturating_sub(VERSIONS_BACK)), Some(now)),
-            Some(last) if page.more => (last.version, Some(now)),
-            _ => (head, Some(now + READ_EVERY)),
+        let is_first_read = self.after == BEYOND_THE_HEAD;
+        let (after, due) = match page.events.last() {
+            _ if is_first_read => (Version(head.0.saturating_sub(VERSIONS_BACK)), now),
+            Some(last) if page.more => (last.version, now),
+            _ => (head, now + READ_EVERY),
         };
+        self.after = after;
+        self.due = Some(due);
     }
 }

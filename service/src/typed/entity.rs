@@ -29,6 +29,7 @@ pub trait Entity: Clone + Default + Debug + Hash + Serialize + DeserializeOwned 
 
 /// The entities of a service: one [`Entity`], a tuple of up to twelve, or `()`. It is sealed.
 pub trait Entities: Clone + Default + Debug + Hash + Send + Sync + 'static {
+    /// Visits each entity with its index in the tuple.
     #[doc(hidden)]
     fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity));
 }
@@ -124,6 +125,7 @@ impl<V, E: Entity<Event = V>> Folds<V, 0> for E {
     }
 }
 
+/// Implements `Entities` for a tuple, and `Folds` for each member. It takes all type parameters, then each with its index.
 macro_rules! tuple {
     (@folds [$($all:ident)+] $one:ident $at:tt) => {
         #[doc(hidden)]

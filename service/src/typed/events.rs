@@ -133,6 +133,7 @@ fn split_tagged(
 ) -> Result<(EventType, Data), String> {
     let tagged = String::from_utf8_lossy(written);
     result.map_err(|error| explain_json_error(&tagged, &error))?;
+    // A variant without content is written as `"Name"`, and any other as `{"Name":data}`.
     let parts = if tagged.starts_with('"') {
         serde_json::from_str(&tagged).ok().map(|event_type| (event_type, Data::null()))
     } else {
@@ -162,7 +163,11 @@ enum Reading<V> {
     Upgraded(V),
 }
 
-/// Decodes an event, or else upgrades it. `upgrade` may read placeholders in its own way, so it sees them before they are changed.
+/// Decodes an event. The first of these that succeeds counts:
+///
+/// 1. The data as it is.
+/// 2. `upgrade` on the data as it is, since it may read the placeholders of forgotten values in its own way.
+/// 3. The data with placeholders that the variant's types can hold, and then `upgrade` with such placeholders.
 fn read<V: Events>(content: Content<'_>) -> Result<Reading<V>, String> {
     let why = match decode(content) {
         Ok(event) => return Ok(Reading::AsStored(event)),
@@ -174,6 +179,7 @@ fn read<V: Events>(content: Content<'_>) -> Result<Reading<V>, String> {
     }
     let Some(fields) = content.forgotten else { return Err(why) };
     let event = forgotten::read(content.data, fields, |data| Flaw::read_variant(content.event_type, data));
+    // The changed placeholders must not reach the stored data, so this counts as needing no rewriting.
     event.or_else(|| upgraded(content)).map(Reading::AsStored).ok_or(why)
 }
 

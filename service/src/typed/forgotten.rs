@@ -62,6 +62,7 @@ enum Guess {
 const NULL: Guess = Guess::Json("null");
 const ALL_GUESSES: &[Guess] = &[Guess::Text, Guess::Json("0"), Guess::Json("false"), NULL, Guess::Fields, Guess::Items];
 
+/// The members of an object by their names, or the items of a list by their indices.
 type Members = Vec<(String, Draft)>;
 
 /// A candidate for the data, which the type may be able to read.
@@ -80,6 +81,7 @@ impl Draft {
         if paths.is_empty() {
             return Self::Intact(value.clone());
         }
+        // An empty path means that this value itself is forgotten.
         let members = match serde_json::from_str::<BTreeMap<String, Data>>(value.as_str()) {
             Ok(members) if !paths.contains(&"") => members,
             _ => return Self::forgotten(value),
@@ -87,6 +89,7 @@ impl Draft {
         let mut drafts = Vec::new();
         for (name, member) in members {
             let rests = paths.iter().filter_map(|path| path.strip_prefix(&name));
+            // The paths that lead into this member, without its name.
             let within = rests.filter_map(|rest| if rest.is_empty() { Some(rest) } else { rest.strip_prefix('.') });
             let draft = Self::of(&member, &within.collect::<Vec<_>>());
             drafts.push((name, draft));
@@ -94,6 +97,7 @@ impl Draft {
         Self::Outer(drafts)
     }
 
+    /// The guesses for a forgotten value, by the JSON type that its first byte shows. The last arm is for numbers.
     fn forgotten(value: &Data) -> Self {
         Self::blank(match value.as_str().as_bytes().first() {
             Some(b'n') => &[NULL],
@@ -146,9 +150,10 @@ impl Draft {
             Self::Blank(guesses, members) => (*guesses, members),
         };
         let has = |wanted: &String| members.iter().any(|(name, _)| name == wanted);
-        let is_within = path.first().is_some_and(has);
+        let is_in_member = path.first().is_some_and(has);
+        // The field or item that serde misses in the current guess. It is added.
         let lacking = match guesses[0] {
-            _ if is_within => None,
+            _ if is_in_member => None,
             Guess::Fields => flaw.missing_field().filter(|field| !has(field)),
             Guess::Items => flaw.lacks_items().then(|| members.len().to_string()),
             Guess::Text | Guess::Json(_) => None,
@@ -158,8 +163,9 @@ impl Draft {
             members.push((name, Self::blank(ALL_GUESSES)));
             return vec![Self::Blank(guesses, members)];
         }
+        // Otherwise a member changes, or the guess as a whole gives way to the next.
         let fixed = fix_members(members, flaw, path).into_iter().map(|members| Self::Blank(guesses, members));
-        let next_guess = (!is_within && guesses.len() > 1).then(|| Self::blank(&guesses[1..]));
+        let next_guess = (!is_in_member && guesses.len() > 1).then(|| Self::blank(&guesses[1..]));
         fixed.chain(next_guess).collect()
     }
 }

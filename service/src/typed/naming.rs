@@ -13,6 +13,7 @@ use super::{Events, events::try_encode, probe};
 
 /// The type of the variant that has this identifier in Rust, and that `matches` accepts.
 pub(super) fn type_of<V: Events>(identifier: &str, matches: fn(V) -> bool) -> Option<&'static str> {
+    // The variants without a sample, each as the list of its names. Any one name selects its variant in a probe.
     let mut candidates = Vec::new();
     for names in probe::variants::<V>() {
         match probe::sample::<V>(names[0]).map(matches) {
@@ -25,6 +26,7 @@ pub(super) fn type_of<V: Events>(identifier: &str, matches: fn(V) -> bool) -> Op
     if let Some(names) = candidates.iter().find(|names| identifier_of(names).as_deref() == Some(identifier)) {
         return written_name::<V>(names, identifier);
     }
+    // A variant that reveals an identifier has revealed another one, so it is ruled out.
     if candidates.len() > 1 {
         candidates.retain(|names| identifier_of(names).is_none());
     }
@@ -68,10 +70,11 @@ fn written_name<V: Events>(names: &[&'static str], identifier: &str) -> Option<&
 /// The one name that is most like an identifier, as `order_placed` or `orders.v1.OrderPlaced` are like `OrderPlaced`.
 fn closest_name(names: &[&'static str], identifier: &str) -> Option<&'static str> {
     let letters = |name: &str| name.replace(|letter: char| !letter.is_alphanumeric(), "").to_lowercase();
-    let matchers: [&dyn Fn(&str) -> bool; 3] =
-        [&|name| name == identifier, &|name| letters(name) == letters(identifier), &|name| {
-            name.rsplit(['.', '/', ':']).next().is_some_and(|last| letters(last) == letters(identifier))
-        }];
+    let is_equal = |name: &str| name == identifier;
+    let has_same_letters = |name: &str| letters(name) == letters(identifier);
+    let ends_in_it = |name: &str| name.rsplit(['.', '/', ':']).next().is_some_and(has_same_letters);
+    let matchers: [&dyn Fn(&str) -> bool; 3] = [&is_equal, &has_same_letters, &ends_in_it];
+    // The strictest test that exactly one name passes decides.
     matchers.into_iter().find_map(|is_like| {
         let mut alike = names.iter().copied().filter(|name| is_like(name));
         alike.next().filter(|_| alike.next().is_none())

@@ -38,7 +38,8 @@ impl Origin {
 
 /// Returns this variant's own copy of the name, whose address `Origin::of` recognises.
 pub(super) fn intern<V: Events>(name: &str) -> &'static str {
-    let (events, mut origins) = (TypeId::of::<V>(), ORIGINS.lock().unwrap_or_else(PoisonError::into_inner));
+    let events = TypeId::of::<V>();
+    let mut origins = ORIGINS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(origin) = origins.iter().find(|origin| origin.events == events && origin.name == name) {
         return origin.name;
     }

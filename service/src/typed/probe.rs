@@ -54,7 +54,10 @@ pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
         // Serde stops at the first value that it refuses, so the last string that it got is replaced by the next candidate.
         let last_text = notes.texts_given.take().checked_sub(1)?;
         let choice = &mut notes.text_choices.borrow_mut()[last_text];
-        *choice = Some(*choice + 1).filter(|next| *next < TEXTS.len())?;
+        *choice += 1;
+        if *choice >= TEXTS.len() {
+            return None;
+        }
     }
 }
 
@@ -91,7 +94,8 @@ pub(super) fn aliases<V: DeserializeOwned>(variant: &'static str, outer: &[&str]
     siblings.iter().copied().filter(|other| *other != field && identity(other) == Some(own)).collect()
 }
 
-/// Follows a path into a variant's data, offers `field` to the struct there, and returns what was observed.
+/// Follows the path `outer` into a variant's data, offers `field` to the struct there, and returns what was observed.
+/// A caller that asks about no particular field passes `""`.
 fn probe_field<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> ProbeNotes {
     let (notes, path) = (ProbeNotes::default(), [outer, &[field]].concat());
     let _ = V::deserialize(Probe { notes: &notes, variant: Some(variant), path: &path, depth: 0 });
@@ -139,7 +143,8 @@ impl Probe<'_> {
     }
 
     fn next_text(self) -> &'static str {
-        let index = self.notes.texts_given.replace(self.notes.texts_given.get() + 1);
+        let index = self.notes.texts_given.get();
+        self.notes.texts_given.set(index + 1);
         let mut choices = self.notes.text_choices.borrow_mut();
         if choices.len() == index {
             choices.push(0);
@@ -152,6 +157,7 @@ fn no_sample() -> Error {
     de::Error::custom("")
 }
 
+/// Defines methods of `Deserializer` that give the visitor a fixed value. Each rule is `method => visit(value);`.
 macro_rules! samples {
     ($($($method:ident)+ => $visit:ident($($value:expr)?);)+) => {$(
         samples!(@each $visit ($($value)?) $($method)+);
@@ -209,6 +215,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
 
     fn deserialize_struct<T: Visitor<'de>>(self, _: &str, fields: Names, visitor: T) -> Result<T::Value, Error> {
         self.record_expected(&visitor);
+        // Without a path a sample is wanted, and serde also reads a struct from the sequence of its fields.
         let [name, path @ ..] = self.path else { return self.deserialize_tuple(fields.len(), visitor) };
         if path.is_empty() {
             self.notes.fields.set(Some(fields));
@@ -217,6 +224,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_enum<T: Visitor<'de>>(self, _: &str, variants: Names, visitor: T) -> Result<T::Value, Error> {
+        // At depth 0 this is the enum of events. A sample of an inner enum is its first variant, and no path leads through one.
         if self.depth == 0 {
             self.notes.variants.set(Some(variants));
             visitor.visit_enum(self)

@@ -37,8 +37,14 @@ impl Schema {
             known.add(folded.prefix, (folded.types)());
             known.add_folded(folded.prefix, (folded.types)());
         }
-        let (viewed, read_models, personal, warned_of) = Default::default();
-        Self { taken, known, viewed, read_models, personal, warned_of }
+        Self {
+            taken,
+            known,
+            viewed: Subscriptions::default(),
+            read_models: Vec::new(),
+            personal: Vec::new(),
+            warned_of: Arc::default(),
+        }
     }
 
     /// Returns the enums that read this type, each once.

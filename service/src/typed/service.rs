@@ -22,8 +22,10 @@ use crate::{
     read_model::{AnyReadModel, ReadModel, Storage},
 };
 
+/// A handler, route or tick, with its arguments erased. `In` is what triggers it.
 type Function<E, C, In, Out> = Arc<dyn Fn(&mut Step<'_, '_, E, C>, &In) -> Result<Out, Stop> + Send + Sync>;
 
+/// A `View` of any type.
 #[derive(Clone, Copy)]
 pub(super) struct AnyView {
     pub(super) row_type: TypeId,
@@ -342,6 +344,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
 }
 
 /// Checks a new route, and returns the index at which to insert it. Routes are sorted so that the first match is axum's choice.
+/// `takes` is the number of `{…}` that the route's function takes as arguments.
 #[track_caller]
 fn insertion_index(service: &ServiceName, route: &Route, takes: usize, routes: &[Route]) -> usize {
     let (method, path) = (route.method_name(), route.template());

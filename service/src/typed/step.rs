@@ -100,6 +100,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         let count = self.new_ids.entry(V::PREFIX).or_default();
         *count += 1;
         let derived = wide(&("id", service, cause, V::PREFIX, *count));
+        // Only a simulation sets a salt, to vary the ids. 0 means none.
         let salted = match salt::current() {
             0 => derived,
             salt => wide(&(derived, salt)),
@@ -132,6 +133,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     /// is a variant such as `ChargeAnswered(Outcome)`.
     #[track_caller]
     pub fn call<V: Events>(&mut self, id: &Id<V>, call: Call, answer: fn(Outcome) -> V) -> Result<(), Stop> {
+        // A sample is put through `answer`, to learn the variant's type and to check that it holds the outcome alone.
         let sample = Outcome::unanswered(dacapo_core::Data::null());
         let (event_type, data) = encode(&answer(sample.clone()));
         if data != dacapo_core::Data::of(&sample) {

@@ -39,6 +39,7 @@ pub(super) type StatusOf = Arc<dyn Fn(&(dyn Error + 'static)) -> Option<u16> + S
 
 impl Stop {
     pub(super) fn into_response(self, statuses: &[StatusOf]) -> Result<Response, Interrupt> {
+        // A status of 500 is left to the `Interrupt`, so that it is logged with the error's sources.
         if let Some(AssertUnwindSafe(error)) = self.error.as_deref()
             && let Some(status) = statuses.iter().find_map(|status_of| status_of(&**error))
             && status != 500

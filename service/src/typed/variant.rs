@@ -90,6 +90,7 @@ impl<V: Events> Variant<V> {
         for (depth, field) in fields.iter().copied().enumerate() {
             let mut names = vec![field];
             names.extend(probe::aliases::<V>(self.name, &fields[..depth], field));
+            // Each spelling of the path so far is continued by each name of this field.
             paths = paths.iter().flat_map(|outer| names.iter().map(|name| [&outer[..], &[*name]].concat())).collect();
         }
         paths.iter().map(|path| path.join(".")).collect()

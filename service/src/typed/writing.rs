@@ -48,6 +48,7 @@ impl Schema {
         Ok(())
     }
 
+    /// Applies the table in this file's head, apart from the row about keys. `own` is the enum that emits the event.
     fn check_event(
         &self,
         own: AnyEnum,
@@ -58,12 +59,15 @@ impl Schema {
         let content = Content { event_type: &event_type, data: &data, forgotten: None };
         if let Some(why) = self.read_error(own, key, content) {
             let why = format!("it could not be read back: {why}; check the value, and serde's attributes of its field");
-            if self.readers(&event_type, key).any(|reader| (reader.check)(content).is_err()) {
+            let is_unreadable_for_service =
+                self.readers(&event_type, key).any(|reader| (reader.check)(content).is_err());
+            if is_unreadable_for_service {
                 return Err(format!("{event_type} is not written, since {why}").into());
             }
             self.refuse_or_warn(&event_type, &why)?;
             return Ok((event_type, data));
         }
+        // A type is *dropped* if another release takes it, and the key's entity lacks it.
         if self.known.is_strict && self.taken.has(&event_type) && self.known.has_dropped(&event_type, key.as_str()) {
             return Err(format!(
                 "{event_type} is not written, since the entity of {key} would count it as dropped; take its enum by \
@@ -102,6 +106,7 @@ impl Schema {
         let rules = self.personal.iter().filter(|rule| rule.applies_to(event_type, key.as_str()));
         let fields: Vec<&str> = rules.flat_map(|rule| &rule.fields).map(String::as_str).collect();
         let warned_of = || self.warned_of.lock().unwrap_or_else(PoisonError::into_inner);
+        // The check is costly, and a service that is not strict has nothing to add once it has warned of this type.
         if fields.is_empty() || (!self.known.is_strict && warned_of().contains(event_type.as_str())) {
             return Ok(());
         }
@@ -128,6 +133,7 @@ impl Schema {
         Ok(())
     }
 
+    /// Why `own`, or another enum that reads this type on this key, cannot read the event. It names the field if it can.
     fn read_error(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Option<String> {
         let others = self.readers(content.event_type, key).filter(|other| other.id != own.id);
         std::iter::once(own).chain(others).find_map(|reader| {

@@ -36,6 +36,7 @@ impl fmt::Display for Change {
 pub fn changes(before: &Value, after: &Value) -> Vec<Change> {
     let mut found = Vec::new();
     let empty = Value::Object(Map::new());
+    // An object that replaces `null` is compared with an empty one, so that each of its fields is listed.
     let is_new = before.is_null() && after.as_object().is_some_and(|fields| !fields.is_empty());
     collect_changes("", Some(if is_new { &empty } else { before }), Some(after), &mut found);
     found
@@ -53,13 +54,14 @@ fn collect_changes(field: &str, before: Option<&Value>, after: Option<&Value>, f
         }
         (Some(Value::Array(before)), Some(Value::Array(after))) => {
             // A list of the latest items loses some at its beginning. That does not count as a change to the other items.
-            let lost = (0..before.len()).find(|lost| after.starts_with(&before[*lost..])).unwrap_or(0);
-            let ((lost, kept), item) = (before.split_at(lost), format!("{field}[]"));
+            let lost_count = (0..before.len()).find(|skipped| after.starts_with(&before[*skipped..])).unwrap_or(0);
+            let (lost, kept) = before.split_at(lost_count);
+            let item_path = format!("{field}[]");
             for index in 0..kept.len().max(after.len()) {
-                collect_changes(&item, kept.get(index), after.get(index), found);
+                collect_changes(&item_path, kept.get(index), after.get(index), found);
             }
-            for lost in lost {
-                collect_changes(&item, Some(lost), None, found);
+            for item in lost {
+                collect_changes(&item_path, Some(item), None, found);
             }
         }
         _ => found.push(Change { field: field.to_owned(), before: before.cloned(), after: after.cloned() }),

@@ -46,23 +46,25 @@ pub(super) fn diff_responses(subject: &str, old: &Answered, new: &Response, at: 
 pub(super) fn diff_events(past: &[Arc<Event>], formed: &[Data], now: &[EmittedEvent], at: Position) -> Vec<Difference> {
     // For each recorded event, the index of the matching emitted one. Events with the same key are matched first.
     let mut partners: Vec<Option<usize>> = vec![None; past.len()];
-    for by_key in [true, false] {
+    for needs_same_key in [true, false] {
         for (index, was) in past.iter().enumerate() {
-            let fits = |is: &EmittedEvent| is.event_type == was.event_type && (is.key == was.key || !by_key);
-            let free = || (0..now.len()).find(|other| fits(&now[*other]) && !partners.contains(&Some(*other)));
-            partners[index] = partners[index].or_else(free);
+            let fits = |is: &EmittedEvent| is.event_type == was.event_type && (!needs_same_key || is.key == was.key);
+            let first_free = || (0..now.len()).find(|other| fits(&now[*other]) && !partners.contains(&Some(*other)));
+            partners[index] = partners[index].or_else(first_free);
         }
     }
-    let (mut found, mut previous) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut previous_partner = None;
     for ((was, formed), partner) in past.iter().zip(formed).zip(&partners) {
         let (subject, at) = (was.event_type.as_str(), was.position);
         let Some(is) = partner.map(|partner| &now[partner]) else {
             found.push(Difference::plain(subject, "no longer emitted", at));
             continue;
         };
-        if std::mem::replace(&mut previous, *partner) > *partner {
+        if *partner < previous_partner {
             found.push(Difference::plain(subject, "emitted in another order", at));
         }
+        previous_partner = *partner;
         if is.key != was.key {
             found.push(Difference::new(subject, "its key differs", &format!("its key {} → {}", was.key, is.key), at));
         }

@@ -49,14 +49,18 @@ pub(super) fn list(
     after: Position,
 ) -> Result<(Vec<Decision>, Position), PastError> {
     let end = log.query(&Query { limit: 1, ..Query::default() })?.read_at;
-    let (mut decisions, mut locator) = (Vec::new(), CompletionLocator::default());
+    let mut decisions = Vec::new();
+    let mut locator = CompletionLocator::default();
+    // The position of the event before the one that is looked at.
     let mut cursor = after;
+    // The first events of those decisions of clients that have no stored response.
     let mut unanswered: Vec<Position> = Vec::new();
     loop {
         let page = log.query(&Query { cursor: Some(cursor), ..Query::default() })?;
         let positions: Vec<Position> = page.events.iter().map(|event| event.position).filter(|at| *at <= end).collect();
         let mut completions = log.completions(&positions)?;
         completions.retain(|completion| completion.service == *service && completion.ended == Ended::Completed);
+        // The earliest comes last, so that each is popped at its event.
         completions.sort_by_key(|completion| std::cmp::Reverse(completion.position));
         for event in &page.events {
             locator.advance(event.time, cursor, &mut decisions);
@@ -71,6 +75,7 @@ pub(super) fn list(
             let is_own = event.source.as_str() == service.as_str() && event.position <= end;
             if is_own && event.event_type.as_str() == REQUEST_ANSWERED {
                 let request = Answered::of(event).and_then(|answered| answered.request).unwrap_or_default();
+                // The request's events come just before its response, and the decision was committed before them.
                 let written = request.emitted.min(cursor.0);
                 let at = Position(cursor.0 - written);
                 unanswered.pop_if(|first| *first > at);
@@ -124,7 +129,9 @@ impl CompletionLocator {
     fn advance(&mut self, time: WallTime, last: Position, decisions: &mut Vec<Decision>) {
         while let Some((completed, event)) = self.waiting.first().copied().filter(|(completed, _)| *completed < time) {
             self.waiting.pop_first();
-            decisions.push(Decision::handled(event, if completed == self.time { self.since } else { last }, last, 0));
+            // Among events of the same time, the completion may lie anywhere.
+            let earliest = if completed == self.time { self.since } else { last };
+            decisions.push(Decision::handled(event, earliest, last, 0));
         }
         if time != self.time {
             (self.time, self.since) = (time, last);

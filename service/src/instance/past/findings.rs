@@ -191,18 +191,21 @@ impl<'a> Tally<'a> {
         let (whole, cases) =
             self.kinds.entry(name).or_insert_with_key(|(_, kind)| (Finding::new(verdict, kind), Vec::new()));
         whole.add(position);
+        // The example comes from the earliest case. `exact` has the form `subject: values`.
         if whole.positions.first() == Some(&position) {
             whole.example = exact.split_once(": ").map(|(_, values)| values.to_owned());
         }
-        if cases.len() <= CASES_MAX && cases.iter().all(|way| way.what != exact) {
+        // One case more than `CASES_MAX` is kept, which tells `finish` that there were too many.
+        if cases.len() <= CASES_MAX && cases.iter().all(|case| case.what != exact) {
             cases.push(Finding::new(verdict, &exact));
         }
-        cases.iter_mut().filter(|way| way.what == exact).for_each(|way| way.add(position));
+        cases.iter_mut().filter(|case| case.what == exact).for_each(|case| case.add(position));
         verdict
     }
 
     pub(super) fn finish(self) -> Rehearsed {
-        let listed = |(whole, ways): (Finding, Vec<Finding>)| if ways.len() > CASES_MAX { vec![whole] } else { ways };
+        let listed =
+            |(whole, cases): (Finding, Vec<Finding>)| if cases.len() > CASES_MAX { vec![whole] } else { cases };
         let mut findings: Vec<Finding> = self.kinds.into_values().flat_map(listed).collect();
         findings.sort_by_key(|finding| (finding.verdict, std::cmp::Reverse(finding.count)));
         Rehearsed { findings, ..self.totals }

@@ -34,6 +34,8 @@ use crate::{
 
 /// At most this many alternative earlier positions are tried for a handler that decides differently.
 const PASTS_MAX: usize = 32;
+/// How much earlier than its commit a route is tried again, if the log lacks the time at which it ran.
+const EARLIER_BY_US: u64 = 1_000_000;
 
 const FORGOTTEN: &str = "personal values were forgotten";
 const VIEW: &str = "it reads a view, and the log does not say as of when";
@@ -49,7 +51,8 @@ pub(super) fn rehearse(
 ) -> Result<Rehearsed, PastError> {
     let (decisions, end) = decisions::list(&service.name(), log, after)?;
     let mut tally = Tally::new(service.name(), service.code(), end, accepted);
-    let (has_routes, mut has_compared) = (!service.routes().is_empty(), false);
+    let has_routes = !service.routes().is_empty();
+    let mut has_compared = false;
     let first = decisions.first().map(|decision| decision.event);
     let mut dropped = DroppedEvents::find(service.known_types(), service.name(), log)?;
     if after > Position::ZERO {
@@ -68,6 +71,7 @@ pub(super) fn rehearse(
         replay.instance.now.wall = written.first().unwrap_or(&event).time;
         let answered = Answered::of(&event).filter(|_| decision.is_request);
         let asked = answered.as_ref().and_then(|answered| Some((answered, answered.request.as_ref()?)));
+        // A route that does not begin with a slash is a timer's, or a client's `decide`.
         let subject = match asked {
             Some((_, asked)) if asked.route.starts_with('/') => format!("{} {}", asked.method, asked.route),
             Some((_, asked)) => asked.route.clone(),
@@ -124,6 +128,7 @@ impl Replay<'_> {
     ) -> Result<Ran<T>, StoreError> {
         (self.instance.states, self.instance.queries) =
             (States::new(self.instance.service.new_state()), Queries::default());
+        // The key to load next, and whether its state (`true`) or its events (`false`) are wanted.
         let mut to_load = own_key.map(|key| (key.clone(), true));
         loop {
             if let Some((key, is_state)) = to_load {
@@ -163,6 +168,7 @@ impl Replay<'_> {
     }
 
     /// Returns the reason why a difference in this run may not be caused by the code, if there is one.
+    /// The log shows that the recorded run saw the view at least up to `view_known`.
     fn reason_to_doubt<T>(&self, (result, ran): &Ran<T>, view_known: Position) -> Option<&'static str> {
         let viewed = ran.gathered || ran.viewed_values;
         if (viewed && self.followed_forgotten)
@@ -172,9 +178,11 @@ impl Replay<'_> {
         }
         let waits = result.as_ref().is_err_and(|error| !matches!(error, Interrupt::Failed(_)));
         // A run that takes turns on a key has followed the log up to that key's last event.
-        (waits || (viewed && ran.turns.is_empty() && self.followed > view_known)).then_some(VIEW)
+        let may_have_seen_more = viewed && ran.turns.is_empty() && self.followed > view_known;
+        (waits || may_have_seen_more).then_some(VIEW)
     }
 
+    /// Runs the handler with each key loaded at the position that `past` gives. Returns how it differs from the log, and the run.
     fn try_handler(
         &mut self,
         case: &Case,
@@ -202,13 +210,14 @@ impl Replay<'_> {
         let (_, ran) = ran;
         // The bus has checked that guarded keys were up to date at the commit.
         let is_guarded = |key: &Key| {
-            (!ran.unguarded && ran.reads.contains_key(key))
-                || ran.guarded.contains(key)
-                || match ran.emitted.iter().find(|emitted| emitted.key == *key) {
-                    Some(emitted) => matches!(emitted.explicit, Some((Expectation::Version(_), _))),
-                    None => case.written.iter().any(|written| written.key == *key),
-                }
+            let is_guarded_by_read = (!ran.unguarded && ran.reads.contains_key(key)) || ran.guarded.contains(key);
+            let is_guarded_by_write = match ran.emitted.iter().find(|emitted| emitted.key == *key) {
+                Some(emitted) => matches!(emitted.explicit, Some((Expectation::Version(_), _))),
+                None => case.written.iter().any(|written| written.key == *key),
+            };
+            is_guarded_by_read || is_guarded_by_write
         };
+        // The earliest position as of which the recorded run can have read a key.
         let oldest = |key: &Key| if is_guarded(key) { earliest } else { event };
         // The handler may have read an unguarded key earlier. Try the positions before each of the key's later events.
         let mut pasts = BTreeSet::new();
@@ -216,6 +225,7 @@ impl Replay<'_> {
             let since = self.positions(key, latest)?.iter().rev().take_while(|position| **position > oldest(key));
             pasts.extend(since.take(PASTS_MAX).map(|position| Position(position.0 - 1)));
         }
+        // The latest positions are tried first, and finally that of the handled event itself.
         let first = (!pasts.is_empty()).then_some(event);
         for past in pasts.into_iter().rev().take(PASTS_MAX).chain(first) {
             if self.try_handler(case, |key| past.max(oldest(key)))?.0.is_empty() {
@@ -241,6 +251,7 @@ impl Replay<'_> {
             return Ok(Outcome::Known(vec![case.difference("no longer exists")]));
         };
         let tick = timer.map(|timer| {
+            // A tick's idempotency key is the number of its interval.
             let time = WallTime(timer.interval_us.saturating_mul(asked.key.parse().unwrap_or_default()));
             Tick { timer: timer.name(), time, request: &request }
         });
@@ -275,8 +286,9 @@ impl Replay<'_> {
             return Ok(Outcome::Known(differences));
         }
         // An older log has only the time of the commit. The route ran a moment before that, so try an earlier time too.
-        self.instance.now.wall.0 = self.instance.now.wall.0.saturating_sub(1_000_000);
+        self.instance.now.wall.0 = self.instance.now.wall.0.saturating_sub(EARLIER_BY_US);
         let (earlier, _) = run_route(self)?;
+        // A difference that changes with the time is due to the clock, and does not count.
         differences.retain(|difference| earlier.contains(difference));
         Ok(if differences.is_empty() && !earlier.is_empty() {
             case.unknown("it reads the clock")

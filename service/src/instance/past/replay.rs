@@ -36,6 +36,7 @@ struct History {
     positions: Vec<Position>,
     /// The key has no other events up to here.
     known_through: Position,
+    /// Cached copies of the key's state, by version.
     copies: BTreeMap<Version, Entry>,
     has_forgotten: bool,
 }
@@ -46,9 +47,11 @@ pub(super) struct Replay<'a> {
     histories: BTreeMap<Key, History>,
     copy_count: usize,
     /// The events for the view that were read ahead, and the position up to which the log was read for them.
-    ahead: (VecDeque<Arc<Event>>, Position),
+    ahead: VecDeque<Arc<Event>>,
+    ahead_through: Position,
     /// The position of the last event in the view.
     pub(super) followed: Position,
+    /// Whether the view holds an event whose personal values were forgotten.
     pub(super) followed_forgotten: bool,
 }
 
@@ -64,8 +67,16 @@ impl<'a> Replay<'a> {
             instance.forms.add_skips(&page.events);
             query.cursor = page.next;
         }
-        let (histories, ahead) = Default::default();
-        Ok(Self { instance, log, histories, copy_count: 0, ahead, followed: Position::ZERO, followed_forgotten: false })
+        Ok(Self {
+            instance,
+            log,
+            histories: BTreeMap::new(),
+            copy_count: 0,
+            ahead: VecDeque::new(),
+            ahead_through: Position::ZERO,
+            followed: Position::ZERO,
+            followed_forgotten: false,
+        })
     }
 
     pub(super) fn takes(&self, event: &Event) -> bool {
@@ -89,18 +100,21 @@ impl<'a> Replay<'a> {
     /// Adds the next event to the view and returns it, if there is one up to this position.
     pub(super) fn follow_next(&mut self, through: Position) -> Result<Option<Arc<Event>>, StoreError> {
         let types = &self.instance.view_types;
-        if self.ahead.0.is_empty() && self.ahead.1 < through && !types.is_empty() {
-            let read = Read::Log { after: self.ahead.1, types: types.clone(), limit: 0 };
+        if self.ahead.is_empty() && self.ahead_through < through && !types.is_empty() {
+            let read = Read::Log { after: self.ahead_through, types: types.clone(), limit: 0 };
             let Page::Log { events, through, .. } = self.log.read(&read)? else { unreachable!("the log was read") };
-            self.ahead = (events.into(), through);
+            self.ahead = events.into();
+            self.ahead_through = through;
         }
         self.instance.view.position = through;
-        let is_due = self.ahead.0.front().is_some_and(|next| next.position <= through);
-        Ok(is_due.then(|| self.ahead.0.pop_front()).flatten().inspect(|event| {
+        let is_due = self.ahead.front().is_some_and(|next| next.position <= through);
+        let next = if is_due { self.ahead.pop_front() } else { None };
+        if let Some(event) = &next {
             self.instance.contribute(event);
             self.followed = event.position;
             self.followed_forgotten |= is_forgotten(event);
-        }))
+        }
+        Ok(next)
     }
 
     /// The positions of a key's events up to this one.
@@ -141,6 +155,7 @@ impl<'a> Replay<'a> {
             self.instance.states.restore(key, copy.clone());
             after = *copied;
         }
+        // A copy that was kept only for being the latest is replaced by the one that is made below.
         if after < version && !after.0.is_multiple_of(COPY_EVERY) {
             history.copies.remove(&after);
         }

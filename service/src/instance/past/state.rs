@@ -48,20 +48,20 @@ pub(super) struct Question<'a> {
     pub(super) with_view: bool,
 }
 
+/// Answers a question by folding the log. `show` reads the key's value, and `each` is told of every step towards it.
 pub(super) fn fold<S: Service, T>(
     service: S,
     show: Show<S, T>,
     log: &mut dyn Reader,
-    Question { key, moment, with_view: reads_other_keys }: Question<'_>,
+    Question { key, moment, with_view }: Question<'_>,
     mut each: Option<&mut EachStep<'_, T>>,
 ) -> Result<StateAt<T>, PastError> {
     let position = moment.position(log, Some(key))?;
     let mut replay = Replay::new(Box::new(ErasedService(service)), log)?;
     replay.instance.states.get_or_create(key);
     let read_value = |replay: &Replay<'_>| {
-        let (read_value, _) =
-            replay.instance.run_code(|service, context| show(service.typed(), key, &mut context.typed()));
-        read_value.map_err(|error| PastError::Stopped(error.to_string()))
+        let (value, _) = replay.instance.run_code(|service, context| show(service.typed(), key, &mut context.typed()));
+        value.map_err(|error| PastError::Stopped(error.to_string()))
     };
     let mut before = read_value(&replay)?;
     let mut step = |replay: &mut Replay<'_>, event: &Event| -> Result<(), PastError> {
@@ -76,7 +76,7 @@ pub(super) fn fold<S: Service, T>(
         Ok(())
     };
     let version = replay.version_at(key, position)?;
-    if reads_other_keys {
+    if with_view {
         while let Some(event) = replay.follow_next(position)? {
             step(&mut replay, &event)?;
         }

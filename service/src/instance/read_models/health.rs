@@ -15,8 +15,9 @@ use crate::instance::{AnyInstance, ids};
 /// A read model counts as behind if it has not reached the end of the log for this long.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
 
-/// Reports stay in the log, so they are rare: changes are `REPORTS_APART` at least, and trouble repeats at `REPORT_EVERY`.
+/// Reports stay in the log, so they are rare. A change is reported `REPORTS_APART` after the last report at the earliest.
 const REPORTS_APART: Duration = Duration::from_secs(5);
+/// Trouble that lasts is reported again at this interval.
 const REPORT_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Default)]
@@ -35,9 +36,11 @@ impl Health {
         self.has_caught_up |= !page.more;
         self.lags_since = page.more.then(|| self.lags_since.unwrap_or(now));
         self.is_behind = self.lags_since.is_some_and(|since| now.since(since) > BEHIND_MAX);
-        self.fails_at.take_if(|position| !page.more || *position <= page.position).is_some()
+        let is_past_failure = |fails_at: &mut Position| !page.more || *fails_at <= page.position;
+        self.fails_at.take_if(is_past_failure).is_some()
     }
 
+    /// Returns the condition if a report of it is due, and counts it as reported.
     fn take_report(&mut self, now: Timestamp) -> Option<Condition> {
         let condition = match self.fails_at {
             Some(_) => Condition::Failing,

@@ -94,6 +94,7 @@ struct Checkpoint {
 /// Why an attempt ends.
 enum EndReason {
     Failed(Position, String),
+    /// A restore has dropped all personal values from the log, so the storage must be cleared.
     ValuesAreGone,
     InjectedFault,
 }
@@ -208,6 +209,7 @@ impl AnyInstance {
     fn end_attempt(&mut self, index: usize, reason: EndReason) {
         for request in self.questions.numbers_of(&[Purpose::ReadModel(index)]) {
             self.questions.end(request);
+            // A credit of 0 ends the stream.
             self.send(Credit { request: Some(request), credit: 0 });
         }
         self.runnable.extend(std::mem::take(&mut self.read_models.waiters));
@@ -252,7 +254,8 @@ impl AnyInstance {
             storage.commit("")
         })?;
         let follower = &mut self.read_models.all[index];
-        (follower.attempt.checkpoint, follower.health.has_caught_up) = (None, false);
+        follower.attempt.checkpoint = None;
+        follower.health.has_caught_up = false;
         self.open_stream(index);
         Ok(())
     }
@@ -294,6 +297,7 @@ impl AnyInstance {
             self.with_storage(index, Some(stored), |storage| handler(storage, &event))?;
         }
         let fault_at = &mut self.read_models.all[index].fault_at;
+        // A simulated fault is always drawn for attempt 1, and hits an event only once.
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(stored, 1));
         if fault.is_some() && *fault_at < stored.position {
             *fault_at = stored.position;
@@ -304,7 +308,8 @@ impl AnyInstance {
 
     fn apply_forgetting(&mut self, index: usize, event: &Event, persons: &[Key]) -> Result<(), EndReason> {
         let follower = &mut self.read_models.all[index];
-        // No restore happens within a session. So an attempt that began empty has no rows from before a restore.
+        // A restore that drops all values forgets `ALL_VALUES`. None happens within a session, so an attempt that began empty
+        // has no rows from before it.
         let may_be_older = follower.attempt.checkpoint.is_some() && follower.cleared_for != event.position;
         if may_be_older && persons.iter().any(|person| person.as_str() == ALL_VALUES) {
             follower.cleared_for = event.position;

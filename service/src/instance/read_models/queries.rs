@@ -59,12 +59,14 @@ impl AnyInstance {
         true
     }
 
+    /// Gives a goal to each read model that has none. `asked_at` is the number of the input at which the bus was asked.
     pub(in crate::instance) fn on_end_of_log(&mut self, asked_at: u64, end: Position) {
         for follower in &mut self.read_models.all {
             follower.attempt.goal.get_or_insert((end, asked_at));
         }
         for waiter in self.read_models.waiters.clone() {
             if let Waiter::Request(id) = waiter {
+                // A request that had arrived by then, and demands a later position, has that from another log.
                 self.refuse_position(id, end, asked_at + 1);
             }
         }

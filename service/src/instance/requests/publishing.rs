@@ -17,6 +17,7 @@ use crate::{
 };
 
 impl AnyInstance {
+    /// Turns a run into a batch: its events, and last the stored response. The batch is sent in the request's next step.
     pub(super) fn publish(&mut self, id: u64, mut ran: HandlerRun, response: Response) {
         if self.waits_its_turn(Waiter::Request(id), &ran, true) {
             return;
@@ -54,6 +55,7 @@ impl AnyInstance {
             let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
             identity.ids_from(&self.name, &run, ran.emitted.len())
         };
+        // The ids are fixed now, so the time goes back into the record.
         if let (Some(record), Some(emitted), Some(_)) = (&mut answered.request, ran.emitted.last_mut(), time) {
             record.time = time;
             emitted.data = dacapo_core::Data::of(&answered);
@@ -80,6 +82,7 @@ impl AnyInstance {
         self.runnable.push_front(Waiter::Request(id));
     }
 
+    /// Responds if the request's batch is in the log. Otherwise sends it again, runs the request again, or fails it.
     pub(in crate::instance) fn on_receipts(&mut self, id: u64, receipts: &[Receipt]) {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         let Phase::Publish { batch, response, sent } = &mut open.phase else { return };
@@ -105,7 +108,8 @@ impl AnyInstance {
                 // The response is invalid if a number that the script has drawn from a counter has gone to another request.
                 let is_count = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
                 let must_run_again = batch.events.iter().any(is_count) || open.only_guarded.contains(key);
-                if batch.events.iter().any(is_handled) && !must_run_again && !open.predates_forgetting {
+                let service_handles_refusal = batch.events.iter().any(is_handled);
+                if service_handles_refusal && !must_run_again && !open.predates_forgetting {
                     // The last event is the stored response.
                     let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
                     open.refused = Some((events, response.clone()));

@@ -65,6 +65,7 @@ impl RecordedRequest {
             let Some(Answered { status, body, request: Some(asked), .. }) = Answered::of(record) else { continue };
             let first = Position(record.position.0.saturating_sub(asked.emitted));
             let (idempotency_key, time) = (asked.key.clone(), asked.time);
+            // A request's events come directly before its record. `written` is `None` if they begin before this slice.
             let written = index.checked_sub(asked.emitted as usize).map(|start| &events[start..index]);
             // An import may have left some of the events out, or put them into another commit.
             let is_own = |event: &Arc<Event>| (event.time, &event.source) == (record.time, &record.source);

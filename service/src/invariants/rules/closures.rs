@@ -57,10 +57,12 @@ impl<S> RuleStates<'_, S> {
         self.states.time()
     }
 
+    /// Decodes the part of an id's state that `part_of` selects. If there is none, the error is an unmet need.
     fn read_part<T: DeserializeOwned>(&self, id: &str, part_of: fn(&Value) -> Option<&Value>) -> RuleResult<T> {
         let mut found = None;
         self.states.read(id, &mut |state| found = part_of(state).map(T::deserialize))?;
-        Ok(found.ok_or_else(|| Objection::unmet(None, &format!("{id} does not exist")))??)
+        let decoded = found.ok_or_else(|| Objection::unmet(None, &format!("{id} does not exist")))?;
+        Ok(decoded?)
     }
 }
 

@@ -76,6 +76,7 @@ impl Matching {
         self.owners.contains_key(&event)
     }
 
+    /// Finds an event for a demand, a free one if possible. Otherwise takes one from a demand that can move to another event.
     fn assign(&mut self, demand: usize, tried: &mut Vec<usize>) -> Option<usize> {
         let mut events = self.fitting[demand].clone();
         events.sort_by_key(|event| self.is_assigned(*event));

@@ -20,6 +20,7 @@ pub(super) struct Difference<'a> {
 }
 
 impl<'a> Difference<'a> {
+    /// Compares whole values. Only at this level does an empty object demand nothing.
     pub(super) fn between(actual: &'a Value, demanded: &'a Value) -> Option<Self> {
         let demands_nothing = demanded.as_object().is_some_and(serde_json::Map::is_empty);
         if demands_nothing { None } else { Self::within(actual, demanded) }

@@ -158,6 +158,7 @@ impl RuleRunner<'_> {
         };
         let search = self.new_search(memory, Window::before(event.position), time);
         let Finding { result, skip, lookups } = search.run(|states| function(states, event));
+        // With `by`, the event's key is no id, so the first id that the rule has read stands for it.
         let first = lookups.first().filter(|_| self.declaration.by.is_some());
         let id = first.map_or_else(|| event.key.to_string(), |lookup| lookup.id.clone());
         let verdict = match (skip, result) {
@@ -201,6 +202,7 @@ impl RuleRunner<'_> {
         rulings.find(|outcome| !matches!(outcome.verdict, RuleVerdict::Broken(_))).or(Some(first))
     }
 
+    /// Runs a rule of a route for one way. `ids` are the values of the route's placeholders.
     fn judge_way(&self, memory: &mut dyn Memory, rule: usize, ids: Vec<String>, way: &Arc<AnsweredRequest>) -> Ruling {
         let first_key = way.events.first().map(|event| event.key.to_string());
         let id = first_key.unwrap_or_else(|| format!("{} {}", way.method, way.path()));
@@ -223,6 +225,7 @@ impl RuleRunner<'_> {
             Err(mistake) => Finding { result: Err(mistake), skip: None, lookups: Vec::new() },
         };
         let has_forgotten = way.events.iter().any(|event| event.attributes.get(FORGOTTEN).is_some());
+        // An excuse, such as a value that is forgotten or not recorded, turns a failure into a skip. A success still counts.
         let excuse = way.excuse.or(has_forgotten.then_some(Skip::Forgotten)).filter(|_| finding.result.is_err());
         outcome.verdict = match (finding.skip.or(excuse), finding.result) {
             (Some(why), _) => RuleVerdict::Skipped(why),

@@ -207,14 +207,16 @@ impl<'a> RuleRequest<'a> {
                 Some(found) => difference = difference.or(Some(found.to_string())),
             }
         }
-        let is_first = fitting.is_empty();
+        // If events fit, and yet none can be assigned, earlier demands have taken them all.
+        let none_fits = fitting.is_empty();
         if let Some(index) = self.matched.borrow_mut().add(fitting) {
             return Ok(&self.events[index]);
         }
         if let Some(difference) = difference {
             return Err(format!("its {event_type} has {difference}").into());
         }
-        let (another, emitted) = (if is_first { "" } else { "another " }, format_events(self.events.iter()));
+        let another = if none_fits { "" } else { "another " };
+        let emitted = format_events(self.events.iter());
         let on_key = key.map(|key| format!(" on {key}")).unwrap_or_default();
         Err(format!("it must emit {another}{event_type}{on_key}, and emits {emitted}").into())
     }
@@ -249,6 +251,7 @@ impl<'a> RuleRequest<'a> {
         let Err(mut objection) = run(false) else { return Ok(()) };
         let Some(unmet) = objection.unmet.take() else { return Err(objection) };
         let is_explained = |other: Objection| other.unmet.is_some_and(|other| other.explains(self.status));
+        // If the request was refused with another status, a second run looks for a later unmet need that has that status.
         if unmet.explains(self.status) || (self.status >= 400 && run(true).is_err_and(is_explained)) {
             return Ok(());
         }

@@ -118,7 +118,8 @@ impl Search<'_> {
         let Progress { choices, is_lagging, unknown } = &self.progress;
         let mut result = rule(self);
         let ids: Vec<String> = choices.borrow().iter().map(|choice| choice.id.clone()).collect();
-        let (mut tries, has_lagged) = (1, is_lagging.get());
+        let has_lagged = is_lagging.get();
+        let mut tries = 1;
         while result.is_err() && unknown.get().is_none() && self.choose_next() {
             tries += 1;
             is_lagging.set(false);
@@ -128,7 +129,8 @@ impl Search<'_> {
                 result = Ok(());
             }
         }
-        let lacks_history = result.is_err() && has_lagged && self.history.and(self.window.first_if_lagging).is_none();
+        let knows_earlier_states = self.history.is_some() && self.window.first_if_lagging.is_some();
+        let lacks_history = result.is_err() && has_lagged && !knows_earlier_states;
         let skip = unknown.get().or(lacks_history.then_some(Skip::FormerState));
         choices.take();
         let lookups = ids.into_iter().map(|id| self.newest(id, result.is_err())).collect();
@@ -179,11 +181,13 @@ impl States for Search<'_> {
             let states = history.states.get(&slot).map_or(&[][..], Vec::as_slice);
             let Window { first, last, first_if_lagging } = self.window;
             let first = if self.progress.is_lagging.get() { first_if_lagging.unwrap_or_default() } else { first };
-            let [oldest, newest] = [first, last].map(|end| states.partition_point(|(at, _)| *at <= end));
-            let known = &states[..newest - self.age_of(id, newest - oldest + 1)];
+            // The number of states that the id has had by each end of the window. Any number between them may be chosen.
+            let [fewest, most] = [first, last].map(|end| states.partition_point(|(at, _)| *at <= end));
+            let known = &states[..most - self.age_of(id, most - fewest + 1)];
             known.last().into_iter().for_each(|(_, state)| take(state));
             return Ok(());
         }
+        // Without a history there is one choice. The call only registers the lookup.
         self.age_of(id, 1);
         if let Some(live) = memory.live_states().and_then(|all| all.0.get(&slot)) {
             take(&(**live).to_json()?);

@@ -283,6 +283,7 @@ fn add_handler(
     let handler = Handler { function, line: line(lua), caller: Caller::of(lua) };
     match handlers(registered).insert(event_type.clone(), handler) {
         None => Ok(()),
+        // In a script of the old platform, the later function replaces the earlier one.
         Some(_) if is_old(lua) => Ok(()),
         Some(previous) => {
             fail(lua, format!("{event_type} has such a function already, set at {}; combine them", previous.line))
@@ -364,7 +365,9 @@ fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registra
 
 fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &SharedRun, limits: &LuaLimits) -> mlua::Result<()> {
     let kind = shared.lock().kind;
-    if !(kind.may_send() || (kind == CallKind::Loading && is_old(lua))) {
+    // A script of the old platform may also send while it is loaded.
+    let may_send = kind.may_send() || (kind == CallKind::Loading && is_old(lua));
+    if !may_send {
         return fail(
             lua,
             match kind {
@@ -378,7 +381,8 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &SharedRun, limits: &L
     }
     let event_type = arguments.name(EventType::new)?;
     let key = arguments.name(Key::new)?;
-    let demand = if arguments.boolean()? { Demand::Nothing } else { Demand::Version };
+    let is_implicit = arguments.boolean()?;
+    let demand = if is_implicit { Demand::Nothing } else { Demand::Version };
     let correlation = match arguments.value() {
         LuaValue::Nil => None,
         LuaValue::Integer(_) if !is_old(lua) => {

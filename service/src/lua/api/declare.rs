@@ -51,7 +51,8 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
             return options.fail(format!("on.{event_type} is no function; write function(state, event)"));
         };
         let signature = function.info();
-        on.insert(event_type, (handler_of(function), signature.num_params > 1 || signature.is_vararg));
+        let takes_event = signature.num_params > 1 || signature.is_vararg;
+        on.insert(event_type, (handler_of(function), takes_event));
     }
     let rules = options.rules()?;
     if on.is_empty() && rules.is_empty() {

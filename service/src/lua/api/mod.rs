@@ -79,6 +79,7 @@ pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
 
 /// Returns the file and line in the script that has called the running host function.
 pub(super) fn line(lua: &Lua) -> String {
+    // Level 0 is the host function itself. Only a few frames of the prelude can lie between it and the script.
     for level in 1..8 {
         let location = lua.inspect_stack(level, |debug| {
             let source = debug.source();
@@ -136,6 +137,7 @@ struct Arguments<'a> {
 }
 
 impl<'a> Arguments<'a> {
+    /// Takes off the first value, which must be the method's own table, as it is in a call with a colon.
     fn new(lua: &'a Lua, usage: &'static str, mut values: MultiValue, table: &Table) -> mlua::Result<Self> {
         match values.pop_front() {
             Some(LuaValue::Table(first)) if first == *table => Ok(Self { lua, usage, values, consumed: 0 }),

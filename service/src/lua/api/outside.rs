@@ -54,6 +54,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         }
         let name = arguments.name(ServiceName::new)?;
         let mut registered = at.registered.lock().unwrap_or_else(PoisonError::into_inner);
+        // Only a service has registered a name. A workload has none.
         let mock = match (arguments.value(), &registered.name) {
             (LuaValue::Function(function), None) => {
                 Some(Handler { function, line: line(lua), caller: Caller::of(lua) })
@@ -61,6 +62,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
             // In a workload, this names a program as the mock.
             (LuaValue::Nil, None) => None,
             (LuaValue::Nil, Some(service)) => {
+                // The name of the courier, which joins both names, must be valid too.
                 courier_name(service, &name).map_or_else(|no| fail(lua, no), |_| Ok(None))?
             }
             (LuaValue::Table(options), Some(service)) => {

@@ -5,11 +5,15 @@ const DEPTH_MAX: usize = 200;
 
 type ByteSet = Box<[bool; 256]>;
 
+/// One element of a pattern.
 enum Item {
     /// A byte of a set, and the quantifier after it: `*`, `+`, `-`, `?` or none.
     Bytes(ByteSet, Option<u8>),
+    /// `%f[set]`: the place between a byte that is not in the set and one that is.
     Frontier(ByteSet),
+    /// `%bxy`: a text from `x` to the `y` that balances it.
     Balanced(u8, u8),
+    /// `(` and `)`, each with the number of its capture.
     Opens(usize),
     Closes(usize),
     /// A back reference, such as `%1`.
@@ -32,6 +36,7 @@ impl Search<'_> {
     pub(super) fn is_within(&self, limit: f64) -> bool {
         // Most searches are cheap even if every quantifier tries every length at every position.
         let count = |signs: &[u8]| self.pattern.iter().filter(|byte| signs.contains(byte)).count() as i32;
+        // `%b` and back references scan the subject, so they cost as much as a quantifier.
         let scans = self.pattern.windows(2).any(|two| matches!(two, [b'%', b'b' | b'1'..=b'9']));
         let positions = (self.subject.len().saturating_sub(self.from) + 1) as f64;
         let attempts = positions.powi(count(b"*+-") + i32::from(scans) + i32::from(!self.is_anchored));
@@ -40,10 +45,17 @@ impl Search<'_> {
         }
         let (items, captures) = parse_pattern(self.pattern);
         let mut matcher = Matcher { subject: self.subject, captures: vec![(0, 0); captures], budget: limit as i64 };
-        let (mut at, mut found, mut last) = (self.from, 0, None);
+        let mut at = self.from;
+        let mut found = 0;
+        let mut last_end = None;
         while at <= self.subject.len() && found < self.matches && matcher.budget >= 0 {
             match matcher.end_of(&items, at, 0) {
-                Some(end) if last != Some(end) => (at, found, last) = (end, found + 1, Some(end)),
+                // An empty match at the end of the previous one does not count.
+                Some(end) if last_end != Some(end) => {
+                    at = end;
+                    found += 1;
+                    last_end = Some(end);
+                }
                 _ => at += 1,
             }
             if self.is_anchored {
@@ -75,9 +87,11 @@ impl Matcher<'_> {
                 Item::Bytes(set, sign) => {
                     let fits = |byte: &&u8| set[usize::from(**byte)];
                     match (text.first().filter(fits), sign) {
+                        // The next byte does not fit. That is a mismatch, unless the quantifier allows none.
                         (None, None | Some(b'+')) => return None,
                         (None, _) => {}
                         (_, None) => at += 1,
+                        // `-` tries the shortest repetition first.
                         (_, Some(b'-')) => {
                             let longer = (1..).zip(text.iter().take_while(fits)).map(|(length, _)| length);
                             return [0].into_iter().chain(longer).find_map(|it| self.end_of(rest, at + it, depth + 1));
@@ -87,6 +101,7 @@ impl Matcher<'_> {
                                 return Some(end);
                             }
                         }
+                        // `*` and `+` try the longest first.
                         (_, Some(sign)) => {
                             let longest = text.iter().take_while(fits).count();
                             self.budget -= longest as i64;
@@ -97,15 +112,18 @@ impl Matcher<'_> {
                 }
                 Item::Frontier(set) => {
                     let has = |byte: Option<&u8>| set[usize::from(*byte.unwrap_or(&0))];
-                    (has(text.first()) && !has(self.subject[..at].last())).then_some(())?;
+                    if !has(text.first()) || has(self.subject[..at].last()) {
+                        return None;
+                    }
                 }
                 Item::Balanced(open, close) => {
                     let mut level = 1;
-                    at += 2 + text.strip_prefix(&[*open])?.iter().position(|byte| {
+                    let inner_length = text.strip_prefix(&[*open])?.iter().position(|byte| {
                         self.budget -= 1;
                         level += if byte == close { -1 } else { i32::from(byte == open) };
                         level == 0
                     })?;
+                    at += inner_length + 2;
                 }
                 Item::Opens(capture) => self.captures[*capture].0 = at,
                 Item::Closes(capture) => self.captures[*capture].1 = at,
@@ -157,11 +175,13 @@ fn parse_set(pattern: &[u8]) -> Option<(ByteSet, &[u8])> {
         [b'.', rest @ ..] => (set_of(&|_| true), rest),
         [b'%', class, rest @ ..] => (set_of(&|byte| is_of_class(byte, *class)), rest),
         [b'[', b'^', inner @ ..] | [b'[', inner @ ..] => {
+            // Find the closing bracket. One that comes first, or after `%`, is a member of the set.
             let mut end = 0;
             while end == 0 || *inner.get(end)? != b']' {
                 end += 1 + usize::from(*inner.get(end)? == b'%');
             }
-            (set_of(&|byte| is_listed(byte, &inner[..end]) != (pattern[1] == b'^')), &inner[end + 1..])
+            let is_negated = pattern[1] == b'^';
+            (set_of(&|byte| is_listed(byte, &inner[..end]) != is_negated), &inner[end + 1..])
         }
         [plain, rest @ ..] => (set_of(&|byte| byte == *plain), rest),
     })
@@ -180,6 +200,7 @@ fn is_listed(byte: u8, mut list: &[u8]) -> bool {
     true
 }
 
+/// Whether a byte matches `%` followed by `class`. An upper-case class is the complement. Any other sign stands for itself.
 fn is_of_class(byte: u8, class: u8) -> bool {
     let is_member = match class.to_ascii_lowercase() {
         b'a' => byte.is_ascii_alphabetic(),

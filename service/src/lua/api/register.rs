@@ -21,13 +21,16 @@ pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
     if let Some(previous) = &registered.name {
         return fail(lua, format!("this service is registered as {previous} already; register once"));
     }
+    // `bus:outside(name)` was called before, and was taken for a workload's, which names a program as the mock.
     if registered.outsides.values().any(Option::is_none) {
         return fail(lua, "a service calls bus:outside(name) after bus:register");
     }
     let options: Option<Options> = serde_json::from_value(arguments.json()?)
         .or_else(|error| fail(lua, format!("{}: {error}", arguments.usage)))?;
-    (registered.name, registered.caller) = (Some(name), Caller::of(lua));
     let Options { start, retry_parked } = options.unwrap_or_default();
-    (registered.start, registered.retries_parked) = (start, retry_parked);
+    registered.name = Some(name);
+    registered.caller = Caller::of(lua);
+    registered.start = start;
+    registered.retries_parked = retry_parked;
     Ok(())
 }

@@ -9,6 +9,7 @@ use crate::lua::{run::Stop, vm};
 pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     let shared = host.shared.clone();
+    // Raises an error if the call must end, so that a script cannot carry on by catching it.
     table.set(
         "check",
         lua.create_function(move |_, ()| match &shared.lock().stop {
@@ -17,6 +18,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             Some(Stop::Interrupt(_)) => Err(Error::RuntimeError("a state must be fetched first".to_owned())),
         })?,
     )?;
+    // Returns a caught error as the script sees it: a text without a line of the prelude.
     table.set(
         "said",
         lua.create_function(|lua, error: LuaValue| match error {
@@ -33,6 +35,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         "random",
         lua.create_function(move |lua, (low, high): (Option<i64>, Option<i64>)| {
             let drawn = shared.lock().random();
+            // As in Lua: a float in [0, 1) from 53 bits, any integer for `random(0)`, or else an integer in the range.
             let (low, high) = match (low, high) {
                 (None, _) => return Ok(LuaValue::Number((drawn >> 11) as f64 / (1_u64 << 53) as f64)),
                 (Some(0), None) => return Ok(LuaValue::Integer(drawn as i64)),
@@ -63,7 +66,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         })?,
     )?;
     let limit = host.limits.pattern_steps;
-    // Fails if matching a pattern would take more steps than the limit allows.
+    // Fails if matching a pattern would take more steps than the limit allows. `anchors` says that a leading `^` is an anchor.
     let bound = move |lua: &Lua,
                       (subject, pattern, from, matches_max, anchors): (
         LuaValue,
@@ -77,6 +80,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             return Ok(());
         };
         let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
+        // Lua counts positions from 1, and negative ones from the end.
         let from = match lua.coerce_integer(from)?.unwrap_or(1) {
             back @ ..0 => subject.len().saturating_sub(back.unsigned_abs() as usize),
             from => (from as usize).saturating_sub(1),

@@ -81,13 +81,16 @@ impl ScriptFacts {
                 reading.types.insert(name.clone(), types.filter(|it| !NON_EVENTS.contains(&it.as_str())).collect());
             }
         }
-        // A workload function that fails is reported where plans are generated.
-        if reading.shared.iter().any(|it| it.writer == WORKLOAD) && fresh.draw(1, 4, 80, 9.0).is_ok() {
+        // Generate one sample of requests, to see which variables that changes. A failure is reported where plans are generated.
+        let (seed, customers, operations, seconds) = (1, 4, 80, 9.0);
+        let shares_with_workload = reading.shared.iter().any(|it| it.writer == WORKLOAD);
+        if shares_with_workload && fresh.draw(seed, customers, operations, seconds).is_ok() {
             reading.written.extend(variables.changed_by(WORKLOAD, &fresh.vm));
         }
         Self { words, reading }
     }
 
+    /// Whether the writes of a group to its variables can matter to an invariant.
     fn is_watched(&self, group: &str) -> bool {
         self.reading.shared.iter().any(|it| it.writer == group || (it.may_be_own && it.reader == group))
     }
@@ -115,10 +118,12 @@ impl ScriptFacts {
 }
 
 impl FunctionGroup {
+    /// Returns the variables of this group that `writer` uses too, without the harmless ones.
     fn shared_with(&self, writer: &Self, variables: &Variables) -> Vec<SharedVariable> {
         let mut shared = Vec::new();
         let may_be_own = self.invariant.is_some() && (writer.invariant.is_some() || writer.name == WORKLOAD);
         for number in self.uses.variables.keys() {
+            // The functions through which each of the two groups reaches the variable.
             let [own, others] = [self, writer].map(|party| variables.closures(&party.uses, *number));
             let is_harmless = others.is_empty() || (may_be_own && others.is_subset(&own));
             if !is_harmless {
@@ -200,6 +205,7 @@ impl AuditedFunction {
         for event in events {
             self.record_type(event);
         }
+        // The responses are its second parameter, and are converted only if it has one.
         let responses = if self.workload.has_parameter(&self.name, 2) { responses } else { &[] };
         let Self { name, workload: LuaWorkload { vm, .. }, fields, .. } = self;
         let Some(handler) = vm.registered.endings.get(name) else { return Ok(()) };

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 /// Lua writes a float with fewer digits than this.
 const DIGITS_MIN: usize = 15;
+/// The smallest number with `DIGITS_MIN` digits.
 const LARGE: f64 = 1e14;
 
 /// Whether the parsed data may have contained such an integer.
@@ -18,6 +19,7 @@ pub(super) fn has_large_number(data: &Value) -> bool {
 
 /// Parses JSON with each such integer as a string of its digits. `None` if there is no such integer.
 pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
+    // `quoted` is the JSON up to the offset `copied`, with quotation marks added. `at` is the offset of the next token.
     let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(first) = json.as_bytes().get(at) {
         let rest = &json.as_bytes()[at..];
@@ -46,6 +48,7 @@ pub(super) fn digits_of_float<'a>(float: &str, data: &Value, quoted: &'a Value) 
     }
 }
 
+/// Returns a JSON token without `.0`, if it is a large whole number that Lua would read as a float.
 fn inexact_digits(token: &str) -> Option<&str> {
     let whole = token.strip_suffix(".0").unwrap_or(token);
     let digits = whole.strip_prefix('-').unwrap_or(whole);

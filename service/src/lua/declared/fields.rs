@@ -105,6 +105,7 @@ impl Root {
             }
         }
         let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted.fields.contains(name));
+        // If it is known which fields of `data` the function reads, only those are created.
         let of_data = wanted.and_then(|wanted| select_data(all, wanted.of_data.as_ref()?));
         let mut fields = Vec::with_capacity(all.len());
         for &(name, field) in all.iter().filter(|(name, _)| is_wanted(name)) {

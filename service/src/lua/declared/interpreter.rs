@@ -1,4 +1,7 @@
 //! Calls the functions that a script has declared. They share one interpreter, since they keep data only in their states.
+//!
+//! A large state is *lent* to a *partial* table, which gets each field when it is read. A forgotten value is *guarded* in
+//! the same way, so that a read of it is noticed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,6 +73,7 @@ fn declaration(
     };
     let mut declaration = Declaration::new(declared.name.clone(), declared.line.clone(), types, logic);
     declaration.within = declared.within;
+    // Only functions see an event's data, so a declaration without any needs no form.
     declaration.form = declared.handlers().next().map(|_| form.clone());
     if declared.by.is_some() {
         let shared = Arc::clone(shared);
@@ -181,6 +185,7 @@ struct WantedFields {
 }
 
 impl WantedFields {
+    /// Returns what a function reads of the event in its `parameter`, which is counted from 1.
     fn get(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&UsedFields> {
         let (function, words) = (&handler.function, &self.facts.words);
         let find = || words.event_fields_in(function, &stack::parameter(lua, function, parameter)?);
@@ -379,6 +384,7 @@ fn guard_forgotten(
     Ok(())
 }
 
+/// Ends a call that has used partial tables, and records the forgotten values that it has read.
 pub(super) fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
     let partial = partial.filter(|_| has_lent_state || !event.forgotten.is_empty());
     for index in partial.map(PartialTables::end).unwrap_or_default() {

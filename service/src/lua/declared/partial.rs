@@ -42,7 +42,8 @@ pub(super) fn is_large(state: &Value) -> bool {
             _ => true,
         }
     }
-    !fits(state, &mut { WHOLE_VALUES_MAX })
+    let mut room = WHOLE_VALUES_MAX;
+    !fits(state, &mut room)
 }
 
 /// The partial tables of the running call.
@@ -224,6 +225,7 @@ impl Tables {
     /// Reads a field that the table itself does not have.
     fn get(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<LuaValue> {
         if let Some(GuardedTable { fields, on_absent, .. }) = self.guarded.get(&address(table)) {
+            // `ANY_ABSENT` stands for every absent field.
             let is_asked = |name: &str| name == ANY_ABSENT || key.as_string().is_some_and(|key| *key == name);
             match (fields.iter().find(|(name, _)| is_asked(name)), on_absent) {
                 (Some((_, index)), _) => self.read.push(*index),
@@ -263,6 +265,7 @@ impl Tables {
             _ => None,
         };
         let stored = stored.map(|(key, _)| key);
+        // A touched key that comes earlier wins, if it still has a value.
         for key in touched.iter().take_while(|key| stored.as_ref().is_none_or(|stored| *key < stored)) {
             if !table.raw_get::<LuaValue>(key)?.is_nil() {
                 return Ok(Some(key.clone()));
@@ -283,6 +286,7 @@ impl Tables {
         self.complete(lua, address(table)).map(|()| table.raw_len())
     }
 
+    /// The stored length of a lazy list, with the items that the call has appended or removed at its end.
     fn length(&self, table: &Table) -> mlua::Result<usize> {
         let Some(Lazy { path, touched, .. }) = self.lazy.get(&address(table)) else { return Ok(table.raw_len()) };
         let mut length = get_at(&self.state, path).as_array().map_or(0, Vec::len);
@@ -318,7 +322,9 @@ impl Tables {
         for key in &lazy.touched {
             let field: LuaValue = table.raw_get(key)?;
             match (key, length) {
+                // A nil within the list, or an item beyond its end, makes a hole.
                 (Key::Index(index), Some(length)) if (*index <= length) == field.is_nil() => return Ok(None),
+                // An item that was removed at the end is covered by the new length.
                 (Key::Index(_), _) if field.is_nil() => {}
                 _ => fields.push((key.clone(), field)),
             }

@@ -160,6 +160,7 @@ impl<'a> RuleCall<'a> {
         let emits = move |lua: &Lua, (_, name, second, third): (LuaValue, LuaValue, LuaValue, LuaValue)| {
             let name = name.as_string().map(mlua::LuaString::to_string_lossy);
             let name = name.ok_or_else(|| misuse("request:emits(type, key, fields)"))?;
+            // The key may be left out, and then the fields come second.
             let key = second.as_string().map(mlua::LuaString::to_string_lossy);
             let has_key = key.is_some() || second.is_nil();
             let has_only_fields = second.is_table() && third.is_nil();
@@ -206,7 +207,10 @@ impl<'a> RuleCall<'a> {
             if name.as_string().is_some_and(|name| *name == "time") {
                 return Ok(Some(self.or_end(lua, time())?.0 / 1_000_000));
             }
-            absent.as_ref().map_or(Ok(()), |note| note.call((table, name))).map(|()| None)
+            if let Some(record_absent) = &absent {
+                record_absent.call::<()>((table, name))?;
+            }
+            Ok(None)
         };
         table.set_metatable(Some(lua.create_table_from([("__index", scope.create_function(index)?)])?))
     }

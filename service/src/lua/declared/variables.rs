@@ -93,6 +93,7 @@ impl Variables {
         changed.map(|(number, _)| (function.to_owned(), number)).collect()
     }
 
+    /// Returns the numbers of the upvalues and globals that a function names. Lua reaches globals through the upvalue `_ENV`.
     fn named_by(&mut self, lua: &Lua, words: &Words, function: &Function) -> Vec<usize> {
         let view = |identity, name: &str, upvalue| {
             let fields = words.fields_in(function, name);
@@ -108,8 +109,8 @@ impl Variables {
             }
             for name in words.variables_in(function) {
                 let is_global = lua.globals().raw_get::<LuaValue>(name).is_ok_and(|value| !value.is_nil());
-                if (is_global || words.may_be_global(name)) && !LIBRARIES.contains(&name) && !name.starts_with("HTTP_")
-                {
+                let is_of_sandbox = LIBRARIES.contains(&name) || name.starts_with("HTTP_");
+                if (is_global || words.may_be_global(name)) && !is_of_sandbox {
                     numbers.push(self.intern(lua, view(Identity::Global(name.to_owned()), name, None)));
                 }
             }
@@ -143,10 +144,12 @@ impl Variable {
     }
 }
 
+/// Only the chunks of the script and its modules have names that begin with `@`.
 fn is_of_script(function: &Function) -> bool {
     function.info().source.is_some_and(|source| source.starts_with('@'))
 }
 
+/// Each type has a seed of its own.
 fn digest(value: &LuaValue, depth: usize, visited: &mut BTreeSet<usize>) -> u64 {
     match value {
         LuaValue::Table(table) if depth < DEPTH_MAX && visited.insert(table.to_pointer() as usize) => {

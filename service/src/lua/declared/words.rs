@@ -13,13 +13,14 @@ enum Token {
     Sign(&'static str),
 }
 
-/// The operators and punctuation that matter here. Any other becomes `Sign("")`.
+/// The operators and punctuation that matter here. Any other becomes `Sign("")`, which patterns below use for a parenthesis.
 const SIGNS: [&str; 8] = ["..", "==", "~=", ".", ":", "=", "{", ","];
 
 #[derive(Debug, Default)]
 pub(super) struct Words {
     /// The tokens of each file, with their lines.
     files: BTreeMap<String, Vec<(usize, Token)>>,
+    /// How often each name or string occurs.
     counts: BTreeMap<String, usize>,
     /// The names that occur as in `.name =`.
     assigned: BTreeSet<String>,
@@ -44,6 +45,7 @@ impl Words {
                     ([.., (_, Token::Sign("."))], [(_, Token::Sign("=")), ..]) => {
                         _ = words.assigned.insert(word.clone());
                     }
+                    // `require "name"` or `require("name")`
                     (_, [(_, Token::Text(name)), ..] | [_, (_, Token::Text(name)), ..]) if word == "require" => {
                         unread
                             .extend(script.module(name).map(|text| (format!("{}.lua", name.replace('.', "/")), text)));
@@ -51,6 +53,7 @@ impl Words {
                     ([.., (_, Token::Name(before))], _) if before == "local" || before == "for" => {
                         words.locals.insert(word.clone());
                     }
+                    // `word = …`, unless it is a field in a table constructor.
                     ([.., (_, before)], [(_, Token::Sign("=")), ..]) if !matches!(before, Token::Sign("{" | ",")) => {
                         words.targets.insert(word.clone());
                     }

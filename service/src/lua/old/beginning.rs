@@ -22,7 +22,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(in crate::lua) struct Beginning {
     /// Where the log ended at the latest welcome.
     welcomed_at: Option<Position>,
-    /// The number of the log, and where it ended at the first welcome.
+    /// How often the log had been replaced when this one was first seen, and where it ended at the first welcome.
     log: Option<(u64, Position)>,
     attempts: u64,
     send_at: Option<Timestamp>,
@@ -46,7 +46,9 @@ impl Beginning {
             self.log = self.welcomed_at.map(|end| (machine.logs_replaced(), end));
             self.send_at = self.log.map(|_| now.monotonic);
         }
-        let (Some((_, end)), Some(_)) = (self.log, self.send_at.take_if(|due| *due <= now.monotonic)) else { return };
+        let is_due = self.send_at.take_if(|due| *due <= now.monotonic).is_some();
+        let Some((_, end)) = self.log.filter(|_| is_due) else { return };
+        // The previous attempt may still be open.
         machine.handle_input(now, Input::RequestGone { id: IDS_START + self.attempts });
         self.attempts += 1;
         let request = Request {

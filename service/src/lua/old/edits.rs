@@ -40,6 +40,7 @@ pub(super) fn between(from: Option<&Value>, to: Option<&Value>) -> Vec<Edit> {
         (Some(Value::Array(from)), Some(Value::Array(to))) if to.starts_with(from) => {
             vec![Edit { at: Vec::new(), what: What::Append(to[from.len()..].to_vec()) }]
         }
+        // An edit cannot set a field to null, since that removes it. So an object with a null is replaced whole.
         (Some(Value::Object(from)), Some(Value::Object(to))) if !to.values().any(Value::is_null) => {
             let mut edits = Vec::new();
             for name in to.keys().chain(from.keys().filter(|name| !to.contains_key(*name))) {
@@ -73,6 +74,7 @@ fn apply(value: &mut Value, at: &[String], what: What) {
         ([name, below @ ..], Value::Object(fields), what) => {
             apply(fields.entry(name).or_insert(Value::Null), below, what);
         }
+        // The path leads into something that is no object, so an object replaces it.
         (_, value, what) => {
             *value = Map::new().into();
             apply(value, at, what);

@@ -91,6 +91,7 @@ impl LuaService {
         self.stored_position("done", key.as_str()).max(self.end_of_past()).unwrap_or_default()
     }
 
+    /// Reads a position from a hidden value, which the host stores beside those of the script.
     fn stored_position(&self, what: &str, of: &str) -> Option<Position> {
         self.gathered().value(&hidden(what, of))?.as_u64().map(Position)
     }
@@ -129,6 +130,7 @@ impl LuaService {
         let entry = self.entry_of(event);
         let mut writes = Writes::new();
         let mut record = |what, of: &str, at: Position| writes.insert(hidden(what, of), Some(Arc::new(at.0.into())));
+        // Before the first entry, events are held back. That entry says which of them are past, and those are folded.
         if self.end_of_past().is_none() {
             let mut journal = self.journal();
             let Some(begins) = &entry.begins else {
@@ -157,6 +159,7 @@ impl LuaService {
         let mut gathered = self.gathered();
         for (name, edits) in entry.writes {
             let rebuilt = hidden("rebuilt", &name);
+            // From now on the value comes from an entry, so the mark that rebuild handlers wrote it is removed.
             writes.extend(gathered.value(&rebuilt).map(|_| (rebuilt, None)));
             let value = edits::applied(gathered.value(&name).as_deref(), edits);
             writes.insert(name, value.map(Arc::new));

@@ -55,6 +55,7 @@ impl Meaning {
                 line.map(|line| format!("{}:{line} writes state in a route", script.file()))
                     .or_else(|| trial::find_evidence(&vm))
             }
+            // It does not load with the current meaning. It is old if it loads as a working service with the old one.
             Err(error) => Vm::load_as(script, limits, true)
                 .is_ok_and(|vm| vm.registered.name.is_some() && !vm.registered.is_idle())
                 .then(|| failure_reason(&error.to_string())),

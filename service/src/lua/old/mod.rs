@@ -57,6 +57,7 @@ impl LuaService {
         })
     }
 
+    /// Calls an event's listeners, or its rebuild handler if the event was missed, and commits their writes as an entry.
     fn decide(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         context.unguarded();
         context.must_have_seen(event.position);
@@ -64,8 +65,10 @@ impl LuaService {
         let is_own = self.has_sent(event);
         let has_listener = registered.listeners.contains_key(&event.event_type)
             || (is_own && registered.receipts.contains_key(&event.event_type));
-        // The call that sent an event has already written what the event's rebuild handler would write.
+        // An event from before this instance's start is *missed*, and gets its rebuild handler if it has no listener. An own
+        // event is not: the call that sent it has already written what that handler would write.
         let is_missed = !is_own && event.position <= self.journal().started_at;
+        // The *past* is the log before the journal began. The rebuild handlers have folded it into the state already.
         let is_past = event.position <= self.end_of_past().ok_or(Interrupt::Behind)?;
         if is_past || !(has_listener || is_missed) {
             return Ok(());
@@ -107,6 +110,7 @@ impl LuaService {
         }
         self.end_of_past().ok_or(Interrupt::Behind)?;
         if request.method == Method::Get {
+            // A GET takes no turn, but waits until the view has all known entries of the journal.
             let key = self.journal_key();
             context.followed_version(&key, self.gathered().version(&key))?;
         } else {
@@ -128,9 +132,10 @@ impl LuaService {
             checks::record(self, context, Position::ZERO, [(Check::SecondCall, flaw), (Check::Errors, None)]);
         }
         let (response, run) = self.with_unhandled(first, None, call, context)?;
-        let (entry, left) = (Entry { writes: self.edits_of(run.values()), ..Entry::default() }, Intent::of(&run));
-        if !entry.writes.is_empty() || left != Intent::default() {
-            self.commit(&entry, left, &self.cause_of(request), context)?;
+        let entry = Entry { writes: self.edits_of(run.values()), ..Entry::default() };
+        let intent = Intent::of(&run);
+        if !entry.writes.is_empty() || intent != Intent::default() {
+            self.commit(&entry, intent, &self.cause_of(request), context)?;
             context.publish_despite_status();
         }
         Ok(response)

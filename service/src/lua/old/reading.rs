@@ -95,8 +95,10 @@ impl<'a> Source<'a> {
         while let Some(function) = open.pop() {
             for at in function.tokens.clone().filter(|at| reached.insert(*at)) {
                 let is_call = matches!(self.tokens[at + 1], "(" | "{") && !matches!(self.tokens[..at], [.., "." | ":"]);
-                let mut named = functions.iter().filter(|other| is_call && other.name == Some(self.tokens[at]));
-                open.extend(named.next().filter(|_| named.next().is_none()));
+                let mut callees = functions.iter().filter(|other| is_call && other.name == Some(self.tokens[at]));
+                if let (Some(only_callee), None) = (callees.next(), callees.next()) {
+                    open.push(only_callee);
+                }
             }
         }
         reached
@@ -110,6 +112,7 @@ impl<'a> Source<'a> {
                 "end" => {
                     let Some(start) = blocks.pop().filter(|start| self.tokens[*start] == "function") else { continue };
                     let name = match self.tokens.split_at(start) {
+                        // `function name(` or `local name = function`
                         (_, [_, name, "(", ..]) | ([.., "local", name, "="], _) => Some(*name),
                         _ => None,
                     };

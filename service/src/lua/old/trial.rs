@@ -30,6 +30,7 @@ pub(super) fn find_evidence(vm: &Vm) -> Option<String> {
             run.instructions = vm.limits.instructions.saturating_sub(INSTRUCTIONS);
             let called = vm.call(run, &mut |_| Ok(None), |_| caller.call::<()>((&handler.function, round)));
             let Err(CallError::Failed(error)) = called.result else { continue };
+            // These errors are evidence: what only old scripts may do, and the parts of `io` and `os` that the sandbox lacks.
             let missing = ["(field 'date')", "(field 'clock')", "(field 'difftime')", "(field 'getenv')"];
             if error.ends_with(HINT)
                 || error.ends_with("(global 'io')")

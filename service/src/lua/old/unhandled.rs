@@ -84,8 +84,9 @@ impl LuaService {
         let mut pending: Vec<&Arc<Event>> = Vec::new();
         for key in keys {
             let (unhandled, done) = (&context.state(key)?.unhandled, self.done_until(key));
-            if unhandled.dropped > done && handled.is_none_or(|own| own.key != *key && own.position > unhandled.dropped)
-            {
+            // Unhandled events were dropped from the list. Wait for them, unless they may be waiting for this one.
+            let may_wait = handled.is_none_or(|own| own.key != *key && own.position > unhandled.dropped);
+            if unhandled.dropped > done && may_wait {
                 return Err(Interrupt::Behind);
             }
             let is_listened_to =
@@ -97,12 +98,14 @@ impl LuaService {
         let (mut over, mut can_wait) = (Writes::new(), false);
         let mut lanes: BTreeSet<&Key> = handled.iter().map(|own| &own.key).collect();
         for event in pending {
-            let is_next = lanes.insert(&event.key);
+            // Only the first pending event of another lane is sure to run without waiting for this call.
+            let is_first_of_lane = lanes.insert(&event.key);
             match repeating(|| self.listen_old(event, &over, context)) {
                 Ok(run) if run.guarded_keys().all(|key| !keys.contains(key)) => {
                     over.extend(run.values());
-                    can_wait |= is_next && run.guarded_keys().next().is_none();
+                    can_wait |= is_first_of_lane && run.guarded_keys().next().is_none();
                 }
+                // The listener guards one of the same keys, and will see this call. Or it fails, and writes nothing.
                 Ok(_) | Err(Interrupt::Failed(_)) => {}
                 Err(interrupt) => return Err(interrupt),
             }

@@ -42,6 +42,7 @@ impl SavedRows {
     }
 
     pub(in crate::lua) fn is_foreign(&self, name: &str) -> bool {
+        // The table `gathered` lists the *foreign* names: those that events of another key write.
         self.query_one("SELECT 1 FROM gathered WHERE key = ?1", name).unwrap_or(false)
     }
 

@@ -29,6 +29,8 @@ const SCHEMA: i64 = 1;
 /// How long to wait for a file that another process, presumably one that is exiting, still has open.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// `state` has the values that rebuild handlers have written, and `gathered` the *foreign* names among them, which events of
+/// other keys write. `live` has what only listeners write, with null for a deleted value.
 const TABLES: &str = "
     CREATE TABLE about (one INTEGER PRIMARY KEY CHECK (one = 1), code INTEGER NOT NULL, position INTEGER NOT NULL);
     CREATE TABLE state (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
@@ -137,8 +139,9 @@ fn keep_private(path: &Path) {
     for ending in ["", "-wal", "-shm", "-journal"] {
         let mut file = path.clone().into_os_string();
         file.push(ending);
-        if let Some(open) = fs::metadata(&file).ok().filter(|it| it.is_file() && it.mode() & 0o007 != 0)
-            && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(open.mode() & 0o700))
+        let is_open_to_all = |metadata: &fs::Metadata| metadata.is_file() && metadata.mode() & 0o007 != 0;
+        if let Some(metadata) = fs::metadata(&file).ok().filter(is_open_to_all)
+            && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(metadata.mode() & 0o700))
         {
             let file = Path::new(&file).display();
             tracing::warn!(target: "lua", "{file} stays open to every user: {error}; run `chmod o-rwx` on it as its owner");
@@ -199,6 +202,7 @@ impl Backend for File {
     const GATHERS_FOR: Duration = Duration::from_millis(10);
 
     fn keep(&mut self, changes: &[Change], checkpoint: Option<&Checkpoint>) -> Result<(), StoreError> {
+        // After a failed read, the changes may be based on a missing value, so nothing more is saved.
         if self.failure.get().is_some() {
             return Ok(());
         }

@@ -171,6 +171,7 @@ impl<K: Backend> Worker<K> {
             self.drain_inbox();
             let done = match first {
                 Message::Clear => self.retry(Backend::clear),
+                // A later scrub covers this one.
                 Message::Scrub(_) if self.waiting.iter().any(|later| matches!(later, Message::Scrub(_))) => true,
                 Message::Scrub(_pending) => self.retry(Backend::scrub),
                 Message::Flush(written) => {
@@ -202,11 +203,13 @@ impl<K: Backend> Worker<K> {
         }
     }
 
+    /// Returns the next message, and lets the backend catch up while none is waiting. `None` ends the thread.
     fn next(&mut self) -> Option<Message> {
         while self.waiting.is_empty() {
             let Err(error) = self.backend.catch_up() else {
                 self.catch_up_after = RETRY_DELAY;
                 let first = self.inbox.recv().ok()?;
+                // A change with a checkpoint can be rebuilt from the log, so it may wait for others.
                 if matches!(first, Message::Change(_, Some(_))) && !K::GATHERS_FOR.is_zero() {
                     thread::park_timeout(K::GATHERS_FOR);
                 }

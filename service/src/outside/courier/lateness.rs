@@ -47,6 +47,7 @@ impl<T: Transport> Courier<T> {
         while let Some((position, blocker)) =
             self.open.iter().find_map(|(position, open)| Some((*position, self.blocker(open, own_now)?)))
         {
+            // If an attempt has had a 2xx whose body broke off, the call is done, and ends with that whatever blocks it.
             let done = self.instance.service().broken.first_of(&self.open[&position].event).cloned();
             if let Some(done) = done {
                 self.finish(position, done);
@@ -83,6 +84,7 @@ impl<T: Transport> Courier<T> {
         if open.reading.is_some() {
             return (open.due <= now.monotonic).then_some(Blocker::ReadUnanswered);
         }
+        // A courier that shuts down, or whose calls the bus has asked back, begins no attempt anyway.
         if self.leaving.is_some() || self.is_recalled || !open.is_ready(now.monotonic, self.transport.hurries()) {
             return None;
         }
@@ -94,6 +96,7 @@ impl<T: Transport> Courier<T> {
         }
         let latest = self.clock.upper_bound(own_now);
         let may_be_late = open.has_expired(latest) || self.is_key_forgotten(open, latest.wall);
+        // Only a bus that supports pauses can take the call back, and deliver it again with its time.
         (may_be_late && self.instance.inner.may_pause()).then_some(Blocker::ClocksDisagree)
     }
 
@@ -111,6 +114,7 @@ impl<T: Transport> Courier<T> {
         if self.key_lifetime_of(open).is_none() || open.progress.earlier.is_some() {
             return false;
         }
+        // A default key may be stored in the request, where it looks explicit. But it has the attribute `PLACE`.
         let has_own_key = open.has_explicit_key && open.event.attributes.get(PLACE).is_none();
         has_own_key && self.instance.service().doubts.as_ref().is_none_or(|it| it.may_be_asked_again(&open.event))
     }
@@ -132,8 +136,10 @@ impl<T: Transport> Courier<T> {
 
     fn end_unsent(&mut self, now: Now, position: Position) {
         let open = self.open.get_mut(&position).expect("it is open");
-        let min_count = if repeats_since(&open.event).is_some() { EARLIER_CALLS_IF_MARKED } else { 0 };
+        let is_marked_as_repeat = repeats_since(&open.event).is_some();
+        let min_count = if is_marked_as_repeat { EARLIER_CALLS_IF_MARKED } else { 0 };
         let earlier = open.progress.earlier.map_or(0, |earlier| earlier.count).max(min_count);
+        // The first delay times 0, 1, 3, 7 and so on. The shift is bounded so that it cannot overflow.
         let delay = RESPONSE_DELAY_FIRST.saturating_mul((1 << earlier.min(20)) - 1).min(RESPONSE_DELAY_MAX);
         let left = delay.saturating_sub(now.wall.since(open.event.time));
         if !left.is_zero() && !open.progress.has_delayed_response && !self.transport.hurries() {
@@ -147,16 +153,19 @@ impl<T: Transport> Courier<T> {
 
     fn postpone(&mut self, now: Now, position: Position, pause: Duration, reason: &str) {
         let open = self.open.get_mut(&position).expect("it is open");
-        (open.due, open.reading) = (now.monotonic + pause, None);
+        open.due = now.monotonic + pause;
+        open.reading = None;
         self.pause_because(position, pause, reason);
     }
 
     fn read_history(&mut self, now: Now, position: Position, history: History) {
         let open = self.open.get_mut(&position).expect("it is open");
+        // A read takes its number from the counter of attempts.
         self.attempts += 1;
         let request = READS_FROM + self.attempts;
         self.instance.inner.send_if_up(Read { request, what: history.next_page() });
-        (open.reading, open.due) = (Some((request, history)), now.monotonic + READ_DEADLINE);
+        open.reading = Some((request, history));
+        open.due = now.monotonic + READ_DEADLINE;
     }
 
     /// Handles a page of earlier calls, if a call waits for that page before its first attempt.

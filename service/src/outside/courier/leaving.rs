@@ -39,7 +39,7 @@ impl Leaving {
 impl<T: Transport> Courier<T> {
     pub(super) fn begin_shutdown(&mut self, now: Now) {
         let tracks_doubts = self.instance.service().doubts.is_some();
-        let gives_back = !self.is_of_0_6 && self.instance.inner.may_pause();
+        let gives_back = self.can_give_calls_back();
         self.leaving.get_or_insert(Leaving {
             ends_at: now.monotonic + if tracks_doubts { GRACE_PERIOD } else { GRACE_PERIOD_WITHOUT_DOUBT },
             last_delivery_by: gives_back.then(|| now.monotonic + LAST_DELIVERY_WITHIN),
@@ -50,11 +50,17 @@ impl<T: Transport> Courier<T> {
         }
     }
 
+    /// Giving a call back is a pause. The bus must support that, and the courier must not imitate release 0.6.
+    fn can_give_calls_back(&self) -> bool {
+        !self.is_of_0_6 && self.instance.inner.may_pause()
+    }
+
     /// Gives the calls that have no attempt in flight back to the bus. A call that has had a 2xx is finished with that instead.
     pub(super) fn give_calls_back(&mut self) {
         let idle = self.open.iter().filter(|(_, open)| open.attempt.is_none()).map(|(position, _)| *position);
         for position in idle.collect::<Vec<Position>>() {
             let event = &self.open[&position].event;
+            // `broken` holds the responses with a 2xx whose bodies broke off.
             match self.instance.service().broken.first_of(event).cloned() {
                 Some(done) => self.finish(position, done),
                 None => self.pause_because(position, Duration::ZERO, ""),
@@ -66,10 +72,11 @@ impl<T: Transport> Courier<T> {
     pub(super) fn shut_down_if_done(&mut self, now: Now) {
         let Some(leaving) = &mut self.leaving else { return };
         let is_late = now.monotonic >= leaving.ends_at;
+        // Once the bus has recalled the calls, it has sent its last delivery.
         leaving.last_delivery_by.take_if(|by| self.is_recalled || *by <= now.monotonic);
         let awaits_bus = leaving.last_delivery_by.is_some() || self.instance.inner.has_undeferred_deliveries();
         self.open.retain(|_, open| open.attempt.is_some() && !is_late);
-        if self.open.is_empty() && (is_late || self.is_of_0_6 || !awaits_bus || !self.instance.inner.may_pause()) {
+        if self.open.is_empty() && (is_late || !awaits_bus || !self.can_give_calls_back()) {
             self.leaving = None;
             self.instance.handle_input(now, Input::Shutdown);
         }

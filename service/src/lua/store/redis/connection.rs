@@ -80,6 +80,7 @@ impl Address {
             Ok(info) if info.contains("_mode:cluster") || info.contains("_mode:sentinel") => {
                 return Err(failure(NO_CLUSTER));
             }
+            // An error without a code is not the server's answer, so the connection has failed.
             Err(error) if error.code().is_none() => return Err(error),
             _ => {}
         }

@@ -106,6 +106,7 @@ impl Layout {
         fields.extend(image.has_marks.then(|| ("marks", image.hash_of_marks())));
         let about = self.about_key();
         commands.atomic().hget(&about, "seal").del(&about).ignore().hset_multiple(&about, &fields).ignore();
+        // The only reply that is not ignored is that of `HGET`.
         let (previous,): (Option<String>,) = commands.query(connection)?;
         Ok(previous.and_then(|text| serde_json::from_str(&text).ok()))
     }

@@ -63,6 +63,7 @@ fn salvage(image: &mut Image, seal: Option<Seal>) {
     image.checkpoint = None;
     // Older versions write no seal, and leave an existing one out of date.
     let seal = seal.filter(|seal| seal.position == image.position);
+    // The folded parts are damaged if their own seal does not match, and left over if no position was saved.
     if seal.is_some() || image.position == Position::ZERO {
         image.clear(&Part::FOLDED);
     }
