@@ -28,6 +28,7 @@ pub fn requested_by(event: &Event) -> Option<(String, CallRequest)> {
     event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
     let data: Value = event.data.to().ok()?;
     let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
+    // A default key is in an attribute, or else derives from the event's id, as a courier derives it.
     if request.idempotency_key.is_empty() {
         let key_from_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
         request.idempotency_key = event.attributes.get("dacapofact").map_or_else(key_from_id, str::to_owned);
@@ -74,6 +75,7 @@ impl Property for CallsAreAnswered {
                 if let Served::Objected(why) = &called.served {
                     return ANSWERED.broken(record, format!("{outside} objects to a call for {key}: {why}"), &[]);
                 }
+                // A node is named after its service, with a dash and a number.
                 let courier = record.node.as_str().rsplit_once('-').unwrap_or_default().0;
                 if !self.was_replaced && !self.requested.contains(&(courier.to_owned(), key.clone())) {
                     return ANSWERED.broken(
@@ -91,14 +93,13 @@ impl Property for CallsAreAnswered {
                     if let Some(courier) = event.event_type.as_str().strip_prefix(CALL_REQUESTED) {
                         self.requested.insert((courier.to_owned(), event.key.clone()));
                         self.open.insert(event.id.clone(), event.key.clone());
-                    } else if self.requested.contains(&(event.source.to_string(), event.key.clone()))
-                        && event.causation.as_ref().and_then(|call| self.open.remove(call)).as_ref() != Some(&event.key)
-                    {
-                        return ANSWERED.broken(
-                            record,
-                            format!("{}@{} answers no open call", event.key, event.version),
-                            &[],
-                        );
+                    } else if self.requested.contains(&(event.source.to_string(), event.key.clone())) {
+                        // A courier has written this, so it must be the response to an open call on the same key.
+                        let key_of_call = event.causation.as_ref().and_then(|call| self.open.remove(call));
+                        if key_of_call.as_ref() != Some(&event.key) {
+                            let message = format!("{}@{} answers no open call", event.key, event.version);
+                            return ANSWERED.broken(record, message, &[]);
+                        }
                     }
                 }
             }

@@ -115,10 +115,10 @@ impl Connections {
                 (node, number, introduced, welcome.is_some(), leaving.is_some()).hash(to);
                 // A peer that has left cannot time out, so its silence does not count.
                 leaving.is_none().then(|| now.since(heard.at)).hash(to);
-                for (request, Asked { at, ids }) in
-                    publishes.iter().flat_map(|(request, waiting)| waiting.iter().map(move |asked| (request, asked)))
-                {
+                let waiting = publishes.iter().flat_map(|(request, all)| all.iter().map(move |asked| (request, asked)));
+                for (request, Asked { at, ids }) in waiting {
                     (request, ids).hash(to);
+                    // For each event, whether it is in the log, and whether it was so before the publish came.
                     for id in ids {
                         let entry = log.position_of(id).and_then(|position| log.at(position));
                         entry.map(|entry| entry.durable.step < at.step).hash(to);
@@ -187,10 +187,10 @@ impl Connections {
             }
         }
         let connection = connections.entry(number).or_default();
-        // A second hello on one connection is out of turn and changes nothing.
         if connection.leaving.is_some() {
             *connection = Connection::default();
         }
+        // A second hello on one connection is out of turn and changes nothing.
         connection.introduced.get_or_insert_with(|| Introduced {
             service: hello.service.clone(),
             instance: hello.instance.clone(),

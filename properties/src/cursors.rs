@@ -56,15 +56,12 @@ impl Cursors {
     fn check_lane(&mut self, log: &Log, lane: &LaneRecord) -> Option<Skipped> {
         self.checks += 1;
         let service = log.service(&lane.service)?;
-        let before = log.positions_of(&lane.key);
-        let before = &before[..before.len().min(lane.next_version.0.saturating_sub(1) as usize)];
-        // A skipped event would be at the end. Those further back were checked when the lane moved over them.
-        let undone = before
-            .iter()
-            .rev()
-            .filter_map(|position| log.at(*position))
-            .take_while(|entry| !service.takes(&entry.event) || service.done(entry.event.position).is_none())
-            .find(|entry| service.takes(&entry.event))?;
+        let positions = log.positions_of(&lane.key);
+        let passed_count = positions.len().min(lane.next_version.0.saturating_sub(1) as usize);
+        // A skipped event would be the last that the service takes. Those further back were checked when the lane passed them.
+        let mut passed = positions[..passed_count].iter().rev().filter_map(|position| log.at(*position));
+        let last_taken = passed.find(|entry| service.takes(&entry.event))?;
+        let undone = service.done(last_taken.event.position).is_none().then_some(last_taken)?;
         let subject = format!("the lane {} of {} goes on at version {}", lane.key, lane.service, lane.next_version);
         Some((describe(&subject, undone), vec![undone.durable]))
     }
@@ -78,8 +75,10 @@ impl Cursors {
         *judged = (*judged).max(frontier);
         let undone = log.entries().get(start..end)?.iter().find(|entry| {
             let event = &entry.event;
-            let behind = || service.behind(&event.key).map_or(Version(u64::MAX), |behind| behind.record.next_version);
-            service.takes(event) && service.done(event.position).is_none() && event.version < behind()
+            // A lane that is listed as behind keeps its events from its next version on, so the frontier may pass those.
+            let kept_from =
+                || service.behind(&event.key).map_or(Version(u64::MAX), |behind| behind.record.next_version);
+            service.takes(event) && service.done(event.position).is_none() && event.version < kept_from()
         })?;
         Some((describe(&format!("the frontier of {name} moved to position {frontier}"), undone), vec![undone.durable]))
     }

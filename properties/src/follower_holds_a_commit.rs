@@ -55,6 +55,7 @@ impl Observer for FollowerHoldsACommit {
         };
         let commits: Vec<&Commit> = known.log().all_commits().map(|commit| &**commit).collect();
         let digest = digest_of(0, &(recovered, events, completions));
+        // A file that has not changed may still be a state of a log that was replaced, unless it is said to be current.
         if (digest != self.digest || *state == FollowerState::Current)
             && let Some(how) = describe_mismatch(&commits, recovered, events, completions)
         {

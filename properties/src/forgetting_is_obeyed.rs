@@ -62,6 +62,7 @@ impl Observer for ForgettingIsObeyed {
                         .insert(person.clone(), record.into());
                 }
             }
+            // This is no forgetting of persons: the instance has dropped the state of one key, or without a key all states.
             What::Forgotten { instance, incarnation, key, .. } => {
                 self.state(instance, *incarnation).states.retain(|own, _| key.as_ref().is_some_and(|key| key != own));
             }
@@ -89,7 +90,8 @@ impl ForgettingIsObeyed {
 
 impl InstanceState {
     fn obey(&mut self, log: &Log, record: &Record, latest: Position) -> Verdict {
-        let unchecked = std::mem::replace(&mut self.obeyed, latest).next()..=latest;
+        let previous = std::mem::replace(&mut self.obeyed, latest);
+        let unchecked = previous.next()..=latest;
         let changes = log.positions_of(&personal::key()).iter().filter(|position| unchecked.contains(position));
         for entry in changes.filter_map(|position| log.at(*position)) {
             let Some(Change::Forgotten(persons)) = Change::of(&entry.event) else { continue };

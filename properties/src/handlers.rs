@@ -74,8 +74,9 @@ impl Property for HandlerCheck {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         let What::HandlerChecked { check, flaw, position } = &record.what else { return Ok(()) };
-        // A tick has no position.
-        if *check != self.check || (*self.promise == READ_MODELS && position.0 == 0) {
+        // A tick has no position, and its errors are not those of a read model.
+        let is_tick = position.0 == 0;
+        if *check != self.check || (*self.promise == READ_MODELS && is_tick) {
             return Ok(());
         }
         self.checks += 1;

@@ -192,6 +192,7 @@ impl Judge {
             return Err(violation.clone());
         }
         let known = &self.known;
+        // Once the database of a cluster has lost writes, nothing has to happen eventually any more.
         if known.leaders.has_lost_writes() {
             return Ok(());
         }
@@ -242,6 +243,7 @@ impl Judge {
 
     fn judge(&mut self, record: &Record) -> Verdict {
         let subscribers = &self.subscribers[Kinds::of(&record.what).index()];
+        // In a cluster, some promises do not apply to a bus that does not lead, and few apply after writes were lost.
         let scope = self.known.leaders.scope(record);
         for index in &subscribers.observers {
             let observer = &mut self.observers[*index];
@@ -266,6 +268,7 @@ impl Judge {
         let replaced = Record { what, ..record.clone() };
         for observer in &mut self.observers {
             let kinds = observer.looks_at();
+            // An observer sees the record itself if it looks at that kind, and otherwise the replacement.
             if let Some(shown) = [record, &replaced].into_iter().find(|it| kinds.holds(Kinds::of(&it.what))) {
                 observer.observe(&self.known, shown)?;
             }

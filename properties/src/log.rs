@@ -308,6 +308,7 @@ impl Log {
         if let Some((service, is_paused)) = crate::pause_is_obeyed::change_by(event) {
             let begun = Pause { durable: now, commit: self.commits };
             let pause = &mut self.service_mut(&service).pause;
+            // A second pause keeps the beginning of the first.
             *pause = is_paused.then(|| pause.unwrap_or(begun));
         }
         match self.keys.get_mut(&event.key) {

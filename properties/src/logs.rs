@@ -39,6 +39,7 @@ impl Logs {
             What::CommitDurable { commit } => self.present.append(commit, Moment::from(record)),
             What::Found { commit } => {
                 self.present.append(commit, Moment::from(record));
+                // After a replacement, these are lost events that an operator has brought back. They extend what both logs share.
                 let Some(ReplacedLog { log, shared }) = self.replaced.last_mut() else { return };
                 for event in &commit.events {
                     if log.at(shared.next()).is_some_and(|entry| entry.event == *event) {
@@ -52,6 +53,7 @@ impl Logs {
                 self.replaced.push(ReplacedLog { log, shared: self.present.end() });
                 self.connected.clear();
             }
+            // The arms below track who has learnt of a replacement, which matters only once there was one.
             _ if self.replaced.is_empty() => {}
             What::Connected { .. } => {
                 self.connected.insert(record.node.clone());

@@ -109,13 +109,11 @@ impl Observer for HandlersSucceed {
         }
         let What::FrameReceived { connection, frame: Frame::ToBus(frame) } = &record.what else { return Ok(()) };
         self.checks += 1;
-        let is_late = self.healed.is_some_and(|healed| record.at.0 >= healed.0 + RECOVERY_TIME_US);
-        let (ToBus::Nack(nack), Some(who), true) =
-            (&**frame, known.connections().introduced(&record.node, *connection), is_late)
-        else {
-            return Ok(());
-        };
-        if nack.pause().is_some() {
+        let is_after_recovery = self.healed.is_some_and(|healed| record.at.0 >= healed.0 + RECOVERY_TIME_US);
+        let ToBus::Nack(nack) = &**frame else { return Ok(()) };
+        let Some(who) = known.connections().introduced(&record.node, *connection) else { return Ok(()) };
+        // A pause is no failure.
+        if !is_after_recovery || nack.pause().is_some() {
             return Ok(());
         }
         let (count, reason) = self.failures.entry((who.service.clone(), nack.position)).or_default();

@@ -123,6 +123,7 @@ pub struct OneKeyPerIntent {
     intents: BTreeMap<OutsideView, (Lineage, Option<u64>)>,
     /// The first call that an external service has seen of each intent.
     first_calls: BTreeMap<Lineage, (OutsideView, Moment)>,
+    /// The first intent that was sent under each idempotency key, for each version of a cause.
     intents_by_key: BTreeMap<(String, Option<u64>), Lineage>,
     /// The first event of each fact.
     facts: BTreeMap<String, Arc<Event>>,
@@ -170,6 +171,7 @@ impl OneKeyPerIntent {
         std::mem::take(&mut self.risks)
     }
 
+    /// Records the facts of each event of a commit, and the intent of each call with a default key.
     fn assign_lineages(&mut self, events: &[Arc<Event>]) {
         let mut counts = BTreeMap::<Lineage, u32>::new();
         // Returns its argument, and how often that has occurred before in this commit.
@@ -177,11 +179,14 @@ impl OneKeyPerIntent {
         for (index, event) in events.iter().enumerate() {
             let cause = self.cause_facts(event, &events[index..]);
             let kind = digest_of(cause.lineage, &(&event.source, &event.event_type, &event.key));
+            // `alike` is what the event has in common with like events of its step, and `earlier` counts those before it.
             let (alike, earlier) = counted(digest_of(kind, &(call_name(event), timer_name(event))));
+            // Whether it is a version of a public event. On a call, `FACT` is the default key instead.
             let is_version =
                 event.attributes.get(FACT).is_some() && !event.event_type.as_str().starts_with(CALL_REQUESTED);
-            let is_not_first =
-                is_version && counted(digest_of(cause.lineage, &(&event.source, &event.event_type))).1 > 0;
+            let type_in_step = digest_of(cause.lineage, &(&event.source, &event.event_type));
+            let is_not_first = is_version && counted(type_in_step).1 > 0;
+            // It follows another of its type in the step, and no other version shares its keyed name.
             let is_lone = is_not_first && event.attributes.get(KEYED_FACT).is_some_and(|it| it.ends_with("/1"));
             let facts = EventFacts {
                 lineage: digest_of(alike, &earlier),
@@ -201,6 +206,7 @@ impl OneKeyPerIntent {
         }
     }
 
+    /// Records the types of a service of which it also takes another version.
     fn record_versions(&mut self, service: &ServiceRecord) {
         for taken in &service.types {
             let own = taken.event_type.as_str();
@@ -245,6 +251,7 @@ impl OneKeyPerIntent {
         EventFacts::root(answer.map_or_else(|| digest_of(0, &event.id), |answer| digest_of(1, &answer.key)))
     }
 
+    /// Checks that the call's idempotency key was used for no other intent, and its intent under no other key.
     fn check_call(&mut self, record: &Record, Called { outside, key, request, .. }: &Called) -> Verdict {
         let view = OutsideView::of(key, request);
         let Some(&(intent, version)) = self.intents.get(&view) else { return Ok(()) };
@@ -310,14 +317,18 @@ fn default_call(event: &Event) -> Option<OutsideView> {
     if request.idempotency_key.is_empty() {
         let key_from_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
         request.idempotency_key = event.attributes.get(FACT).map_or_else(key_from_id, str::to_owned);
-    } else {
-        event.attributes.get(PLACE)?;
+    } else if event.attributes.get(PLACE).is_none() {
+        // The service has set this key itself.
+        return None;
     }
     Some(OutsideView::of(&event.key, &request))
 }
 
 fn timer_name(event: &Event) -> Option<String> {
-    let data: Value = (event.event_type.as_str() == "$TimerSet").then(|| event.data.to().ok())??;
+    if event.event_type.as_str() != "$TimerSet" {
+        return None;
+    }
+    let data: Value = event.data.to().ok()?;
     data["name"].as_str().map(str::to_owned)
 }
 

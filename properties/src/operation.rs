@@ -230,6 +230,7 @@ impl From<Operation> for StoredOperation {
     fn from(operation: Operation) -> Self {
         let details = Some(operation.details()).filter(|details| *details != RequestDetails::default());
         let Operation { id, customer, at_us, after, service, method, mut path, body } = operation;
+        // Writing empty details removes them from the path, since a file has them in a field of their own.
         RequestDetails::default().write(&mut path);
         Self { id, customer, at_us, after, service, method, path, body, details }
     }

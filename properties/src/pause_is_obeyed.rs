@@ -60,6 +60,7 @@ impl Observer for PauseIsObeyed {
         self.checks += 1;
         let log = known.log();
         let Some(pause) = log.service(&owner.service).and_then(|service| service.pause) else { return Ok(()) };
+        // No commit has followed the pause, and the same bus still runs, so the delivery may have been decided before it.
         if log.commits() == pause.commit && deliver.token.term == log.term() {
             return Ok(());
         }

@@ -45,6 +45,7 @@ impl DeclaredTypes {
     pub(crate) fn some_release_lacks(&self, service: &ServiceName, event_type: &EventType) -> bool {
         let mut all = self.0.get(service).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::iter);
         // A hostile client declares no types, as incarnation 1.
-        all.any(|(incarnation, types)| !types.contains(event_type) && (*incarnation != 1 || !types.is_empty()))
+        let is_hostile = |incarnation: u64, types: &[EventType]| incarnation == 1 && types.is_empty();
+        all.any(|(incarnation, types)| !types.contains(event_type) && !is_hostile(*incarnation, types))
     }
 }

@@ -77,7 +77,12 @@ impl Renewal {
 
 /// Combines two counts of the same property by `op`. One that has not counted yet has no situations.
 fn combine(one: &Counts, other: &Counts, op: fn(u64, u64) -> u64) -> Counts {
-    let of = |counts: &Counts, name| counts.1.iter().find(|(of, _)| *of == name).map_or(0, |(_, count)| *count);
-    let names = if one.1.is_empty() { &other.1 } else { &one.1 };
-    (op(one.0, other.0), names.iter().map(|(name, _)| (*name, op(of(one, *name), of(other, *name)))).collect())
+    let ((one_checks, one_situations), (other_checks, other_situations)) = (one, other);
+    let count_in = |situations: &[(&str, u64)], name: &str| {
+        situations.iter().find(|(known, _)| *known == name).map_or(0, |(_, count)| *count)
+    };
+    let named = if one_situations.is_empty() { other_situations } else { one_situations };
+    let situations =
+        named.iter().map(|&(name, _)| (name, op(count_in(one_situations, name), count_in(other_situations, name))));
+    (op(*one_checks, *other_checks), situations.collect())
 }

@@ -18,8 +18,11 @@ struct Stream {
     begun: Moment,
     /// Everything up to here was sent or filtered out.
     sent: Position,
+    /// When the last page was sent; before the first page, `begun`.
     last: Moment,
+    /// The event types that were asked for. Empty means all.
     types: Vec<EventType>,
+    /// Whether the stream goes on with live events after its `rebuilt`.
     follow: bool,
 }
 
@@ -29,6 +32,7 @@ pub(crate) type Flaw = (String, Vec<Moment>);
 /// The streams of all connections of all buses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Streams {
+    /// The streams of each bus, by connection and request.
     by_node: BTreeMap<NodeName, BTreeMap<(u64, u64), Stream>>,
     pages: u64,
 }
@@ -117,6 +121,7 @@ impl Streams {
                 let stream = Stream { begun: now, sent: rebuild.after, last: now, types, follow };
                 streams.entry((connection, rebuild.request)).or_insert(stream);
             }
+            // A credit of 0 ends the stream that it names.
             ToBus::Credit(credit) if credit.credit == 0 => {
                 if let Some(request) = credit.request {
                     self.remove_stream(&record.node, (connection, request));
@@ -135,7 +140,8 @@ impl Streams {
         if page.position < sent {
             return Some((format!("went back from position {sent} to position {}", page.position), vec![last]));
         }
-        let expected = log.entries()[sent.0.min(log.end().0) as usize..page.position.0.min(log.end().0) as usize]
+        let index_after = |position: Position| position.0.min(log.end().0) as usize;
+        let expected = log.entries()[index_after(sent)..index_after(page.position)]
             .iter()
             .filter(|entry| stream.types.is_empty() || stream.types.contains(&entry.event.event_type))
             .map(|entry| entry.event.position);
@@ -149,7 +155,8 @@ impl Streams {
             format!("left out position {position}")
         } else {
             let surplus = actual.iter().enumerate().find(|(index, position)| {
-                **position <= sent || **position > page.position || actual[..*index].contains(position)
+                let is_outside_page = **position <= sent || **position > page.position;
+                is_outside_page || actual[..*index].contains(position)
             });
             let position = surplus.map_or(page.position, |(_, position)| *position);
             format!("brought position {position} twice or out of turn")

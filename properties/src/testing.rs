@@ -36,7 +36,7 @@ pub(crate) fn caused(mut event: Event, cause: &str) -> Event {
     event
 }
 
-/// An event as it is sent, with any head.
+/// An event as it is sent, which accepts any head.
 pub(crate) fn new_event(id: &str, key: &str) -> NewEvent {
     NewEvent::new(EventId::of(id), EventType::of("Debit"), Key::of(key), Data::null())
 }
@@ -506,6 +506,7 @@ impl Run {
         };
         assert_eq!(violation.property, observer.promise().name);
         assert!(violation.message.contains(contains), "{contains:?} is not in:\n{}", violation.message);
+        // The evidence precedes the violation. Step 0 stands for the end of the run.
         assert!(violation.steps.iter().all(|step| violation.step == 0 || *step < violation.step), "{violation:?}");
     }
 }

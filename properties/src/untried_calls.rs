@@ -56,8 +56,10 @@ impl Observer for UntriedCallsAreKnown {
             What::Recovered { recovered } => self.log_end_at_start = recovered.position,
             What::LogReplaced { position, .. } => drop(self.last_deliveries.split_off(&position.next())),
             What::FrameReceived { frame: Frame::ToBus(frame), .. } => {
+                // If the last delivery is given back as untried, it no longer counts.
                 if let ToBus::Nack(nack) = &**frame
-                    && let Some(last) = self.last_deliveries.get_mut(&nack.position).filter(|_| nack.is_untried())
+                    && nack.is_untried()
+                    && let Some(last) = self.last_deliveries.get_mut(&nack.position)
                 {
                     last.take_if(|(token, _)| *token == nack.token);
                 }
@@ -88,6 +90,7 @@ impl UntriedCallsAreKnown {
         let is_marked_untried = deliver.event.attributes.get(UNTRIED).is_some();
         self.checks += 1;
         match self.last_deliveries.insert(call, Some((token, record.into()))) {
+            // The call was delivered before, and was not given back as untried.
             Some(Some((_, before))) if is_marked_untried => {
                 let message = format!(
                     "{} says that the call at position {call} is untried, but it was delivered ({before})",
@@ -95,6 +98,7 @@ impl UntriedCallsAreKnown {
                 );
                 PROMISE.broken(record, message, &[before])
             }
+            // This is the first delivery of a call that was requested before this bus started.
             None if !is_marked_untried && call <= self.log_end_at_start => {
                 match find_delivery_stop(log, courier, token.term) {
                     Some((position, durable)) if position < call => {
@@ -114,7 +118,9 @@ impl UntriedCallsAreKnown {
 }
 
 /// Finds the event by which the bus of the previous term recorded that it had stopped delivering to `courier`.
+/// If there are several, it is the first since the last `$Resumed`.
 fn find_delivery_stop(log: &Log, courier: &ServiceName, term: Term) -> Option<(Position, Moment)> {
+    // The ids of a bus's own events begin with its term.
     let previous_term_prefix = format!("$bus/{}/", term.0.saturating_sub(1));
     let entries = log.positions_of(&service_key(courier)).iter().filter_map(|position| log.at(*position));
     let mut first = None;

@@ -33,6 +33,7 @@ pub const PROMISE: Promise = Promise {
 #[derive(Debug, Clone, Default)]
 pub struct BackupsHoldTheLog {
     restored: u64,
+    /// How many of the restored backups ended before the log did.
     behind: u64,
 }
 
@@ -130,8 +131,11 @@ pub(crate) fn describe_mismatch(
     if let Some((found, durable)) = events.iter().zip(log).find(|(found, durable)| !is_shown_by(durable, found)) {
         return Some(format!("holds {} where {} is durable", found.id, durable.id));
     }
-    let (mut tables, mut event_count, mut differing_table) = (BusTables::default(), 0, Some("log"));
-    // The empty state before the first commit can match too.
+    let mut tables = BusTables::default();
+    let mut event_count = 0;
+    // It stays "log" if no commit ends where the backup does.
+    let mut differing_table = Some("log");
+    // Commits without events end at the same position, so several prefixes can match. So can the empty one.
     let prefixes = std::iter::once(None).chain(commits.iter().map(Some));
     for commit in prefixes {
         if let Some(commit) = commit {

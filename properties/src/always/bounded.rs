@@ -212,6 +212,7 @@ impl Bounded {
         self.checks += 1;
         let credit = connection.credit as usize;
         if connection.open.len() > credit {
+            // The bus may have taken old deliveries back silently. Only those younger than half the deadline still count.
             let deadline = connection.deadline;
             connection.open.retain(|_, (_, since)| now.at.since(since.at) * 2 < deadline);
         }
@@ -246,6 +247,7 @@ impl Bounded {
                     *since = Moment::from(record);
                 }
             }
+            // A credit that names a request is for a stream, not for deliveries.
             ToBus::Credit(credit) if credit.request.is_none() => {
                 connection.credit = connection.credit.max(credit.credit.min(credit_max));
             }

@@ -202,7 +202,9 @@ impl DeadlinesAreKept {
                     open.restart_deadline(now);
                 }
             }
+            // This `Fenced` is about no open delivery.
             (_, Some(token)) if self.find_open(&peer.service, position, token).is_none() => {}
+            // A `Completed`, or a `Fenced` with the token of the open delivery.
             _ => self.end_delivery(&peer.service, position, now),
         }
     }
@@ -240,6 +242,7 @@ impl DeadlinesAreKept {
                 self.retain(|(service, key), _| (service, key) != (&put.service, &put.key));
             }
         }
+        // The service was registered, or its types changed. Its open deliveries are no longer judged.
         for record in &commit.services {
             self.retain(|(service, _), _| *service != record.name);
         }
@@ -249,6 +252,7 @@ impl DeadlinesAreKept {
         let now = Moment::from(record);
         let mut next_check_us = u64::MAX;
         for ((service, key), opens) in &mut self.lanes {
+            // Only the first delivery of a lane has a deadline.
             let Some((position, first)) = opens.iter_mut().next() else { continue };
             let late_us = first.since.at.0 + 2 * first.deadline.as_micros() as u64;
             if first.deciding || now.at.0 < late_us {

@@ -64,6 +64,7 @@ pub(crate) struct DeliveryIsFair {
     overtakers_max: usize,
     members: Members,
     services: BTreeMap<ServiceName, Steady>,
+    /// The last commit that the bus submitted to its store.
     submitted: u64,
     checks: u64,
 }
@@ -88,10 +89,12 @@ impl Observer for DeliveryIsFair {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::Recovered { .. } => {
-                (self.members, self.submitted) = (Members::new(&record.node), 0);
+                self.members = Members::new(&record.node);
+                self.submitted = 0;
                 self.services.clear();
             }
             What::CommitDurable { commit } => self.on_commit(known.log(), commit),
+            // The other records count only if they are of the running bus.
             _ if !self.members.is_bus(&record.node) => {}
             What::CommitSubmitted { sequence, .. } => self.submitted = *sequence,
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
@@ -143,6 +146,7 @@ impl DeliveryIsFair {
     fn check_delivery(&mut self, known: &Known, record: &Record, connection: u64, event: &Event) -> Verdict {
         let log = known.log();
         let Some(name) = self.members.service_of(connection) else { return Ok(()) };
+        // Nothing is judged while one of the service's instances may be away, unready, or about to be replaced.
         let (Some(service), Some(_)) = (log.service(name), self.members.settled_credit(name)) else { return Ok(()) };
         let steady = self.services.entry(name.clone()).or_insert_with(|| Steady { after: log.end(), sent: Vec::new() });
         steady.sent.push(FirstDelivery {
@@ -152,10 +156,14 @@ impl DeliveryIsFair {
             position: event.position,
         });
 
+        // These are the waits that are not counted: see the last item at the top of this file.
         let is_exempt = service.behind(&event.key).is_some()
             || known.declared.some_release_lacks(name, &event.event_type)
             || known.declared.moves_to(name, &event.event_type);
-        let Some(ready) = ready_since(log, service, event).filter(|_| !is_exempt) else { return Ok(()) };
+        let Some(ready) = ready_since(log, service, event) else { return Ok(()) };
+        if is_exempt {
+            return Ok(());
+        }
         self.checks += 1;
         let overtakers = steady.overtakers(log, ready);
         let Some((key, count)) = overtakers.into_iter().find(|(_, count)| *count > self.overtakers_max) else {
@@ -176,9 +184,13 @@ impl Steady {
         let mut counts = BTreeMap::new();
         let wait = &self.sent[self.sent.partition_point(|sent| sent.step < ready.step)..];
         let [first, .., last] = wait else { return counts };
-        let certain = first.commit + MARGIN_COMMITS..=last.commit.saturating_sub(MARGIN_COMMITS);
-        for sent in wait.iter().filter(|sent| sent.connection == last.connection && certain.contains(&sent.commit)) {
-            if let Some(entry) = log.at(sent.position).filter(|_| sent.position > last.position.max(self.after)) {
+        let counted_commits = first.commit + MARGIN_COMMITS..=last.commit.saturating_sub(MARGIN_COMMITS);
+        for sent in
+            wait.iter().filter(|sent| sent.connection == last.connection && counted_commits.contains(&sent.commit))
+        {
+            // An event from before the period began may have been read ahead.
+            let overtakes = sent.position > last.position.max(self.after);
+            if overtakes && let Some(entry) = log.at(sent.position) {
                 *counts.entry(&entry.event.key).or_default() += 1;
             }
         }

@@ -30,6 +30,7 @@ pub const PROMISE: Promise = Promise {
 pub struct EndingIsOrderly {
     /// The nodes that are shutting down, each with the deliveries that were open when its shutdown began.
     ending: BTreeMap<NodeName, BTreeSet<(ServiceName, Position)>>,
+    /// How many of those deliveries were done by the time their bus had stopped.
     answered_before_end: u64,
     /// Deliveries are always judged, but count as checks only after a bus has been asked to shut down.
     has_drained: bool,

@@ -64,6 +64,7 @@ struct Open {
     first: Option<EventId>,
     /// The delivery that it answers, if it is a completion.
     token: Option<Token>,
+    /// The step at which it was received. This also identifies its `Batch`.
     step: u64,
 }
 
@@ -141,6 +142,7 @@ impl Observer for ExpectationsHold {
             }
             What::Disconnected { connection } => {
                 if let Some(waiting) = self.waiting.get_mut(&record.node) {
+                    // `Publish(0)` is the lowest id, so the connection's requests begin here.
                     let first = (*connection, BatchId::Publish(0));
                     let gone: Vec<_> = waiting
                         .range(first..)
@@ -164,12 +166,14 @@ impl Observer for ExpectationsHold {
                 (first_id, batch.from, batch.id, events, guards, batch.received.step >= self.recovered).hash(to);
             }
         }
-        for ((node, waiting), (id, queue)) in self.waiting.iter().flat_map(|of| of.1.iter().map(move |id| (of, id))) {
-            (node, waiting.len(), id, queue.len()).hash(to);
-            for Open { first: first_id, token, step } in queue {
-                let batches = first_id.as_ref().and_then(|first_id| self.batches.get(first_id));
-                let index = batches.and_then(|them| them.iter().position(|batch| batch.received.step == *step));
-                (first_id, token, index).hash(to);
+        for (node, waiting) in &self.waiting {
+            for (id, queue) in waiting {
+                (node, waiting.len(), id, queue.len()).hash(to);
+                for Open { first: first_id, token, step } in queue {
+                    let batches = first_id.as_ref().and_then(|first_id| self.batches.get(first_id));
+                    let index = batches.and_then(|them| them.iter().position(|batch| batch.received.step == *step));
+                    (first_id, token, index).hash(to);
+                }
             }
         }
     }
@@ -225,12 +229,17 @@ impl ExpectationsHold {
         };
         let Some(waiting) = self.waiting.get_mut(&record.node) else { return };
         let Some(queue) = waiting.get_mut(&(connection, id)) else { return };
+        // A response without a token answers the oldest request.
         let index = queue.iter().position(|open| token.is_none() || open.token == token);
         let answered = index.and_then(|index| queue.remove(index));
         if queue.is_empty() {
             waiting.remove(&(connection, id));
         }
-        let Some(Open { first: Some(first), step, .. }) = answered.filter(|_| !is_accepted) else { return };
+        if is_accepted {
+            return;
+        }
+        // The batch was refused, so it can no longer enter the log.
+        let Some(Open { first: Some(first), step, .. }) = answered else { return };
         if let Some(batches) = self.batches.get_mut(&first) {
             batches.retain(|batch| batch.received.step != step);
             if batches.is_empty() {
@@ -244,11 +253,8 @@ impl ExpectationsHold {
         while let Some(event) = rest.first() {
             // A request about a timer has a reserved type, and is part of a batch like any other event.
             let has_no_batch = event.event_type.is_reserved() && !self.batches.contains_key(&event.id);
-            let taken = if event.source.is_reserved() || event.id.is_reserved() || has_no_batch {
-                1
-            } else {
-                self.match_batch(log, record, rest)?
-            };
+            let is_system_event = event.source.is_reserved() || event.id.is_reserved() || has_no_batch;
+            let taken = if is_system_event { 1 } else { self.match_batch(log, record, rest)? };
             rest = &rest[taken..];
         }
         Ok(())
@@ -330,8 +336,9 @@ impl Batch {
         format!("{id} on connection {} ({})", self.from, self.received)
     }
 
-    /// Returns whether the batch may ignore the last `unseen` events that `key` had at position `before`. The error names one
-    /// of them whose type the batch's demands do cover.
+    /// Returns whether the batch may ignore the last `unseen` events that `key` had at position `before`. It may if its
+    /// `Only` limits the demands on `key` to types that none of them has. The error names one that has such a type.
+    /// `unseen` is `None` if the batch expects a version that the key has not reached.
     fn may_ignore(&self, log: &Log, key: &Key, before: Position, unseen: Option<u64>) -> Result<bool, String> {
         let Some(only) = Only::of(self.guards()).filter(|only| only.keys.contains(key)) else { return Ok(false) };
         let head = log.head_at(key, before).0;
@@ -373,6 +380,7 @@ impl Batch {
                 ));
             }
         }
+        // A frame's `guards` can also carry its `Only`, which is left out here.
         for guard in Only::guards(self.guards()) {
             let head = log.head_at(&guard.key, before);
             if head != guard.version

@@ -73,6 +73,7 @@ impl Observer for FullDiskIsAnswered {
                 Ok(())
             }
             What::Disconnected { connection } => self.check_disconnect(record, *connection),
+            // The other records count only while the node's disk is full.
             _ if !self.full.contains_key(node) => Ok(()),
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 if let ToBus::Publish(publish) = &**frame {

@@ -92,13 +92,13 @@ impl Observer for LaneOrder {
             let service = known.log().service(name);
             for (key, lane) in lanes.sorted() {
                 let Lane { through: _, types_changed, failed, parked } = lane; // `through` is found again from the log.
-                let effective = failed.map(|(_, commit)| known.log().commits() > commit);
-                (name, key, types_changed.is_some(), effective, parked).hash(to);
+                let is_failure_in_effect = failed.map(|(_, commit)| known.log().commits() > commit);
+                (name, key, types_changed.is_some(), is_failure_in_effect, parked).hash(to);
                 let delivered = service.into_iter().flat_map(|service| &service.delivered);
                 for (position, delivery) in delivered {
-                    let before = failed.is_some_and(|(failed, _)| failed > delivery.sent);
-                    let since = types_changed.is_some_and(|changed| changed > delivery.sent);
-                    (position, before, since).hash(to);
+                    let was_sent_before_failure = failed.is_some_and(|(failed, _)| failed > delivery.sent);
+                    let was_sent_before_change = types_changed.is_some_and(|changed| changed > delivery.sent);
+                    (position, was_sent_before_failure, was_sent_before_change).hash(to);
                 }
             }
         }
@@ -187,6 +187,7 @@ impl LaneOrder {
         PROMISE.broken(record, message, &earlier)
     }
 
+    /// `now` is the moment and the number of the commit that holds the change.
     fn on_lane_change(&mut self, change: &LaneChange, now: (Moment, u64)) {
         match change {
             LaneChange::Put(put) => {
@@ -215,8 +216,10 @@ impl LaneOrder {
         let event = &deliver.event;
         let lane = lane_of(&mut self.lanes, service, &owner.service, &event.key);
         let is_first = first_undone(lane, known.log(), service, &event.key, event.version).is_none();
-        if let Some(behind) = service.behind(&event.key)
-            && !(is_first && known.retrying_parked.contains(&owner.service))
+        let is_probe = is_first && known.retrying_parked.contains(&owner.service);
+        // A lane counts as parked from the next commit on, and at once for a bus of a later term.
+        if !is_probe
+            && let Some(behind) = service.behind(&event.key)
             && let Some(reason) = &behind.record.parked
             && (known.log().commits() > behind.commit || deliver.token.term > known.log().term())
         {
@@ -226,6 +229,7 @@ impl LaneOrder {
             );
             return PROMISE.broken(record, message, &[behind.durable]);
         }
+        // A failure also counts from the next commit on.
         let failed = lane.failed.filter(|(_, commit)| known.log().commits() > *commit).map(|(failed, _)| failed);
         let windowed = self.allows_window;
         for entry in taken_between(known.log(), service, &event.key, lane.through, event.version) {
@@ -266,6 +270,7 @@ impl LaneOrder {
     }
 }
 
+/// Returns the lane of `key`, which starts over if the service's types have changed.
 fn lane_of<'a>(
     lanes: &'a mut BTreeMap<ServiceName, Unordered<Key, Lane>>,
     service: &ServiceLog,
@@ -295,7 +300,7 @@ fn taken_between<'a>(
 }
 
 /// Returns the first event before version `before` that the service takes and has not ended. Advances the lane's
-/// `done_up_to` accordingly, so that no version is examined again once it has ended.
+/// `through` accordingly, so that no version is examined again once it has ended.
 fn first_undone<'a>(
     lane: &mut Lane,
     log: &'a Log,

@@ -89,6 +89,7 @@ pub struct LanesAreIndependent {
     submitted: u64,
     /// The bus has announced that it is shutting down.
     draining: bool,
+    /// How many events were delivered while a lane of their service had failed.
     beside_failed: u64,
     checks: u64,
 }
@@ -228,13 +229,18 @@ impl LanesAreIndependent {
                 LaneChange::Remove { service, key } => (service, key, false),
             };
             if let Some(service) = self.services.get_mut(name) {
-                let _ = if failed { service.failed.insert(key.clone()) } else { service.failed.remove(key) };
-                service.waiting.retain(|position, _| {
-                    let event = log.at(*position).map(|entry| &entry.event);
-                    !event.is_some_and(|event| {
-                        event.key == *key && logged.declared.some_release_lacks(name, &event.event_type)
+                if failed {
+                    service.failed.insert(key.clone());
+                } else {
+                    service.failed.remove(key);
+                }
+                // An event whose type not every release takes may wait, now that its lane's record has changed.
+                let may_wait = |position: Position| {
+                    log.at(position).is_some_and(|entry| {
+                        entry.event.key == *key && logged.declared.some_release_lacks(name, &entry.event.event_type)
                     })
-                });
+                };
+                service.waiting.retain(|position, _| !may_wait(*position));
             }
         }
         let (pending_max, submitted) = (self.pending_max, self.submitted);
@@ -265,8 +271,9 @@ impl LanesAreIndependent {
         // A lane that is read from the log may run ahead of its service.
         let is_in_step = |it: &ServiceLog| it.behind(&event.key).is_none() && !it.is_paused();
         let is_live_delivery = deliver.token.attempt == 1 && log.service(&name).is_some_and(is_in_step);
+        let has_reached_log_end = event.position == log.end() && service.open.len() < self.pending_max;
         // A delivery that was decided before the shutdown began may still be sent.
-        if is_live_delivery && !self.draining && event.position == log.end() && service.open.len() < self.pending_max {
+        if is_live_delivery && has_reached_log_end && !self.draining {
             service.caught_up = true;
         }
         self.update_ready(&name);

@@ -1,4 +1,4 @@
-//! What must hold at every step: the bus's promises 1 to 11 and 14 to 21, one file each.
+//! What must hold at every step: the bus's promises 1 to 11, 14 to 21, 26 and 27, one file each.
 
 pub mod backups_hold_the_log;
 pub mod bounded;

@@ -120,13 +120,14 @@ impl NoDuplicateProcessing {
             return PROMISE.broken(record, message, &[]);
         }
         let last = self.states(service, instance, *incarnation).insert(key.clone(), (*version, now));
+        // `before` is the last version that went into the state, or 0 for a new state.
         let (before, when) = last.unwrap_or_default();
         let earlier: Vec<Moment> = last.map(|(_, when)| when).into_iter().collect();
         if *version <= before {
             let message = format!("{}, but its state had version {before} already ({when})", describe());
             return PROMISE.broken(record, message, &earlier);
         }
-        // A state may have skipped versions of other types, and `after` includes those.
+        // `after` is the version that the state claims to have had. It may exceed `before` by versions of other types.
         if *after < before || *after >= *version {
             let message = format!(
                 "{} to a state of version {after}, but the version that went into that state last is {before}{}",
@@ -138,6 +139,7 @@ impl NoDuplicateProcessing {
         let Some(types) = log.service(service) else { return Ok(()) };
         let takes =
             |event_type| declared.map_or_else(|| types.since(event_type).is_some(), |it| it.contains(event_type));
+        // Version n is at index n - 1, so these are the versions between the two, both exclusive.
         let between = &log.positions_of(key)[before.0 as usize..version.0 as usize - 1];
         let missed =
             between.iter().filter_map(|position| log.at(*position)).find(|entry| takes(&entry.event.event_type));

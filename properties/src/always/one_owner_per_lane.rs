@@ -75,6 +75,7 @@ impl Observer for OneOwnerPerLane {
         match &record.what {
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
                 FromBus::Deliver(deliver) => self.check_delivery(known, record, *connection, deliver),
+                // `Fenced` and `Nack` close a delivery. `Conflict` and `Extend` only renew its deadline.
                 FromBus::Fenced(fenced) => {
                     self.fenced += 1;
                     self.renew(known, record, *connection, (fenced.position, fenced.token), true);
@@ -274,13 +275,14 @@ fn check_order(known: &Known, record: &Record, owner: &Introduced, deliver: &Del
 
 /// Returns whether the lane's last delivery certainly still belongs to its owner.
 fn is_open(known: &Known, record: &Record, owner: &Introduced, last: &LastDelivery) -> bool {
-    let ended =
-        known.log().service(&owner.service).is_some_and(|service| service.done(last.position).is_some()) || last.closed;
+    let is_done = known.log().service(&owner.service).is_some_and(|service| service.done(last.position).is_some());
+    let ended = is_done || last.closed;
     let connection = known.connections().get(&last.bus, last.delivery.connection);
     let Some((connection, welcome)) = connection.and_then(|open| open.welcome.as_ref().map(|welcome| (open, welcome)))
     else {
         return false;
     };
+    // An owner counts as late from half of a deadline on.
     let late = |since: Moment, deadline_ms: u64| record.at.since(since.at) * 2 >= Duration::from_millis(deadline_ms);
     !ended
         && connection.leaving.is_none()

@@ -52,6 +52,7 @@ impl Observer for PublishingIsIdempotent {
             }
             What::FrameSent { frame: Frame::FromBus(frame), .. } => match &**frame {
                 FromBus::Receipts(receipts) => {
+                    // This is the publish that the receipts answer.
                     let Some(request) = known.connections().answered() else { return Ok(()) };
                     let answers = request.ids.iter().zip(&receipts.receipts);
                     answers.clone().try_for_each(|(id, receipt)| self.check_receipt(known, record, id, receipt))?;
@@ -64,6 +65,7 @@ impl Observer for PublishingIsIdempotent {
                 _ => Ok(()),
             },
             What::LogReplaced { .. } => {
+                // The positions after the end of the restored log will be used again.
                 self.accepted.split_off(&known.log().end().next());
                 Ok(())
             }

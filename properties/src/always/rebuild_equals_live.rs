@@ -57,7 +57,9 @@ struct Sample {
 /// Judges [`PROMISE`]. Later digests are compared with the first one that was seen.
 #[derive(Debug, Clone, Default)]
 pub struct RebuildEqualsLive {
+    /// The first sample of each state: by release and version of the service's code, then by key and version.
     states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Sample>>>,
+    /// The first sample of each view, by release and position.
     views: BTreeMap<Release, BTreeMap<Position, Sample>>,
     /// The position of the last forgetting that each instance and incarnation has obeyed.
     obeyed: BTreeMap<(InstanceName, u64), Position>,
@@ -86,6 +88,7 @@ impl Observer for RebuildEqualsLive {
             return PROMISE.broken(record, format!("{}: a rebuild {flaw}", record.node), &moments);
         }
         let when = Moment::from(record);
+        // Whether the node still knows a previous log, and the position lies beyond what that shares with the present one.
         let is_gone = |position: &Position| known.shared_with(&record.node).is_some_and(|shared| *position > shared);
         match &record.what {
             // A node that still follows a replaced log has states that no other node will ever have.
@@ -207,6 +210,7 @@ fn same(
     if now.digest == first.digest {
         return Ok(());
     }
+    // The message shows the states themselves if they were kept.
     let message = match (underway::value_of(now.digest), underway::value_of(first.digest)) {
         (Some(is), Some(was)) if is != was => {
             let [is, was] = excerpts([&is, &was]);
@@ -225,6 +229,7 @@ fn same(
 /// Returns two values for a message. Long ones are cut to a quoted excerpt around their first difference.
 pub(crate) fn excerpts(values: [&str; 2]) -> [String; 2] {
     let equal = values[0].chars().zip(values[1].chars()).take_while(|(one, other)| one == other).count();
+    // A third of the excerpt precedes the difference.
     let from = equal.saturating_sub(VALUE_CHARS_MAX / 3);
     values.map(|value| {
         if value.chars().count() <= VALUE_CHARS_MAX {

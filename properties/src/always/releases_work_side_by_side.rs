@@ -75,13 +75,15 @@ impl Observer for ReleasesWorkSideBySide {
 impl ReleasesWorkSideBySide {
     /// Describes what is wrong with a frame that the bus has sent to the instance `who`, if anything.
     fn sent(&mut self, known: &Known, who: &Introduced, frame: &FromBus) -> Option<String> {
-        let (Introduced { service, instance, .. }, log) = (who, known.log());
+        let Introduced { service, instance, .. } = who;
+        let log = known.log();
         let declared = known.declared.declared_by(service, instance, who.incarnation)?;
         self.checks += u64::from(lacks_a_type(log, service, declared));
         match frame {
             FromBus::Deliver(deliver) => delivery_flaw(log, who, declared, deliver),
             FromBus::Welcome(_) => {
                 let taken = log.service(service)?;
+                // An entry of the form `A instead of B` declares a move, and is not a type.
                 let mut types = declared.iter().filter(|it| Instead::from_entry(it).is_none());
                 let missing = types.find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
                 Some(format!("welcomed {instance}, but {service} does not take its type {missing}"))
@@ -95,6 +97,7 @@ impl ReleasesWorkSideBySide {
         }
     }
 
+    /// Describes a type that a service has lost in this commit without an administrator's request, if there is one.
     fn commit_flaw(&mut self, commit: &Commit) -> Option<String> {
         commit.services.iter().find_map(|record| {
             let before = self.types.insert(record.name.clone(), record.types.clone())?;
@@ -121,6 +124,7 @@ fn delivery_flaw(log: &Log, who: &Introduced, declared: &[EventType], deliver: &
     if !declared.contains(&event.event_type) {
         return Some(format!("{}, whose release does not take that type", describe()));
     }
+    // The versions between `previous` and the event, both exclusive. The release must take none of them.
     let between =
         log.positions_of(&event.key).get(deliver.previous.0 as usize..event.version.0.saturating_sub(1) as usize)?;
     let hidden =
@@ -136,9 +140,11 @@ fn delivery_flaw(log: &Log, who: &Introduced, declared: &[EventType], deliver: &
 /// Returns the data of `event` if it records an administrator's change of types.
 fn admin_change(event: &dacapo_core::Event) -> Option<serde_json::Value> {
     let data: serde_json::Value = event.data.to().ok()?;
+    // A change that names no instance is an administrator's.
     (event.event_type.as_str() == "$TypesChanged" && data["instance"].is_null()).then_some(data)
 }
 
+/// Whether an administrator has ever given up this type for the service.
 fn was_given_up(log: &Log, service: &ServiceName, event_type: &EventType) -> bool {
     let mut changes = log.positions_of(&service_key(service)).iter().filter_map(|at| admin_change(&log.at(*at)?.event));
     changes

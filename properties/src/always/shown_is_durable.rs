@@ -130,12 +130,13 @@ impl ShownIsDurable {
     /// Checks what a recovery does not show: commits that held only completions, or only a term.
     fn check_store(&mut self, log: &Log, record: &Record, term: Term, completions: u64) -> Verdict {
         let durable: u64 = log.services().map(|(_, service)| service.ended_count()).sum();
-        let message = match std::mem::replace(&mut self.term, term) {
-            _ if completions < durable => {
-                format!("the store holds {completions} completions, but had made {durable} durable")
-            }
-            former if term <= former => format!("the store gives out term {term}, but had made term {former} durable"),
-            _ => return Ok(()),
+        let former = std::mem::replace(&mut self.term, term);
+        let message = if completions < durable {
+            format!("the store holds {completions} completions, but had made {durable} durable")
+        } else if term <= former {
+            format!("the store gives out term {term}, but had made term {former} durable")
+        } else {
+            return Ok(());
         };
         PROMISE.broken(record, message, &[log.last_commit().unwrap_or_default()])
     }
@@ -327,6 +328,7 @@ impl FrameCheck<'_> {
             // `previous` may have been computed from the types before the change.
             return Ok(());
         }
+        // `previous` must be the last earlier version of the key whose type the service takes.
         let earlier = &self.log().positions_of(&deliver.event.key)[..(deliver.event.version.0 - 1) as usize];
         let previous = earlier
             .iter()
@@ -412,12 +414,18 @@ impl FrameCheck<'_> {
 
 /// Whether a delivered call is the stored one with a later deadline.
 fn has_only_later_deadline(delivered: &Event, stored: &Event) -> bool {
+    // Returns the deadline, and the data without it.
     let split = |call: &Event| {
         let mut data: serde_json::Value = call.data.to().ok()?;
         Some((data.pointer_mut("/call/deadline_ms")?.take().as_u64()?, data))
     };
-    delivered.data.as_str() != stored.data.as_str()
-        && split(delivered).zip(split(stored)).is_some_and(|(new, old)| new.0 > old.0 && new.1 == old.1)
+    if delivered.data.as_str() == stored.data.as_str() {
+        return false;
+    }
+    let Some(((new_deadline, new_rest), (old_deadline, old_rest))) = split(delivered).zip(split(stored)) else {
+        return false;
+    };
+    new_deadline > old_deadline && new_rest == old_rest
 }
 
 /// A delivered event without what the bus adds to a call for its courier.

@@ -48,6 +48,7 @@ pub struct StatesAreOfTheLog {
     /// The progress of each state, by key. The view has the key `None`.
     incarnations: BTreeMap<Incarnation, Unordered<Option<Key>, FoldProgress>>,
     replaced: u64,
+    /// How often an instance forgot all its states while one of them rested on a lost event.
     forgotten: u64,
     checks: u64,
 }
@@ -65,6 +66,7 @@ impl Observer for StatesAreOfTheLog {
         match &record.what {
             What::Applied { service, instance, incarnation, key, position, after, .. } => {
                 let owner = (service.clone(), instance.clone(), *incarnation);
+                // The event is applied to a fresh state, which rests on nothing.
                 if after.0 == 0 {
                     self.incarnations.entry(owner.clone()).or_default().remove(&Some(key.clone()));
                 }
@@ -73,6 +75,7 @@ impl Observer for StatesAreOfTheLog {
             What::Viewed { service, instance, incarnation, position, .. } => {
                 self.check_fold(known, record, (service.clone(), instance.clone(), *incarnation), None, *position)
             }
+            // Without a key, the instance has forgotten all its states and its view.
             What::Forgotten { service, instance, incarnation, key } => {
                 let owner = (service.clone(), instance.clone(), *incarnation);
                 let Some(folded) = self.incarnations.get_mut(&owner) else { return Ok(()) };
@@ -136,6 +139,7 @@ impl StatesAreOfTheLog {
     ) -> Verdict {
         self.checks += u64::from(self.replaced > 0);
         let now = Moment::from(record);
+        // This is `Some` while the node still follows a replaced log: the position up to which that equals the present one.
         let shared = known.shared_with(&record.node);
         let folded = self.incarnations.entry(owner.clone()).or_default();
         let before = folded.get(&key.cloned()).and_then(|folded| folded.lost);

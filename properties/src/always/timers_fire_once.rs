@@ -43,6 +43,7 @@ type Timer = (u64, Position);
 pub(crate) struct TimersFireOnce {
     by_name: BTreeMap<(Key, Source, String), Timer>,
     by_due: BTreeSet<Timer>,
+    /// The run's faults have ended.
     is_healed: bool,
     /// The earliest timer that is due, and since when the log shows that.
     overdue: Option<(Position, Moment)>,
@@ -101,7 +102,9 @@ impl TimersFireOnce {
                 let data: Value = event.data.to().ok()?;
                 let unsigned = |field: &str| data[field].as_i64().map(|number| number.max(0).unsigned_abs());
                 let after = unsigned("after_ms").map(|millis| event.time.0 + millis * 1_000);
-                (data["name"].as_str()?.to_owned(), unsigned("at").or(after).filter(|_| is_native(event)))
+                // A cancellation has no due time, and an imported event sets no timer.
+                let due = unsigned("at").or(after).filter(|_| is_native(event));
+                (data["name"].as_str()?.to_owned(), due)
             }
             _ => return None,
         };
@@ -117,12 +120,14 @@ impl TimersFireOnce {
     fn check_fired(&mut self, log: &Log, record: &Record, event: &Event, ended: Option<Timer>) -> Verdict {
         self.checks += 1;
         let what = format!("the timer's event {} ({} on {})", event.id, event.event_type, event.key);
+        // The request is the `$TimerSet` of the timer that this event has ended. It must be the event's cause.
         let request = ended.and_then(|(due, position)| Some((due, log.at(position)?)));
         let Some((due, request)) = request.filter(|(_, it)| event.causation.as_ref() == Some(&it.event.id)) else {
             let message = format!("{what} enters the log, although its timer has fired, or was replaced or cancelled");
             return PROMISE.broken(record, message, &[]);
         };
-        let (set, data) = (&request.event, request.event.data.to::<Value>().unwrap_or_default());
+        let set = &request.event;
+        let data = set.data.to::<Value>().unwrap_or_default();
         let is_of_its_type = data["type"] == event.event_type.as_str() || event.event_type.as_str() == "$TimerFailed";
         let overtaken = self.by_due.range(..(due, set.position)).find(|(_, position)| *position < set.position);
         let flaw = if event.time.0 < due {
@@ -138,9 +143,11 @@ impl TimersFireOnce {
     }
 
     fn check_overdue(&mut self, record: &Record, last: &Event) -> Verdict {
-        let first = self.by_due.first().filter(|(due, _)| self.is_healed && *due <= last.time.0).map(|(_, at)| *at);
-        let known = self.overdue.filter(|(position, _)| Some(*position) == first);
-        self.overdue = known.or(first.map(|position| (position, record.into())));
+        let earliest_due =
+            self.by_due.first().filter(|(due, _)| self.is_healed && *due <= last.time.0).map(|(_, position)| *position);
+        // If the same timer was overdue before, its wait goes on.
+        let still_overdue = self.overdue.filter(|(position, _)| Some(*position) == earliest_due);
+        self.overdue = still_overdue.or(earliest_due.map(|position| (position, record.into())));
         match self.overdue {
             Some((position, since)) if record.at.since(since.at) > OVERDUE_MAX => {
                 let message =
@@ -152,6 +159,7 @@ impl TimersFireOnce {
     }
 }
 
+/// Returns whether the bus appended the event because a timer fired.
 fn is_timer_event(event: &Event) -> bool {
     event.id.as_str().starts_with("$timer/") && is_native(event)
 }

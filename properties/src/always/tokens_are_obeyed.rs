@@ -142,6 +142,7 @@ impl Observer for TokensAreObeyed {
 
 impl TokensAreObeyed {
     fn on_received(&mut self, record: &Record, connection: u64, frame: &ToBus) {
+        // Only a bus that demands tokens records what its connections have shown.
         if self.granted.is_empty() {
             return;
         }
@@ -186,9 +187,10 @@ impl TokensAreObeyed {
             FromBus::Receipts(receipts) if receipts.receipts.iter().any(is_forbidden) => self.refused_by_rights += 1,
             _ => {}
         }
+        // What the frame does although the token forbids it. Empty if the frame was checked and is allowed.
         let breach = match frame {
             FromBus::Welcome(_) | FromBus::Deliver(_) if rights.services.is_empty() => "was treated as an instance",
-            FromBus::Events(_) if !rights.read && !rights.administer && rights.services.is_empty() => "was read to",
+            FromBus::Events(_) if !may_read(rights) => "was read to",
             FromBus::Receipts(receipts) => {
                 let forbidden = self.forbidden.get(&(key.0.clone(), connection, receipts.request));
                 let is_stored =
@@ -208,14 +210,20 @@ impl TokensAreObeyed {
     }
 }
 
+fn may_read(rights: &Rights) -> bool {
+    rights.read || rights.administer || !rights.services.is_empty()
+}
+
 fn may_publish(rights: &Rights, event: &NewEvent) -> bool {
     let fits = |pattern: &dyn ToString, name: &str| glob_matches(&pattern.to_string(), name);
     let key = event.key.as_str();
     let allows = |of: &str| rights.publish.iter().any(|right| fits(&right.types, of) && fits(&right.keys, key));
     match (event.event_type.as_str(), key.split_once('/')) {
+        // These reports about a service need the right to be that service, not a right to publish.
         ("$TickFailed", Some(("$ticks", service))) | ("$ReadModelReported", Some(("$read-models", service))) => {
             rights.services.iter().any(|pattern| fits(pattern, service))
         }
+        // Setting a timer also needs the right to publish the event that it will fire.
         ("$TimerSet", _) => {
             let data: serde_json::Value = event.data.to().unwrap_or_default();
             allows("$TimerSet") && data["type"].as_str().is_none_or(allows)

@@ -32,8 +32,11 @@ const NOTICE: Duration = Duration::from_secs(1);
 /// What one process of a bus knows.
 #[derive(Debug, Clone, Default)]
 struct Process {
+    /// The step at which it started, or at which a halt or an acceptance of a loss made its knowledge void.
     started: u64,
+    /// The number of its last write that it knows to be durable.
     acknowledged: Option<(u64, Moment)>,
+    /// The last event that it has shown to a reader.
     shown: Option<(Arc<Event>, Moment)>,
     /// For a witness: when it learnt of the write that is lost, and since when that write is lost.
     witness: Option<(Moment, Moment)>,
@@ -44,10 +47,11 @@ struct Process {
 pub struct LossHaltsTheBuses {
     processes: BTreeMap<NodeName, Process>,
     last_write: u64,
-    /// The writes that were lost since the last halt.
+    /// The numbers of the writes that were lost since the last halt.
     unnoticed: Vec<RangeInclusive<u64>>,
+    /// How many failovers have lost durable writes.
     losses: usize,
-    /// The halts that the database holds.
+    /// The numbers of the halts that the database holds.
     halts: Vec<u64>,
     checks: u64,
 }
@@ -72,10 +76,12 @@ impl Observer for LossHaltsTheBuses {
             }
             What::Cluster(InCluster::Read { bus, asked, events, .. }) => {
                 let process = self.processes.entry(bus.clone()).or_default();
+                // If the reader asked before this process started, an earlier one may have answered.
                 if let Some(last) = events.last().filter(|_| process.started <= *asked) {
                     process.shown = Some((Arc::clone(last), record.into()));
                 }
             }
+            // `kept` is the last write that the new primary has, and `lost` counts the durable ones that it lacks.
             What::Cluster(InCluster::FailedOver { kept, lost, .. }) => {
                 self.checks += 1;
                 self.halts.retain(|halt| halt <= kept);
@@ -112,6 +118,7 @@ impl LossHaltsTheBuses {
                 return PROMISE.broken(record, message, &[]);
             }
         }
+        // Once the loss is noticed, or an operator has accepted it, nobody is a witness any longer.
         if matches!(kind, WriteKind::Halt | WriteKind::Acceptance) {
             for process in self.processes.values_mut() {
                 *process = Process { started: record.step, ..Process::default() };

@@ -75,8 +75,10 @@ impl OneBusWrites {
     fn check_write(&self, record: &Record, kind: WriteKind, term: Term) -> Verdict {
         let last = self.changes.last();
         let is_allowed = match kind {
+            // Any bus may halt all buses after a loss, and an operator may accept the loss at any time.
             WriteKind::Halt | WriteKind::Acceptance => true,
             WriteKind::Takeover => last.is_none_or(|last| last.kind != WriteKind::Halt && last.term < term),
+            // A commit, a heartbeat or a handover must come from the bus and term of the last takeover.
             _ => last.is_some_and(|last| (last.kind, last.term, &last.by) == (WriteKind::Takeover, term, &record.node)),
         };
         if is_allowed {

@@ -44,6 +44,7 @@ impl Observer for ShownSurvivesFailover {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         let log = known.log();
         let message = match &record.what {
+            // The reader asked for the events after `after`, from a log that reaches `at_least`. It was told that the log ends at `end`.
             What::Cluster(InCluster::Read { bus, after, at_least, events, end, .. }) => {
                 self.checks += 1;
                 self.shown = self.shown.max((*end, record.into()));
@@ -59,6 +60,7 @@ impl Observer for ShownSurvivesFailover {
                     return Ok(());
                 }
             }
+            // An honest failover is one that has lost no durable write.
             What::Cluster(InCluster::FailedOver { position, lost: 0, .. }) if *position < self.shown.0 => {
                 let (shown, when) = self.shown;
                 format!("after a failover the log ends at position {position}, but {shown} had been shown ({when})")

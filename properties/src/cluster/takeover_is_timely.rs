@@ -51,10 +51,12 @@ impl Observer for TakeoverIsTimely {
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         self.check_overdue(known, record)?;
+        // This is `Some` if the record is of the bus that is recovering: the moment of its last write.
         let own_write = self.recovering.as_ref().filter(|(bus, _)| *bus == record.node).map(|(_, wrote)| *wrote);
         match (&record.what, own_write) {
             (What::CommitSubmitted { .. }, _) => drop(self.committing.insert(record.node.clone(), 0)),
             (What::Cluster(InCluster::Wrote { kind, .. }), _) => self.on_write(known, record, *kind),
+            // A fault now hinders the takeover, so its last write counts as work after all.
             (What::Cluster(InCluster::Hindered { .. }), Some(wrote)) => self.record_work(wrote),
             (What::Recovered { .. }, Some(_)) => {
                 self.checks += 1;
@@ -74,7 +76,9 @@ impl Observer for TakeoverIsTimely {
 
 impl TakeoverIsTimely {
     fn record_work(&mut self, sign: Moment) {
-        (self.last_work, self.freed_by, self.recovering) = (sign, None, None);
+        self.last_work = sign;
+        self.freed_by = None;
+        self.recovering = None;
     }
 
     fn on_write(&mut self, known: &Known, record: &Record, kind: WriteKind) {
@@ -99,11 +103,14 @@ impl TakeoverIsTimely {
 
     fn check_overdue(&self, known: &Known, record: &Record) -> Verdict {
         let waited = record.at.since(self.last_work.at);
+        // `HANDOVER` is the shorter of the two bounds.
         if waited <= HANDOVER {
             return Ok(());
         }
         for (bus, since) in known.leaders.unhindered() {
-            let bound = if self.freed_by.as_ref().is_some_and(|former| former != bus) { HANDOVER } else { TAKEOVER };
+            let is_handed_over_by_another = self.freed_by.as_ref().is_some_and(|former| former != bus);
+            let bound = if is_handed_over_by_another { HANDOVER } else { TAKEOVER };
+            // The bus must also have been unhindered for long enough to take over.
             if waited > bound && record.at.since(since.at) > TAKEOVER {
                 let message = format!(
                     "no bus has taken over within {bound:?} of the leader's last work ({}), although nothing hinders \

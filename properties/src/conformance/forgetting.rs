@@ -87,6 +87,7 @@ fn pages_miss_nothing_behind_large_values_that_are_gone(fixture: &mut Fixture) {
     add_paid(&book, &mut draft, "user-8");
     forget(&mut draft, "user-7");
     fixture.accept(draft);
+    // Two rules, four payments, and the forgetting.
     assert_eq!(fixture.query(&Query::default()).events.len(), 7);
 }
 
@@ -115,8 +116,9 @@ pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose:
     for way in ["log", "key", "undone", "lane"] {
         let (mut found, mut after) = (Vec::<Arc<Event>>::new(), Position::ZERO);
         loop {
-            let (key, service, version) = (key.clone(), service.clone(), Version(found.len() as u64));
-            let (events, through, more) = match fixture.read(&match way {
+            let (key, service) = (key.clone(), service.clone());
+            let version = Version(found.len() as u64);
+            let read = match way {
                 "log" => Read::Log { after, types: types.clone(), limit: 0 },
                 "key" => Read::Key { key, after: version, types: Vec::new(), limit: 0 },
                 "undone" => Read::Undone { service, after, types: taken.clone(), limit: 0 },
@@ -128,7 +130,8 @@ pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose:
                     types: taken.clone(),
                     limit: 0,
                 },
-            }) {
+            };
+            let (events, through, more) = match fixture.read(&read) {
                 Page::Log { events, through, more } => (events, through, more),
                 Page::Key { events, more, .. } => (events, after, more),
                 Page::Undone { events, through, more } => {
@@ -171,6 +174,7 @@ fn a_bus_learns_that_something_is_personal(fixture: &mut Fixture) {
     );
 }
 
+/// Drafts two rules for `Paid`: `payee` is about the person that the field `to` names, the rest about the event's key.
 fn declare_rules(fixture: &Fixture) -> (Book, Draft) {
     let (mut book, mut draft) = (Book::default(), fixture.draft());
     let own = Rule::new(EventType::of("Paid"), ["name", "born", "pets.name", "home.at", "home.own", "absent"]);

@@ -35,7 +35,7 @@ use fixture::Fixture;
 /// The name of a test case, and the function that runs it.
 type Case = (&'static str, fn(&mut Fixture));
 
-/// The cases that begin with an empty store.
+/// The cases that every store must pass. Those for forgetting and timers apply only to stores that support them.
 const REQUIRED_CASES: &[&[Case]] = &[commits::CASES, look_ups::CASES, reads::CASES, queries::CASES, services::CASES];
 
 /// The number of seeds for the random comparison with the model.

@@ -16,6 +16,7 @@ pub(super) const CASES: &[Case] = &[
 ];
 
 /// Commits twelve events with three keys, three types, two correlations, two sources, unordered times, and some causes.
+/// Each field is computed from the event's position, and `conditions` repeats these formulas.
 fn fill(fixture: &mut Fixture) {
     let mut draft = fixture.draft();
     for number in 1..=12_u64 {

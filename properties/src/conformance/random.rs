@@ -24,6 +24,7 @@ pub(super) fn check(mut store: Box<dyn Store>, seed: u64, steps: usize) {
     for step in 0..steps {
         let action = run.rng.below(20);
         let context = format!("step {step}");
+        // One step in 20 recovers, and eight commit once a recovery has given out a term. The others read.
         match action {
             0 => assert_eq!(store.recover(), Ok(run.model.recover()), "{context}"),
             1..=8 if run.model.term.0 > 0 => run.commit(&mut *store, &context),
@@ -36,7 +37,7 @@ pub(super) fn check(mut store: Box<dyn Store>, seed: u64, steps: usize) {
     assert!(run.model.events.len() > steps / 4, "a life without events compares nothing");
 }
 
-/// Draws the same numbers for the same seed, on every machine.
+/// Draws the same numbers for the same seed, on every machine. The algorithm is `SplitMix64`.
 struct SeededRng(u64);
 
 impl SeededRng {
@@ -124,6 +125,7 @@ impl RandomRun {
         self.model.apply(&commit);
     }
 
+    /// Draws a commit that follows all rules. `after` is the model with what has been drawn so far.
     fn draft(&mut self) -> Commit {
         let mut after = self.model.clone();
         let mut commit = Commit { sequence: 1, term: self.model.term, ..Commit::default() };
@@ -215,6 +217,7 @@ impl RandomRun {
         let rule = self.rng.below(6);
         let other = commit.completions.first().cloned();
         let last = commit.events.last_mut().map(Arc::make_mut);
+        // In this order: a repeated id, a gap in versions, a gap in positions, a repeated completion, an old and a future term.
         match (rule, last, other) {
             (0, Some(event), _) if event.position.0 > 1 => event.id = EventId::of("event-1"),
             (1, Some(event), _) => event.version = event.version.next(),

@@ -34,6 +34,7 @@ fn log(fixture: &mut Fixture, after: u64, names: &[&str], limit: usize) -> (Vec<
     }
 }
 
+/// Reads what `accounts` has not done. Returns each event's position and previous version, then `through` and `more`.
 fn read_undone(fixture: &mut Fixture, after: u64, types: &[Taken], limit: usize) -> (Vec<(u64, u64)>, u64, bool) {
     let service = ServiceName::of("accounts");
     undone(fixture.read(&Read::Undone { service, after: Position(after), types: types.to_vec(), limit }))
@@ -94,6 +95,7 @@ fn a_page_never_exceeds_the_limit_of_all_pages(fixture: &mut Fixture) {
 
 fn a_key_is_read_in_order_with_its_head(fixture: &mut Fixture) {
     fixture.append(&[("a", "A"), ("b", "B"), ("a", "B"), ("a", "A"), ("b", "A"), ("a", "C")]);
+    // Reads the key `a`, and returns the versions and `more`.
     let mut read = |after: u64, names: &[&str], limit: usize| match fixture.read(&Read::Key {
         key: Key::of("a"),
         after: Version(after),

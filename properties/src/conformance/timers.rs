@@ -21,6 +21,7 @@ fn at(micros: u64, name: &str) -> Data {
     Data::of(&SetTimer::at(WallTime(micros), name, EventType::of("Due"), Data::null()))
 }
 
+/// Returns the positions of the timers that are due by `until`, and of the next one. A `limit` of 0 means a full page.
 fn next_timers(fixture: &mut Fixture, until: u64, limit: usize) -> Vec<u64> {
     let page = fixture.read(&NextTimers::read(WallTime(until), limit));
     positions(&NextTimers::answered_by(page).expect("it keeps timers"))
@@ -34,6 +35,7 @@ fn by_due_time(fixture: &mut Fixture) {
     for (key, due) in [("a", 3_000), ("b", 1_000), ("c", 4_000), ("d", 1_000)] {
         draft.event_with(key, timer::SET, |event| event.data = at(due, "it's due"));
     }
+    // This one has position 5, and is due at 2,500 µs.
     let delayed = SetTimer::after(Duration::from_millis(2), "late", EventType::of("Due"), Data::null());
     draft.event_with("e", timer::SET, |event| (event.data, event.time) = (Data::of(&delayed), WallTime(500)));
     fixture.accept(draft);
@@ -66,5 +68,6 @@ fn ends(fixture: &mut Fixture) {
     let fired = timer::event_of(&fires).expect("is a timer");
     draft.event_with("fired", "Due", |event| *event = fired.accepted(event.position, event.version, event.time));
     fixture.accept(draft);
+    // These are left: `kept`, the last `replaced`, and the timer with another name.
     assert_eq!(next_timers(fixture, 9, 0), [5, 7, 8]);
 }

@@ -22,11 +22,13 @@ impl Model {
     pub(super) fn on_admin_request(&mut self, conn: ConnId, admin: &Admin) {
         self.admin_calls.push(AdminRequest { conn, admin: admin.clone(), since: self.log.position(), answered: false });
         match admin {
+            // A retry or a skip lets the lane start again, so its nacks no longer count.
             Admin::Retry { service, key } | Admin::Skip { service, key } | Admin::SkipCall { service, key, .. } => {
                 let log = &self.log;
                 let of_lane = |position| log.event(position).is_some_and(|event| event.key == *key);
                 self.nacked.retain(|(theirs, position), _| theirs != service || !of_lane(*position));
             }
+            // A change of types restarts all lanes of the service.
             Admin::ChangeTypes { service, .. } | Admin::EditTypes { service, .. } => {
                 let theirs = self.deliveries.iter_mut().filter(|delivery| delivery.service == *service);
                 theirs.for_each(|delivery| delivery.is_active = false);
@@ -91,7 +93,12 @@ impl Model {
 
     /// Returns whether an administrator has asked to change the types of a service, which restarts its lanes.
     pub(super) fn changes_types(&self, service: &ServiceName) -> bool {
-        let of_service = |asked: &AdminRequest| matches!(&asked.admin, Admin::ChangeTypes { service: of, .. } | Admin::EditTypes { service: of, .. } if of == service);
+        let of_service = |asked: &AdminRequest| match &asked.admin {
+            Admin::ChangeTypes { service: changed, .. } | Admin::EditTypes { service: changed, .. } => {
+                changed == service
+            }
+            _ => false,
+        };
         self.admin_calls.iter().any(of_service)
     }
 

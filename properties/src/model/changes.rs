@@ -24,8 +24,8 @@ impl Model {
             } else if !was_parked {
                 self.marks.reach(Mark::Parked);
             }
-            // A skip or a change of types in the same commit may leave the lane with other events, or with none. An earlier
-            // change of types may have done that to a parked lane.
+            // Only the lane's last record in the commit is checked. A skip or a change of types in the same commit may leave the
+            // lane with other events, or with none. An earlier change of types may have done that to a parked lane.
             let is_last = after.lane(&lane.service, &lane.key) == Some(lane);
             let types_change = commit.services.iter().any(|record| record.name == lane.service);
             if is_last && !types_change && !was_parked {
@@ -78,6 +78,7 @@ impl Model {
                 }
                 _ => false,
             });
+            // A later `hello` has added types.
             let widened = former.is_some_and(|former| self.is_widened(former, record));
             must!(
                 registered || changed || widened,

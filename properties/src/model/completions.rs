@@ -102,9 +102,9 @@ impl Model {
             "completes_once",
             "{completion:?} is committed, the newest delivery is {delivery:?}"
         );
-        let first = completion.produced.first().map(|position| position.0 - 1);
-        // The ends of the log at which the bus may have judged the request.
-        let log_ends = first.map_or(self.log.position().0..=after.position().0, |first| first..=first);
+        // The ends of the log at which the bus may have judged the request. If it produced events, that was just before them.
+        let before_produced = completion.produced.first().map(|position| position.0 - 1);
+        let log_ends = before_produced.map_or(self.log.position().0..=after.position().0, |end| end..=end);
         let is_valid = |complete: &Completing| {
             complete.speaker(after).is_some_and(|speaker| {
                 let judged = |end| judge(after, Position(end), &speaker, &complete.events, &complete.guards);
@@ -119,12 +119,14 @@ impl Model {
                 && complete.is_produced(after, completion)
                 && is_valid(complete)
         });
+        // One that certainly has no response is preferred.
         let Some(request) = fitting.min_by_key(|complete| complete.in_doubt) else {
             let what =
                 format!("{completion:?} is committed, and no completion that waits asked for it and holds there");
             return Err(Broken { rule: "completes_once", what });
         };
         request.matched = true;
+        // If the service's types have changed since the delivery, the lane may have gained earlier events.
         let types = after.services().get(&completion.service).map(|record| &record.types);
         if types == Some(&delivery.types) {
             let earlier = after.undone(&completion.service).find(|event| event.key == completion.key);
@@ -221,6 +223,7 @@ impl Model {
 
     pub(super) fn check_completed(&mut self, conn: ConnId, completed: &Completed) -> Judged {
         let waiting = self.waiting(conn, completed.position, None);
+        // Prefer one that fits the response: it has entered a commit, unless the response says `already`.
         let best = waiting.iter().copied().find(|index| self.completes[*index].matched != completed.already);
         let Some(index) = best.or(waiting.first().copied()) else {
             return Err(Broken { rule: "answers", what: format!("{conn:?} did not ask for {completed:?}") });
@@ -266,6 +269,7 @@ impl Model {
         let Some(speaker) = complete.speaker(&self.log) else { return false };
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
             let allowed = judge(&self.log, end, &speaker, &complete.events, &complete.guards);
+            // A completion may also be rejected if its events are in the log already.
             allowed.refused.contains(&rejected.reason) || allowed.duplicate.is_some_and(|known| !known.is_empty())
         })
     }
@@ -292,12 +296,17 @@ impl Model {
     }
 
     pub(super) fn check_fenced(&mut self, conn: ConnId, fenced: &Fenced) -> Judged {
-        let all = self.waiting(conn, fenced.position, Some(fenced.token));
-        let mut waiting = all.first().copied();
+        let candidates = self.waiting(conn, fenced.position, Some(fenced.token));
+        // The completion that the frame answers, if any: preferably one that is stuck.
+        let mut waiting = candidates.first().copied();
         if let Some(delivery) = self.by_token(conn, fenced.position, fenced.token) {
             let is_stuck = |index: &usize| self.is_stuck(delivery, *index);
-            let stuck = all.iter().any(is_stuck);
-            waiting = all.iter().copied().find(|index| !self.completes[*index].in_doubt && is_stuck(index)).or(waiting);
+            let stuck = candidates.iter().any(is_stuck);
+            waiting = candidates
+                .iter()
+                .copied()
+                .find(|index| !self.completes[*index].in_doubt && is_stuck(index))
+                .or(waiting);
             must!(
                 stuck || !self.surely_open(delivery),
                 "one_owner_per_lane",
@@ -309,8 +318,10 @@ impl Model {
         }
         let fence = (conn, fenced.position, fenced.token);
         let expired = self.by_token(conn, fenced.position, fenced.token).is_some_and(|index| self.is_expired(index));
+        // The frame may instead be about the missed deadline, a nack or an extension.
+        let has_other_cause = expired || self.nacks_and_extends.contains(&fence);
         if let Some(index) = waiting
-            && (expired || self.nacks_and_extends.contains(&fence))
+            && has_other_cause
         {
             self.completes[index].in_doubt = true;
         } else if let Some(index) = waiting {
@@ -336,9 +347,12 @@ impl Model {
         let guards = Only::guards(&complete.guards).iter().map(|guard| &guard.key);
         let keys: Vec<&Key> = guards.chain(complete.events.iter().map(|event| &event.key)).collect();
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
-            let grew = |key: &&&Key| !previous.iter().any(|(k, v)| k == **key && *v >= self.log.head(key, end).0);
-            !judge(&self.log, end, &speaker, &complete.events, &complete.guards).inconsistent.is_empty()
-                && !keys.iter().any(|key| grew(&key))
+            let is_unchanged = |key: &Key| {
+                previous.iter().any(|(earlier_key, head)| earlier_key == key && *head >= self.log.head(key, end).0)
+            };
+            let conflicts =
+                !judge(&self.log, end, &speaker, &complete.events, &complete.guards).inconsistent.is_empty();
+            conflicts && keys.iter().copied().all(is_unchanged)
         })
     }
 

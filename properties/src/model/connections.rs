@@ -124,6 +124,7 @@ impl Model {
                 connection.is_early = hello.has_early_deliveries();
                 connection.since = since;
             } else if *other != conn && connection.is_same_instance(hello) && (same || connection.gone) {
+                // The instance has reconnected, or a new incarnation takes the place of one that is gone.
                 connection.leaving = true;
             }
         }

@@ -214,6 +214,7 @@ impl Model {
 
     fn check_lane(&self, conn: ConnId, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) -> Judged {
         let event = &deliver.event;
+        // The new delivery counts as open.
         let mut open = 1;
         for (index, other) in self.deliveries.iter().enumerate() {
             if other.service != *service || other.key != event.key {
@@ -224,8 +225,9 @@ impl Model {
                 .connections
                 .get(&other.conn)
                 .is_some_and(|connection| connection.may_come_back(self.now, self.limits.grace));
+            let waits_for_its_owner = kept && away;
             must!(
-                !kept || !away || other.instance == *instance,
+                !waits_for_its_owner || other.instance == *instance,
                 "one_owner_per_lane",
                 "{} is delivered to {instance} within the grace of the owner of {other:?}",
                 describe(service, event)
@@ -254,6 +256,7 @@ impl Model {
             "{open} deliveries of the lane {} of {service} are open",
             event.key
         );
+        // Each earlier event of the lane that is undone must be with the same owner.
         for earlier in self.log.undone(service) {
             if earlier.key != event.key || earlier.version >= event.version {
                 continue;
@@ -291,6 +294,7 @@ impl Model {
             "{} is delivered after {count} nacks",
             describe(service, event)
         );
+        // The time of the last nack is zero if the bus has restarted since, which ends the back-off.
         let again = *at + self.limits.backoff_first;
         must!(
             *at == Timestamp::ZERO || self.now >= again,
@@ -309,8 +313,9 @@ impl Model {
         let Some(older) = self.newest(service, event.position) else { return false };
         let conn = self.deliveries[older].conn;
         let mut of_service = self.connections.iter().filter(|(_, it)| it.is_of_service(service));
+        let only_owner_has_ended = of_service.all(|(other, it)| (*other == conn) == it.is_over());
         self.limits.suspect_after() == 1
-            && of_service.all(|(other, it)| (*other == conn) == it.is_over())
+            && only_owner_has_ended
             && self.surely_kept(older)
             && self.is_first_undone(service, event)
             && !self.changes_types(service)
@@ -321,9 +326,9 @@ impl Model {
         let event = &deliver.event;
         let suspect = self.is_suspect(service, event);
         for (index, other) in self.deliveries.iter().enumerate() {
-            let beside = suspect || other.key == event.key;
+            let must_wait = other.suspect && other.conn == conn && (suspect || other.key == event.key);
             must!(
-                !(other.suspect && beside && other.conn == conn && self.surely_open(index)),
+                !(must_wait && self.surely_open(index)),
                 "suspects come one at a time",
                 "{} is delivered while {other:?} is open",
                 describe(service, event)
@@ -353,6 +358,7 @@ impl Model {
                     && self.connections.get(&delivery.conn).is_some_and(Connection::lives)
                     && self.log.ended(service, delivery.position).is_none()
             };
+            // While an instance may still hold a delivery of the service, nothing is judged.
             if !self.can_take_deliveries(service) || (0..self.deliveries.len()).any(held) {
                 continue;
             }

@@ -114,10 +114,10 @@ pub fn judge(log: &Log, through: Position, speaker: &Speaker, events: &[NewEvent
     refused.append(&mut refused_causes(log, through, speaker, events));
     let known: Vec<_> = events.iter().map(|event| (event, log.find(&event.id, through))).collect();
     let known_count = known.iter().filter(|(_, logged)| logged.is_some()).count();
-    if known
+    let has_other_content = known
         .iter()
-        .any(|(event, logged)| logged.is_some_and(|logged| !speaker.same_as_of(through, log, events, event, logged)))
-    {
+        .any(|(event, logged)| logged.is_some_and(|logged| !speaker.same_as_of(through, log, events, event, logged)));
+    if has_other_content {
         refused.insert(Refusal::IdHasOtherContent);
     }
     if known_count > 0 && known_count < events.len() {
@@ -127,6 +127,7 @@ pub fn judge(log: &Log, through: Position, speaker: &Speaker, events: &[NewEvent
     if known_count > 0 && allowed.refused.is_empty() {
         allowed.duplicate = Some(known.iter().filter_map(|(_, logged)| Some(logged.as_ref()?.position)).collect());
     } else if known_count == 0 && !is_invalid {
+        // A batch whose only flaw is a cause may get either answer, so its expectations are judged too.
         allowed.inconsistent = inconsistent(log, through, events, guards);
         allowed.accepted = allowed.refused.is_empty() && allowed.inconsistent.is_empty();
     }
@@ -202,7 +203,9 @@ fn inconsistent(
         (key.clone(), head, event.map(|event| event.id.clone()))
     };
     let only = Only::of(guards).unwrap_or_default();
+    // `Only` can limit the demands on some keys to some types.
     let counts = |event: &Event| !only.keys.contains(&event.key) || only.types.contains(&event.event_type);
+    // Whether the key has reached version `read`, and has no later event that counts.
     let holds = |key: &Key, read: Version| {
         let mut later = log.through(through).iter().filter(|event| event.key == *key && event.version > read);
         read <= log.head(key, through).0 && !later.any(|event| counts(event))
@@ -212,6 +215,7 @@ fn inconsistent(
     if !failing.is_empty() {
         return failing;
     }
+    // How many earlier events of the batch each key has. An expectation includes them, so they are subtracted.
     let mut in_batch: BTreeMap<&Key, u64> = BTreeMap::new();
     for event in events {
         let earlier = in_batch.entry(&event.key).or_default();

@@ -224,6 +224,7 @@ impl Log {
         Ok(())
     }
 
+    /// `first` is the position of the commit's first event.
     fn add_completion(&mut self, completion: &Completion, first: Position) -> Result<(), StoreError> {
         let Some(event) = self.event(completion.position) else {
             return violation(format!("{} ends what is not there: {}", completion.service, completion.position));
@@ -271,6 +272,7 @@ impl Log {
 
     /// The waiting timers, in their order.
     fn timers(&self) -> Vec<(WallTime, Position)> {
+        // The last change of each timer counts. It has no due time if it has ended the timer.
         let mut last = BTreeMap::new();
         for event in &self.events {
             last.extend(timer::Change::of(event).map(|change| (change.timer, change.due.zip(Some(event.position)))));

@@ -121,6 +121,7 @@ impl Model {
         if !recovered.lanes.is_empty() {
             self.marks.reach(Mark::RecoveredBehind);
         }
+        // Only the nacks that the store has counted survive. The time zero means that no back-off is left.
         let nacked = std::mem::take(&mut self.nacked);
         for ((service, position), (count, _)) in nacked {
             if let Some(event) = self.log.event(position)
@@ -282,6 +283,7 @@ impl Model {
         must!(self.in_flight.is_none(), "one commit at a time", "{commit:?} came while one is under way");
         must!(commit.term == self.term, "terms", "{commit:?} is not of {}", self.term);
         let mut after = self.log.clone();
+        // The commit of a usurped bus is not judged, since the store will refuse it.
         if self.term == self.log.term() {
             after
                 .commit(commit)

@@ -14,6 +14,7 @@
 //! | `deliveries` | who was handed which event, under which token |
 //! | `completions` | answers to deliveries, and what may be committed because of them |
 //! | `changes` | what a commit may say of lanes behind and of services |
+//! | `releases` | how releases and administrators may change the types of a service |
 //! | `streams` | reads and rebuilds |
 //! | `admins` | what an administrator asked |
 //! | `marks` | which situations were reached, so that a green run proves something |

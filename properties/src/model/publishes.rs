@@ -43,6 +43,7 @@ impl Publishing {
         })
     }
 
+    /// Whether the two must enter the log in the order of their arrival.
     fn is_ordered_with(&self, other: &Self) -> bool {
         let shares_key = |event: &NewEvent| other.events.iter().any(|theirs| theirs.key == event.key);
         self.conn == other.conn || self.events.iter().any(shares_key)
@@ -95,10 +96,11 @@ impl Model {
                 largest = largest.max(events);
             }
         }
-        let largest = commit.completions.iter().map(|completion| completion.produced.len()).max().max(Some(largest));
+        let largest_completion =
+            commit.completions.iter().map(|completion| completion.produced.len()).max().unwrap_or_default();
         let of_users = commit.events.iter().filter(|event| !event.key.is_reserved()).count();
         // The last batch of a commit may exceed the limit, since a batch is never split.
-        let limit = self.limits.commit_events_max + largest.unwrap_or_default();
+        let limit = self.limits.commit_events_max + largest_completion.max(largest);
         must!(of_users <= limit, "bounded", "{of_users} events are in one commit");
         if batches > 1 {
             self.marks.reach(Mark::GroupCommit);
@@ -106,6 +108,7 @@ impl Model {
         Ok(())
     }
 
+    /// Marks the waiting batch that begins with `first` as committed, and returns how many events it has.
     fn match_batch(&mut self, first: &Event, after: &Log) -> Result<usize, Broken> {
         let before = Position(first.position.0 - 1);
         let fitting = self.publishes.iter_mut().rev().filter(|publish| {
@@ -132,6 +135,7 @@ impl Model {
         };
         self.publishes[index].answered = true;
         let publish = &self.publishes[index];
+        // There is a receipt for each event. An empty batch gets one, or none.
         let count = publish.events.len().max(receipts.receipts.len().min(1));
         must!(receipts.receipts.len() == count, "answers", "{receipts:?} answers {publish:?}");
         if publish.must_throttle {

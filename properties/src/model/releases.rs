@@ -54,6 +54,7 @@ impl Model {
     /// Checks that only an administrator adds a type back that was given up, even after a restart.
     pub(super) fn check_given_up(&self) -> Judged {
         for service in self.log.services().keys() {
+            // `ever` has the types that any change so far has named, and `gone` those of them that the last change lacks.
             let (mut ever, mut gone) = (BTreeSet::new(), BTreeSet::new());
             for (_, change) in self.type_changes(service) {
                 let is_readded = change.instance.is_some() && change.types.iter().any(|it| gone.contains(it));
@@ -81,8 +82,10 @@ impl Model {
     pub(super) fn previous_suffices(&self, hello: &Hello, types: &[Taken], deliver: &Deliver) -> bool {
         let event = &deliver.event;
         let own: Vec<Taken> = types.iter().filter(|taken| hello.types.contains(&taken.event_type)).cloned().collect();
-        self.type_changes(&hello.service).any(|(at, change)| change.instance.is_some() && at.position > event.position)
-            && (self.log.previous(&own, event)..event.version).contains(&deliver.previous)
+        let was_widened_later = self
+            .type_changes(&hello.service)
+            .any(|(changed, change)| change.instance.is_some() && changed.position > event.position);
+        was_widened_later && (self.log.previous(&own, event)..event.version).contains(&deliver.previous)
     }
 
     /// Whether no living instance takes the first event of a lane.

@@ -8,6 +8,9 @@ use dacapo_core::{
 
 use super::{Broken, Judged, Log, Mark, Model, must};
 
+/// A page that says that it is the last is compared with up to this many events of the log.
+const LAST_PAGE_EVENTS_MAX: usize = 1000;
+
 /// A read that this incarnation of the bus has received.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Reading {
@@ -96,6 +99,7 @@ impl Model {
     pub(super) fn on_stream_credit(&mut self, conn: ConnId, credit: &Credit) {
         let busy = self.in_flight.is_some();
         let Some(stream) = credit.request.and_then(|request| self.stream(conn, request)) else { return };
+        // A credit of 0 ends the stream.
         if credit.credit == 0 {
             stream.trailing = busy && !stream.ended;
             stream.ended = true;
@@ -197,7 +201,9 @@ impl Model {
             ReadWhat::Key { key, after, types } => {
                 let events = self.log.through(at).iter().filter(|event| event.key == *key && event.version > *after);
                 let events = events.filter(|event| types.is_empty() || types.contains(&event.event_type));
-                let expected: Vec<_> = events.take(answer.events.len().max(usize::from(!answer.more) * 1000)).collect();
+                let count =
+                    if answer.more { answer.events.len() } else { answer.events.len().max(LAST_PAGE_EVENTS_MAX) };
+                let expected: Vec<_> = events.take(count).collect();
                 must!(
                     expected.iter().copied().eq(answer.events.iter()) && (!answer.more || !expected.is_empty()),
                     "reads are true",

@@ -41,9 +41,11 @@ pub struct Applied {
     key: Key,
     position: Position,
     version: Version,
+    /// The state's version before the event.
     after: Version,
     #[serde(deserialize_with = "how")]
     how: How,
+    /// The position of the latest `$Forgotten` that the instance knows, or 0.
     forgetting: Position,
     #[serde(deserialize_with = "digest")]
     digest: u64,
@@ -86,6 +88,7 @@ struct Code {
 struct Cache {
     code: Code,
     instance: InstanceName,
+    /// Checks the order of versions. For this observer, the cache's number stands for an incarnation.
     versions: NoDuplicateProcessing,
 }
 
@@ -129,6 +132,7 @@ impl Folds {
             }
             Report::Dropped { key, .. } => {
                 let Cache { code, instance, versions } = self.caches.get_mut(&cache_id).expect("has begun");
+                // A cache that drops all states, on a host that knows the present log, folds that log from now on.
                 if key.is_none() && known.shared_with(host).is_none() {
                     code.log = known.replacements();
                 }
@@ -143,7 +147,8 @@ impl Folds {
                 if code.log != known.replacements() || known.shared_with(host).is_some() {
                     return None;
                 }
-                let (code, record) = (code.clone(), record(fold.to_record(&code.service, instance)));
+                let code = code.clone();
+                let record = record(fold.to_record(&code.service, instance));
                 self.applied += 1;
                 let verdict = versions.check_applied(known, &record, Some(&code.types));
                 let verdict = verdict.and_then(|()| self.compare(known.log(), code, &record, fold));
@@ -171,7 +176,8 @@ impl Folds {
         if fold.forgetting < latest_forgetting(log) {
             return Ok(());
         }
-        let (service, place) = (code.service.clone(), (code, fold.forgetting, fold.key.clone(), fold.version));
+        let service = code.service.clone();
+        let place = (code, fold.forgetting, fold.key.clone(), fold.version);
         let now = ObservedFold { host: record.node.clone(), at: record.at, fold };
         let first = match self.states.entry(place) {
             Entry::Occupied(first) => &*first.into_mut(),

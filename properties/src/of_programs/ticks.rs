@@ -50,6 +50,7 @@ enum TickStatus {
 }
 
 impl TicksSucceed {
+    /// Updates a timer's status. A tick that takes effect is in the log as an answered request with the route `timer NAME`.
     fn record_event(&mut self, record: &Record, event: &Event) {
         if event.event_type.as_str() == tick::FAILED
             && let Ok(TickFailed { timer, cause: cause @ (Cause::Error | Cause::Refused), .. }) = event.data.to()

@@ -123,6 +123,7 @@ impl KeyUse {
 
 /// Returns the request of a call, or `None` if the event is no call, only reads, or has a default key.
 fn request_with_own_key(event: &Event) -> Option<CallRequest> {
+    // A call with a default key has the attribute `PLACE`.
     if !event.event_type.as_str().starts_with(CALL_REQUESTED) || event.attributes.get(PLACE).is_some() {
         return None;
     }
