@@ -12,6 +12,9 @@ pub const SECTOR: usize = 512;
 /// The size of a page in the operating system's page cache.
 const PAGE: usize = 4_096;
 
+/// A file gets a new buffer when it grows to twice its size plus this many bytes.
+const LARGE_GROWTH: usize = 1 << 20;
+
 /// What a power cut leaves of an operation that was not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Left {
@@ -65,8 +68,11 @@ struct Operation {
 /// One file's bytes.
 #[derive(Debug, Clone, Default)]
 pub struct Content {
+    /// The bytes as processes see them.
     view: Vec<u8>,
+    /// The operations that are not synced, oldest first.
     operations: Vec<Operation>,
+    /// The bytes that those operations replaced, one operation's after the other's.
     replaced: Vec<u8>,
     /// How many earlier operations have been removed from `operations`.
     dropped_count: usize,
@@ -102,6 +108,7 @@ impl Content {
     pub fn write(&mut self, offset: usize, data: &[u8]) {
         let size_before = self.view.len();
         let end = offset + data.len();
+        // The range that goes to the disk. It is wider than that of `data` if it begins or ends in a stale page.
         let (start, whole_end) = if self.stale.is_empty() { (offset, end) } else { self.widen(offset..end) };
         let replaced_at = self.replaced.len();
         if start < size_before {
@@ -121,13 +128,15 @@ impl Content {
     }
 
     /// Saves the disk's bytes of a range that is about to change. They equal those of `view`, except in stale pages.
+    /// Those pages are stale no longer, since they are written again.
     fn save_replaced(&mut self, start: usize, end: usize) {
-        let at = self.replaced.len();
+        let saved_from = self.replaced.len();
         self.replaced.extend_from_slice(&self.view[start..end]);
-        while let Some((page, bytes)) = self.stale.range(start / PAGE..end.div_ceil(PAGE)).next() {
-            let (page, first) = (*page, *page * PAGE);
-            let count = bytes.len().min(end.saturating_sub(first));
-            self.replaced[at + first - start..at + first - start + count].copy_from_slice(&bytes[..count]);
+        while let Some((&page, on_disk)) = self.stale.range(start / PAGE..end.div_ceil(PAGE)).next() {
+            let page_start = page * PAGE;
+            let count = on_disk.len().min(end.saturating_sub(page_start));
+            let page_saved_from = saved_from + page_start - start;
+            self.replaced[page_saved_from..page_saved_from + count].copy_from_slice(&on_disk[..count]);
             self.stale.remove(&page);
         }
     }
@@ -162,7 +171,7 @@ impl Content {
 
     /// Databases reserve large files and fill a small part. Zeros that come from the allocator take no memory until then.
     fn set_size(&mut self, size: usize) {
-        if size < 2 * self.view.len() + (1 << 20) {
+        if size < 2 * self.view.len() + LARGE_GROWTH {
             return self.view.resize(size, 0);
         }
         let before = std::mem::replace(&mut self.view, vec![0; size]);
@@ -185,16 +194,18 @@ impl Content {
     /// A sync takes time, during which others go on writing.
     pub fn sync_until(&mut self, operations: usize) {
         let count = operations.saturating_sub(self.dropped_count);
-        let Some(first) = self.operations.get(count).map(|operation| operation.replaced_at) else { return self.sync() };
+        let Some(first_unsynced) = self.operations.get(count) else { return self.sync() };
+        let synced_bytes = first_unsynced.replaced_at;
         self.dropped_count += count;
         self.operations.drain(..count);
-        self.replaced.drain(..first);
-        self.operations.iter_mut().for_each(|operation| operation.replaced_at -= first);
+        self.replaced.drain(..synced_bytes);
+        self.operations.iter_mut().for_each(|operation| operation.replaced_at -= synced_bytes);
     }
 
     /// Simulates a failed sync. `reached` says, by index, which operations reached the disk. The others never will unless
     /// they are written again, and the system has forgotten which they are.
     pub fn sync_failed(&mut self, mut reached: impl FnMut(usize) -> bool) {
+        // For a while, `self.view` serves to compute what the disk holds. Processes go on seeing this copy.
         let view = self.view.clone();
         let operations = self.undo_all();
         let mut lost_pages = Vec::new();
@@ -211,6 +222,7 @@ impl Content {
         }
         let mut on_disk = std::mem::replace(&mut self.view, view);
         on_disk.resize(self.view.len(), 0);
+        // A lost page that differs from the disk's becomes stale.
         for page in lost_pages.into_iter().flatten() {
             let range = page * PAGE..((page + 1) * PAGE).min(self.view.len());
             if range.start < range.end && on_disk[range.clone()] != self.view[range.clone()] {
@@ -229,6 +241,7 @@ impl Content {
                 Left::Torn => self.tear(operation, new, |sector| fate.sector(index, sector)),
             }
         }
+        // The stale pages fall back to what the disk holds.
         for (page, bytes) in std::mem::take(&mut self.stale) {
             let start = page * PAGE;
             let end = (start + bytes.len()).min(self.view.len());
@@ -248,7 +261,8 @@ impl Content {
                 Kind::Resize => Vec::new(),
             };
             self.view.resize(operation.size_before, 0);
-            self.view[operation.start.min(operation.size_before)..][..replaced.len()].copy_from_slice(replaced);
+            let replaced_start = operation.start.min(operation.size_before);
+            self.view[replaced_start..][..replaced.len()].copy_from_slice(replaced);
             self.replaced.truncate(operation.replaced_at);
             undone.push((operation, new));
         }

@@ -14,6 +14,7 @@ pub trait Draws {
     /// Uniform in `low..=high`.
     fn between<I: Hash + ?Sized>(&self, concern: &str, identity: &I, (low, high): (u64, u64)) -> u64 {
         let width = u128::from(high - low) + 1;
+        // Scales the number from `0..2^64` down to `0..width`.
         low + ((u128::from(self.number(concern, identity)) * width) >> 64) as u64
     }
 

@@ -68,6 +68,8 @@ impl Directory {
 
     /// Makes the names that `is_synced` selects durable, together with all changes that led to their present state.
     pub fn sync_those(&mut self, is_synced: impl Fn(&str) -> bool) {
+        // Goes through the groups of joined changes, newest first. A group that becomes durable is dropped, and makes all
+        // earlier changes of its `names` durable too.
         let mut names = BTreeSet::new();
         let mut end = self.changes.len();
         while end > 0 {
@@ -88,6 +90,7 @@ impl Directory {
     /// Simulates a power cut. `kept` gets the index and name of each unsynced change, and says whether it had reached the disk.
     pub fn cut(&mut self, mut kept: impl FnMut(usize, &str) -> bool) {
         let changes = std::mem::take(&mut self.changes);
+        // Undoes all changes, and then redoes those that are kept.
         for Change { name, before, .. } in changes.iter().rev() {
             self.set(name, *before);
         }
