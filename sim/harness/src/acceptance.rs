@@ -80,7 +80,8 @@ impl Acceptance {
         if self.reason.trim().is_empty() {
             return Err("its reason is empty; say why this finding is accepted".to_owned());
         }
-        if let Some((kind, _)) = self.cause().filter(|(kind, _)| Family::ALL.iter().all(|it| it.name() != *kind)) {
+        let is_unknown = |kind: &str| Family::ALL.iter().all(|family| family.name() != kind);
+        if let Some((kind, _)) = self.cause().filter(|(kind, _)| is_unknown(kind)) {
             return Err(format!(
                 "`{kind}` is no kind of fault; write KIND or KIND of SERVICE, and see `dacapo list faults`"
             ));
@@ -108,19 +109,10 @@ impl Acceptance {
         if let Some(of_trial) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
             return Some(of_trial);
         }
-        let report_line = |fault: &Fault| violated.faults.iter().find(|report_line| report_line.fault == fault.id);
-        // Ranks the faults by how likely each is to be the cause.
-        let likelihood = |fault: &&Fault| {
-            let kills = fault.what.hosts().iter().any(|host| fault.what.takes_down(host));
-            let restarts = matches!(fault.what, Harm::Leave { .. } | Harm::RollingRestart { .. });
-            (report_line(fault).map(|report_line| report_line.needed), cuts_power(fault), kills, restarts)
-        };
-        let needs_none = violated.without_faults == Some(true)
-            || (!is_shrunk && ERROR_PROPERTIES.contains(&violated.property.as_str()));
-        let candidates = plan.faults.iter().filter(|fault| !needs_none && (is_shrunk || report_line(fault).is_some()));
-        let after = candidates.max_by_key(likelihood).map(|fault| {
-            let is_crash = !matches!(fault.what, Harm::PowerCut { .. });
-            let kind = if is_crash && cuts_power(fault) { Family::PowerCut } else { fault.family };
+        let after = likeliest_cause(violated, plan, is_shrunk).map(|fault| {
+            // A silent crash counts as a power cut, whatever its family.
+            let is_silent_crash = !matches!(fault.what, Harm::PowerCut { .. }) && cuts_power(fault);
+            let kind = if is_silent_crash { Family::PowerCut } else { fault.family };
             match fault.what.hosts()[..] {
                 [host] => format!("{kind} of {}", service_of(host.as_str())),
                 _ => kind.to_string(),
@@ -170,10 +162,10 @@ impl Acceptance {
     pub(crate) fn faults_in(&self, plan: &Plan) -> Vec<u32> {
         let Some((kind, name)) = self.cause() else { return Vec::new() };
         let is_named = |fault: &&Fault| {
+            let is_of_kind = fault.family.name() == kind || (kind == Family::PowerCut.name() && cuts_power(fault));
             let targets =
                 |name| fault.what.hosts().iter().any(|it| [it.as_str(), service_of(it.as_str())].contains(&name));
-            (fault.family.name() == kind || (kind == Family::PowerCut.name() && cuts_power(fault)))
-                && name.is_none_or(targets)
+            is_of_kind && name.is_none_or(targets)
         };
         plan.faults.iter().filter(is_named).map(|fault| fault.id).collect()
     }
@@ -225,6 +217,25 @@ fn any_message_of(route: &str) -> String {
     format!("{route} was **")
 }
 
+/// Returns the fault that an acceptance of this violation should name, or `None` if it needs to name none.
+fn likeliest_cause<'a>(violated: &Violated, plan: &'a Plan, is_shrunk: bool) -> Option<&'a Fault> {
+    let fails_without_faults = violated.without_faults == Some(true);
+    let message_suffices = !is_shrunk && ERROR_PROPERTIES.contains(&violated.property.as_str());
+    if fails_without_faults || message_suffices {
+        return None;
+    }
+    // The report has a line for each fault that had begun at the time of the violation.
+    let report_line = |fault: &Fault| violated.faults.iter().find(|line| line.fault == fault.id);
+    // Earlier fields weigh more. `needed` says whether the property holds without the fault, if that was tried.
+    let likelihood = |fault: &&Fault| {
+        let kills = fault.what.hosts().iter().any(|host| fault.what.takes_down(host));
+        let restarts = matches!(fault.what, Harm::Leave { .. } | Harm::RollingRestart { .. });
+        (report_line(fault).map(|line| line.needed), cuts_power(fault), kills, restarts)
+    };
+    plan.faults.iter().filter(|fault| is_shrunk || report_line(fault).is_some()).max_by_key(likelihood)
+}
+
+/// Whether a fault cuts the power. A *silent* crash does: the peers of its host are not notified.
 fn cuts_power(fault: &Fault) -> bool {
     matches!(
         fault.what,

@@ -137,6 +137,7 @@ impl KnownBug {
     /// Whether the violation `later`, in `plan`, is this bug again. `saved` comes from [`BugBase::occurrence`].
     #[doc(hidden)]
     pub fn recurs(&self, saved: &Occurrence, scenario: &dyn Scenario, plan: &Plan, later: &Occurrence) -> bool {
+        // The finding of a trial can be compared with any plan. Otherwise, scenario and planted bug must be the same.
         let is_comparable = saved.finding.is_some() || (self.scenario == plan.scenario && self.plan.bug == plan.bug);
         is_comparable && saved.is_like(later, scenario, [&self.plan, plan])
     }
@@ -166,6 +167,7 @@ impl KnownBug {
         Self { scenario, seed, plan, small: None, message: message.to_owned(), provenance, ..self }
     }
 
+    /// Whether the finding has this bug's property and engine, and one of its two plans is like one of the bug's.
     fn matches(&self, finding: &Finding) -> bool {
         let own = [Some(&self.plan), self.small.as_ref().map(|small| &small.plan)];
         let found = [Some(&finding.plan), finding.small.as_ref().map(|small| &small.plan)];
@@ -320,14 +322,14 @@ impl BugBase {
         let bugs = self.contents()?.bugs;
         let mut found: Vec<KnownBug> =
             bugs.into_iter().filter(|bug| bug.id.starts_with(id) && id.len() > ID_PREFIX.len()).collect();
-        match (found.pop(), found.is_empty()) {
-            (Some(bug), true) => Ok(bug),
-            (None, _) => Err(BugBaseError::Unknown { id: id.to_owned(), base: self.directory.clone() }),
-            (Some(last), false) => {
-                let candidates = found.into_iter().chain([last]).map(|bug| bug.id).collect();
-                Err(BugBaseError::Ambiguous { id: id.to_owned(), candidates })
-            }
+        let Some(last) = found.pop() else {
+            return Err(BugBaseError::Unknown { id: id.to_owned(), base: self.directory.clone() });
+        };
+        if found.is_empty() {
+            return Ok(last);
         }
+        let candidates = found.into_iter().chain([last]).map(|bug| bug.id).collect();
+        Err(BugBaseError::Ambiguous { id: id.to_owned(), candidates })
     }
 
     /// Whether this failure is in the base, and is shrunk.
@@ -389,12 +391,11 @@ impl BugBase {
             let reason = "its id or its property is not valid".to_owned();
             return Err(BugBaseError::Malformed { path: other.file_name().into(), reason });
         }
+        let has_same_plan = |bug: &KnownBug| {
+            bug.property == other.property && bug.engine == other.engine && bug.smallest().is_like(other.smallest())
+        };
         let is_same = |bug: &KnownBug| {
-            bug.id == other.id
-                || self.occurrence(bug).identity.is_like(&occurrence.identity)
-                || (bug.property == other.property
-                    && bug.engine == other.engine
-                    && bug.smallest().is_like(other.smallest()))
+            bug.id == other.id || self.occurrence(bug).identity.is_like(&occurrence.identity) || has_same_plan(bug)
         };
         let Some(mut bug) = self.contents()?.bugs.into_iter().find(is_same) else {
             return self.save_new(other, occurrence);
@@ -469,6 +470,7 @@ impl BugBase {
         self.write_with(file, &read(file)?, Some(inputs))
     }
 
+    /// Writes a bug's file, and keeps the inputs and the trial's finding that the file holds.
     fn rewrite(&self, path: &Path, bug: &KnownBug) -> Result<(), BugBaseError> {
         self.write_with(path, bug, Inputs::saved_in(path).as_ref())
     }
@@ -478,6 +480,8 @@ impl BugBase {
         self.write_all(path, bug, inputs, finding::saved_in(path).as_ref())
     }
 
+    /// Writes a bug's file: the bug's JSON, with further members for `inputs`, for the trial's finding `found`, and for
+    /// the [`Standing`] that the file holds already.
     fn write_all(
         &self,
         path: &Path,
@@ -520,6 +524,7 @@ fn smaller(one: Option<Small>, other: Option<Small>) -> Option<Small> {
 fn new_bug(finding: Finding, occurrence: &Occurrence) -> KnownBug {
     let smallest = finding.small.as_ref().map_or(&finding.plan, |small| &small.plan);
     let hash = match &occurrence.finding {
+        // `format_id` takes the upper half, so the bug's id shows that of the trial's finding.
         Some(found) => u64::from(found.id) << 32,
         None => digest_of(digest_of(0, &finding.property), &smallest.to_json()),
     };

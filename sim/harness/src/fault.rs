@@ -35,6 +35,7 @@ impl Fault {
     /// In words: `crash of bus for 1.200s`.
     pub fn describe(&self) -> String {
         let when = match &self.trigger {
+            // Such a fault does not begin at its trigger: from then on it waits for a suitable event or request.
             Trigger::At { us: 0 } if self.awaits_workflow() => {
                 return format!("{}, at the first chance", self.what.describe());
             }

@@ -81,7 +81,7 @@ pub struct Identity {
     values: Vec<Vec<Place>>,
     /// The routes of all requests of its trial.
     sent: BTreeSet<String>,
-    /// The field that a trial of revision 0 quotes. It names no places.
+    /// The field that a trial of revision 0 (one of version 0.2) quotes. Such a trial names no places.
     quoted: Option<String>,
 }
 
@@ -142,8 +142,9 @@ impl Identity {
 
     /// Whether a later violation differs at a new place instead of a former one, as after a field was renamed.
     pub fn has_moved(&self, later: &Self) -> bool {
-        let has_more = |one: &Self, other: &Self| one.locations().any(|own| !other.locations().any(|it| it.is(own)));
-        has_more(self, later) && has_more(later, self)
+        let has_place_beyond =
+            |one: &Self, other: &Self| one.locations().any(|own| !other.locations().any(|it| it.is(own)));
+        has_place_beyond(self, later) && has_place_beyond(later, self)
     }
 
     /// Adds what differs in another violation of the same finding.
@@ -160,22 +161,26 @@ impl Identity {
             let is_seen = visible.iter().filter_map(|place| place.0.field()).any(|other| other.is(&name));
             return (!is_seen).then(|| field.clone());
         }
-        let is_seen = |value: &&Vec<Place>| value.iter().any(|own| self.can_see(&own.0, visible));
-        Some(self.values.iter().find(|value| !is_seen(value))?.first()?.0.to_string())
+        let is_seen = |value: &[Place]| value.iter().any(|Place(own)| self.can_see(own, visible));
+        let unseen_value = self.values.iter().find(|value| !is_seen(value))?;
+        Some(unseen_value.first()?.0.to_string())
     }
 
     /// A sort key that puts the worst finding first. A wrong call to a provider leads, since no repair of data undoes it.
     pub fn rank(&self) -> (bool, usize) {
         let position = |name: &str| BY_HARM.iter().position(|other| *other == name);
-        let others = position(OTHERS).unwrap_or_default();
-        let harm = position(&self.property).unwrap_or(others);
+        let rank_of_others = position(OTHERS).unwrap_or_default();
+        let rank = position(&self.property).unwrap_or(rank_of_others);
         let has_call = self.locations().any(|location| matches!(location, Location::Calls { .. }));
-        (!(harm < others && has_call), harm)
+        let leads = has_call && rank < rank_of_others;
+        // `false` sorts first.
+        (!leads, rank)
     }
 
     /// Whether each wrong value shows at one of these places.
     pub(crate) fn is_within(&self, places: &[String]) -> bool {
         let named: Vec<Location> = places.iter().map(|place| released::location(place)).collect();
+        // Only a named field is followed through the rename of a read.
         let covers = |location: &Location, value: &[Place]| match location.field() {
             Some(field) if field.as_str() != Location::BODY => self.shows_at(value, location),
             _ => value.iter().any(|own| own.0.is(location)),
@@ -200,9 +205,11 @@ impl Identity {
 
     /// Whether `value` shows at the place `earlier`, or at the same field of another response if that read is no longer sent.
     fn shows_at(&self, value: &[Place], earlier: &Location) -> bool {
-        value.iter().any(|Place(own)| own.is(earlier) || may_replace(own, earlier) && !self.sends_read_of(earlier))
+        let stands_in = |own: &Location| may_replace(own, earlier) && !self.sends_read_of(earlier);
+        value.iter().any(|Place(own)| own.is(earlier) || stands_in(own))
     }
 
+    /// Whether the trial sends the request in whose response this location is.
     fn sends_read_of(&self, location: &Location) -> bool {
         location.request().is_some_and(|route| self.sent.iter().any(|sent| route.is(&Name::new(sent))))
     }
@@ -214,11 +221,13 @@ impl Identity {
             return true;
         }
         let Some(route) = own.request() else { return false };
-        let of_route: Vec<&Location> = visible().filter(|it| it.request().is_some_and(|it| it.is(route))).collect();
+        let is_of_route = |location: &&Location| location.request().is_some_and(|request| request.is(route));
+        let of_route: Vec<&Location> = visible().filter(is_of_route).collect();
         if of_route.is_empty() {
+            // The read may have been renamed: the same field of a route that this trial did not send stands in for it.
             return visible().any(|location| may_replace(location, own) && !self.sends_read_of(location));
         }
-        // A page may have an element only while something is wrong.
+        // A page may have an element only while something is wrong, so it is enough that its body is visible.
         let is_element = own.field().is_some_and(|field| field.as_str().starts_with('<'));
         is_element && of_route.into_iter().filter_map(Location::field).any(|field| field.as_str() == Location::BODY)
     }

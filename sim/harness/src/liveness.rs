@@ -34,16 +34,16 @@ use crate::{engine::waiting_timers::WaitingTimers, plan::Settings};
 pub fn bound_us(settings: &Settings, backlog: u64) -> u64 {
     let limits = &settings.limits;
     let us = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
+    // Of a range in the settings, `.1` is the upper end.
     let notice =
         us(limits.heartbeat_deadline) * 2 + us(limits.grace) + settings.reconnect_max_us + settings.restart_us.1;
     let deadline = us(limits.delivery_deadline)
         + settings.request_deadline_us
         + settings.attempt_deadline_us
         + settings.retry_us * 8;
-    let failures: u64 = (0..limits.failures_max)
-        .map(|failure| us(limits.backoff_first).saturating_mul(1 << failure.min(20)).min(us(limits.backoff_max)))
-        .sum::<u64>()
-        + us(limits.delivery_deadline);
+    let backoff_after =
+        |failure: u32| us(limits.backoff_first).saturating_mul(1 << failure.min(20)).min(us(limits.backoff_max));
+    let failures = (0..limits.failures_max).map(backoff_after).sum::<u64>() + us(limits.delivery_deadline);
     let hop = settings.latency_us.1.max(settings.tick_us) + settings.tick_us;
     let per_item = hop * 8 + (settings.commit_us.1 + settings.read_us.1 + settings.tick_us) * 2;
     us(CONNECT_DEADLINE) + notice * 3 + deadline * 3 + failures + backlog * per_item
@@ -53,6 +53,7 @@ pub fn bound_us(settings: &Settings, backlog: u64) -> u64 {
 #[derive(Debug, Clone, Default)]
 pub struct LogProgress {
     position: Position,
+    /// The type and key of every event in the log. The event at position 1 has the index 0.
     events: Vec<(EventType, Key)>,
     services: BTreeMap<ServiceName, ServiceWork>,
     may_be_skipped: BTreeSet<(ServiceName, EventType)>,
@@ -74,7 +75,7 @@ struct ServiceWork {
     /// The events that the service has yet to complete, with their keys.
     open: BTreeMap<Position, Key>,
     parked: BTreeSet<Key>,
-    /// The keys whose last `$Parked` says that the bus retries them.
+    /// The keys whose last `$Parked` says that the bus retries them by itself. Such a retry is a *probe*.
     probed: BTreeSet<Key>,
     is_paused: bool,
     completed: BTreeSet<Position>,
@@ -85,6 +86,7 @@ impl ServiceWork {
         self.types.get(event_type).is_some_and(|since| position > *since)
     }
 
+    /// The open events that are not in a parked lane.
     fn pending(&self) -> impl Iterator<Item = (&Position, &Key)> {
         self.open.iter().filter(|(_, key)| !self.parked.contains(*key))
     }
@@ -160,7 +162,9 @@ impl LogProgress {
                 }
             }
         }
-        self.awaits_probes &= self.services.values().any(|work| !work.parked.is_empty());
+        if self.services.values().all(|work| work.parked.is_empty()) {
+            self.awaits_probes = false;
+        }
     }
 
     fn follow_system_event(&mut self, event: &Event) {
@@ -199,7 +203,10 @@ impl LogProgress {
 
     /// Returns true, once, when parked lanes wait for probes and the time bound has not yet been extended for them.
     pub(crate) fn begin_to_await_probes(&mut self) -> bool {
-        self.parked().iter().any(|lane| self.is_probed(lane)) && !std::mem::replace(&mut self.awaits_probes, true)
+        let has_probed_lane = self.parked().iter().any(|lane| self.is_probed(lane));
+        let begins = has_probed_lane && !self.awaits_probes;
+        self.awaits_probes |= has_probed_lane;
+        begins
     }
 
     fn add(&mut self, event: &Event) {
@@ -244,8 +251,9 @@ impl LogProgress {
     }
 
     fn skippable(&self, service: &ServiceName, work: &ServiceWork, key: &Key) -> Option<Position> {
-        let (first, _) = work.open.iter().find(|(_, of)| *of == key)?;
-        let (event_type, _) = self.events.get(usize::try_from(first.0.checked_sub(1)?).ok()?)?;
+        let (first, _) = work.open.iter().find(|(_, open_key)| *open_key == key)?;
+        let index = usize::try_from(first.0.checked_sub(1)?).ok()?;
+        let (event_type, _) = self.events.get(index)?;
         self.may_be_skipped.contains(&(service.clone(), event_type.clone())).then_some(*first)
     }
 

@@ -155,6 +155,7 @@ impl Subscriber for LineCollector {
     fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
 
     fn event(&self, event: &Event<'_>) {
+        // A call that is repeated only to check it has logged its lines already.
         let Some((node, (step, at))) = self.writer().filter(|_| !underway::is_repeating()) else { return };
         let mut text = Text(event.metadata().level().to_string());
         event.record(&mut text);

@@ -26,6 +26,9 @@ use crate::{
     simulation::{Answer, Attempt, Exchange},
 };
 
+/// The latest time of a request, in seconds.
+const AT_MAX_SECONDS: f64 = 1e6;
+
 /// The operations of these requests, numbered from `first_id`. The error says which request is wrong, and why.
 pub fn operations(
     asked: Vec<Asked>,
@@ -61,7 +64,7 @@ pub fn operations(
         Ok(Operation {
             id: id(number),
             customer,
-            at_us: (at.clamp(0.0, 1e6) * 1e6) as u64,
+            at_us: (at.clamp(0.0, AT_MAX_SECONDS) * 1e6) as u64,
             after: after.into_iter().map(id).collect(),
             service: (*service).clone(),
             method,
@@ -94,18 +97,20 @@ pub fn inspections(
             "body": value_of(&operation.body),
         })
     };
-    let (final_ops, earlier): (Vec<_>, Vec<_>) =
+    // Each read comes with the ids of the items of `asked` that the script has listed in its `after`.
+    let (requests, awaited_items): (Vec<_>, Vec<_>) =
         workload.inspect_after(&asked.iter().map(request).collect())?.into_iter().unzip();
-    let mut final_ops = operations(final_ops, INSPECTIONS_FROM, services, CUSTOMERS_MAX)?;
+    let mut final_ops = operations(requests, INSPECTIONS_FROM, services, CUSTOMERS_MAX)?;
     // A number in `after` refers to a request of this list if that one can ever be sent, otherwise to one of the workload.
-    let own = sendable(&final_ops);
-    for (read, earlier) in final_ops.iter_mut().zip(earlier) {
-        let ids = read.after.iter().map(|id| if own.contains(id) { *id } else { id - (INSPECTIONS_FROM - 1) });
-        read.after = earlier.into_iter().chain(ids).collect();
+    // `operations` has shifted all of them into the range of the final reads, so the latter are shifted back.
+    let sendable_reads = sendable(&final_ops);
+    let resolve = |id: &u64| if sendable_reads.contains(id) { *id } else { id - (INSPECTIONS_FROM - 1) };
+    for (read, awaited) in final_ops.iter_mut().zip(awaited_items) {
+        read.after = awaited.into_iter().chain(read.after.iter().map(resolve)).collect();
     }
     let actions = || actions::read(workload.actions()?, services).ok();
-    let (reads, first_id) =
-        (final_reads(&workload.declarations(), asked, actions), INSPECTIONS_FROM + final_ops.len() as u64);
+    let reads = final_reads(&workload.declarations(), asked, actions);
+    let first_id = INSPECTIONS_FROM + final_ops.len() as u64;
     final_ops.extend((first_id..).zip(reads).map(|(id, read)| read.numbered(id)));
     Ok(final_ops)
 }

@@ -71,9 +71,13 @@ impl Reach {
             Needs::OneOf(needed) => one_of(needed),
             Needs::Rare(needed) => self.seeds.is_none_or(|seeds| seeds >= SEEDS_FOR_RARE) && one_of(needed),
             Needs::On(engine, needed) => {
-                let is_match =
-                    |it: Engine| self.engines.holds(it) && (it == Engine::Event) == (engine == Engine::Event);
-                [Engine::Event, Engine::Stack, Engine::Turmoil].into_iter().any(is_match) && one_of(needed)
+                let has_engine = if engine == Engine::Event {
+                    self.engines.holds(Engine::Event)
+                } else {
+                    // Both of these run the full stack.
+                    self.engines.holds(Engine::Stack) || self.engines.holds(Engine::Turmoil)
+                };
+                has_engine && one_of(needed)
             }
             Needs::In(scenario, needed) => self.scenario == scenario && one_of(needed),
             Needs::OutOfReach(_) => false,

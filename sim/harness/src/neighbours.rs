@@ -18,9 +18,11 @@ const OFFSETS_US: [i64; 6] = [-100_000, -10_000, -1_000, 1_000, 10_000, 100_000]
 /// At most this many neighbours are generated, which is enough for large plans.
 const NEIGHBOURS_MAX: usize = 80;
 
-/// The plan with other latencies, and with one operation or fault a little earlier or later.
+/// The plan with other latencies, and with one operation or fault a little earlier or later. A trial has
+/// neighbours of its own instead.
 pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
     let redrawn = (1..=REDRAWN).map(|offset| Plan { seed: plan.seed.wrapping_add(offset), ..plan.clone() });
+    // The items are the operations, and then the faults.
     let items = plan.operations.len() + plan.faults.len();
     let moved = OFFSETS_US.into_iter().flat_map(move |by| (0..items).map(move |item| (item, by)));
     let moved = moved.filter_map(|(item, by)| {
@@ -44,15 +46,18 @@ pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
 /// The neighbours of a trial: a race with each schedule, or a crash at each of the three calls before and after its own.
 fn trial_neighbours(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
     match trial.aim.take() {
-        // A change may have renamed the step that was held.
+        // The aim holds a step of the first of two racers. A change may have renamed that step, so the neighbours race
+        // without the hold.
         Some(Aim::Hold(hold)) if trial.tried.len() == 2 && !hold.is_in_background => {}
         // No timing can reproduce what the other aims do.
         Some(_) => return Vec::new(),
         None => {}
     }
     let with_schedule = |nth| {
-        let (mut plan, mut details) = (plan.clone(), plan.details());
-        (details.linux, details.trial) = (Some(trial.schedule(nth)), Some(trial.clone()));
+        let mut details = plan.details();
+        details.linux = Some(trial.schedule(nth));
+        details.trial = Some(trial.clone());
+        let mut plan = plan.clone();
         plan.set_details(&details);
         plan
     };
@@ -62,6 +67,7 @@ fn trial_neighbours(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
         *nth = nth.checked_add_signed(by).filter(|nth| *nth > 0)?;
         Some(plan)
     };
+    // A race has no fault, and a crash has one.
     if plan.faults.is_empty() {
         (0..Trial::SCHEDULES).map(with_schedule).collect()
     } else {

@@ -385,17 +385,29 @@ impl Plan {
         // A stream of its own: no other draw depends on it.
         let on_disk = Stream::new(seed, "store").chance(profile.disk_permille);
         settings.store = if on_disk { StoreKind::Disk } else { StoreKind::Memory };
-        let mut mask = swarm::mask(seed, forgettings::widened(profile, scenario).as_ref().unwrap_or(profile));
+
+        // Some scenarios get the fault that forgets persons in addition to those of the profile.
+        let widened = forgettings::widened(profile, scenario);
+        let mut mask = swarm::mask(seed, widened.as_ref().unwrap_or(profile));
         mask.retain(|family, _| on_disk || !family.is_of_disk());
         mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
-        let must_migrate = profile.family_permille >= 1_000 && mask.contains_key(&Family::MigrationCutShort);
-        settings.older = (on_disk && scenario.past().is_none()).then(|| older_schema(seed, must_migrate)).flatten();
-        mask.retain(|family, _| settings.older.is_some() || *family != Family::MigrationCutShort);
+
+        // Only a store of an earlier schema is migrated. A scenario that has a past fills the store by itself.
+        let are_families_always_on = profile.family_permille >= 1_000;
+        let must_migrate = are_families_always_on && mask.contains_key(&Family::MigrationCutShort);
+        let may_be_older = on_disk && scenario.past().is_none();
+        settings.older = if may_be_older { older_schema(seed, must_migrate) } else { None };
+        if settings.older.is_none() {
+            mask.remove(&Family::MigrationCutShort);
+        }
+
         // A hostile client tests more if the bus requires tokens.
         settings.guarded |= mask.contains_key(&Family::HostileClient)
             && Stream::new(seed, "guarded for a stranger").chance(GUARDED_FOR_STRANGER_PERMILLE);
         plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), settings);
         plan.mask = mask;
+
+        // These details switch on behaviours of couriers and services, which plans without them do not have.
         let has_calls = !scenario.calls().is_empty();
         plan.set_details(&PlanDetails {
             couriers_doubt: has_calls,
@@ -403,6 +415,7 @@ impl Plan {
             states_together: !scenario.services().is_empty(),
             ..plan.details()
         });
+        // Reduces the drawn updates and forgettings to those that this plan can have.
         releases::fit(&mut plan, scenario);
         forgettings::fit(&mut plan);
         plan.name_waiting_outsides(scenario);
@@ -413,7 +426,9 @@ impl Plan {
     /// Draws the settings and operations, which plans have for every kind of system. The caller then draws the faults.
     #[doc(hidden)]
     pub fn draw_workload(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Self, String> {
-        let (mut stream, begun_within_us) = (Stream::new(seed, "workload"), profile.duration_us / 4 * 3);
+        let mut stream = Stream::new(seed, "workload");
+        // Operations begin in the first three quarters of the run.
+        let begun_within_us = profile.duration_us / 4 * 3;
         let drawn =
             scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, begun_within_us)?;
         let mut plan = Self {
@@ -616,6 +631,7 @@ impl Plan {
             if !ids.insert(fault.id) {
                 return Err(PlanError::Twice { what: "fault", id: u64::from(fault.id) });
             }
+            // An extra instance needs a host that the run does not have yet.
             if let Harm::ScaleOut { host, .. } = &fault.what
                 && !hosts.insert(host.clone())
             {

@@ -77,6 +77,7 @@ impl Profile {
             family_permille: 500,
             disk_permille: 500,
             sizes: Sizes::Drawn,
+            // Opt-in faults, which are called *new*, are left out too.
             families: Family::ALL
                 .iter()
                 .filter(|family| !family.is_destructive() && !family.is_of_programs() && !family.is_of_cluster())

@@ -56,6 +56,7 @@ pub struct Recorder {
     records: VecDeque<Record>,
     until: Option<u64>,
     judge: Judge,
+    /// Judges the declared workflows and invariants. `judge` has all other properties.
     declared: Option<RunJudge>,
     invariant_log: InvariantLog,
     violation: Option<Box<Violation>>,
@@ -141,8 +142,9 @@ impl Recorder {
         }
         self.invariant_log.set_position(self.step, at);
         let verdict = self.invariant_log.capture(|| {
-            let verdict = self.judge.observe(&record);
-            self.declared.as_mut().map_or(Ok(()), |it| it.observe(self.judge.known(), &record)).and(verdict)
+            let of_properties = self.judge.observe(&record);
+            let of_declared = self.declared.as_mut().map_or(Ok(()), |it| it.observe(self.judge.known(), &record));
+            of_declared.and(of_properties)
         });
         self.store(record);
         if let Err(violation) = verdict {
@@ -178,8 +180,9 @@ impl Recorder {
     pub fn finish(&mut self) {
         if !self.closed {
             let verdict = self.invariant_log.capture(|| {
-                let verdict = self.judge.finish();
-                self.declared.as_mut().map_or(Ok(()), |it| it.finish(self.judge.known())).and(verdict)
+                let of_properties = self.judge.finish();
+                let of_declared = self.declared.as_mut().map_or(Ok(()), |it| it.finish(self.judge.known()));
+                of_declared.and(of_properties)
             });
             self.violation = verdict.err();
             self.closed = true;

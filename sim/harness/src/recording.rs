@@ -1,4 +1,7 @@
 //! Describes a recorded run in words: its plan, its faults and its violation.
+//!
+//! The [`Detail`] of a run holds what its trace does not: the *actions* of programs, such as messages and file calls, and
+//! the *invocations* of services that run in this process.
 
 use dacapo_core::{NodeName, invocation, planted::Bug};
 use dacapo_picture::{
@@ -47,6 +50,7 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
 /// Marks the actions in a violation's story. Also adds the story itself, the id that failed, and what a crash left undone.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref() else { return };
+    // For a violated invariant, further runs show what the violation needs. For other violations, this is `None`.
     let needs = explain::Needs::of(runner, plan, engine, outcome);
     detail.breach = explain::breach_of(runner.scenario(), plan, (&outcome.records, detail), violation);
     if !detail.actions.is_empty() {
@@ -55,11 +59,13 @@ pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outco
         return;
     }
     if detail.story.is_empty() {
-        let (run, needs) = ((&outcome.records[..], &*detail), needs.unwrap_or_default());
-        detail.story = explain::explain_knowing(runner.scenario(), plan, run, violation, &needs);
+        let records_and_detail = (&outcome.records[..], &*detail);
+        let needs = needs.unwrap_or_default();
+        detail.story = explain::explain_knowing(runner.scenario(), plan, records_and_detail, violation, &needs);
     }
 }
 
+/// Marks the actions that belong to the story, and adds those that a run without faults does and this one left undone.
 fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref() else { return };
     explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);

@@ -144,6 +144,7 @@ impl Outcome {
     pub fn judged(plan: &Plan, carried: Carried, options: &RunOptions) -> Self {
         let recorded = carried.recorded;
         let detection = (plan.expects() == Expects::Detection).then(|| detect(&recorded, plan.rots(), carried.stuck));
+        // A loss that was noticed is no violation, unless a process has panicked.
         let (noticed, violation) = match detection {
             Some(Detection::Nothing) => (None, None),
             Some(Detection::Noticed(how)) if !carried.panicked => (Some(how), None),
@@ -151,6 +152,7 @@ impl Outcome {
             _ => (None, recorded.violation),
         };
         let end = match &violation {
+            // The run's violation is the breach of a declared invariant. The run went on after it, and may have ended otherwise.
             Some(_) if recorded.reached.invariants.first.is_some() => End::Violated,
             _ if carried.panicked => End::Panicked,
             Some(_) if carried.stuck => End::Stuck,
@@ -216,6 +218,8 @@ enum Detection {
 
 /// Decides whether lost data was noticed. A mark says that the harness knows of a loss. It counts as noticed if the store
 /// refuses, or if `shown_is_durable` is seen broken at the recovery that shows the loss. Liveness is waived.
+///
+/// `rots` is [`Plan::rots`], and `stuck` says that the run has exceeded its time bound.
 fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
     let reached = |mark| recorded.reached.count(mark) > 0;
     let (lost, refused) = (reached(marks::DISK_LOST), reached(marks::DAMAGE_REFUSED));
@@ -228,12 +232,13 @@ fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
             steps: Vec::new(),
         }))
     };
-    match &recorded.violation {
+    // A violation that is found at the end of a run has the step 0. That is where liveness is judged.
+    let during_run = recorded.violation.as_ref().filter(|violation| violation.step > 0);
+    match during_run {
         // A store can always refuse rotten data. The loss from a lying sync shows only later, and can only be noticed.
         _ if rots && reached(marks::DAMAGE_SERVED) => unnoticed("a recovered store served what had rotted"),
-        Some(violation) if lost && violation.step > 0 => Detection::Noticed(violation.message.clone()),
-        // The end of a run is where liveness is judged.
-        Some(violation) if !stuck && violation.step > 0 => Detection::Other,
+        Some(violation) if lost => Detection::Noticed(violation.message.clone()),
+        Some(_) if !stuck => Detection::Other,
         _ if refused => Detection::Noticed("the store refused what is damaged".to_owned()),
         _ if lost => unnoticed("a recovered store was not what had been made durable, and nobody said so"),
         _ => Detection::Nothing,

@@ -14,6 +14,7 @@ pub struct NoSeed(String);
 pub fn parse(text: &str) -> Result<u64, NoSeed> {
     let hex = |digits: &str| u64::from_str_radix(digits, 16).ok();
     let digits_only = text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    // Rust's parsers accept a leading `+`, which a seed must not have.
     let number = if let Some(digits) = text.strip_prefix("0x") {
         if digits.starts_with('+') { None } else { hex(digits) }
     } else if text.len() == 40 && digits_only {

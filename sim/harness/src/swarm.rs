@@ -15,7 +15,11 @@ use crate::{
     profile::Profile,
 };
 
+/// A millisecond, in microseconds. `/ MS * MS` rounds down to whole milliseconds.
 const MS: u64 = 1_000;
+
+/// Each family has a block of this many ids for its faults.
+const IDS_PER_FAMILY: u32 = 100;
 
 /// Draws the *mask* of a seed: the families that are on, each with the number of its faults.
 pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
@@ -56,7 +60,8 @@ pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &S
         };
         for n in 0..*count {
             let (trigger, duration_us, what) = generator.fault(*family);
-            faults.push(Fault { id: *family as u32 * 100 + n + 1, family: *family, trigger, duration_us, what });
+            let id = *family as u32 * IDS_PER_FAMILY + n + 1;
+            faults.push(Fault { id, family: *family, trigger, duration_us, what });
         }
     }
     faults
@@ -110,12 +115,17 @@ impl FaultGenerator<'_> {
     /// Draws the two sides of a partition. The first has the bus, and the second at least one instance or customer.
     fn sides(&mut self) -> (Vec<NodeName>, Vec<NodeName>) {
         let (mut a, mut b) = (vec![cast::bus()], Vec::new());
+        // The first host is the bus.
         let hosts = self.cast.hosts();
         for host in &hosts[1..] {
             if self.stream.chance(500) { a.push(host.clone()) } else { b.push(host.clone()) }
         }
         if b.is_empty() {
-            b.extend(a.pop().filter(|_| a.len() > 1));
+            // The last host changes sides, if the bus is not left alone by that. Otherwise an instance is drawn below.
+            let last = a.pop();
+            if a.len() > 1 {
+                b.extend(last);
+            }
         }
         if b.is_empty() {
             b.push(self.instance());
@@ -124,7 +134,7 @@ impl FaultGenerator<'_> {
         (a, b)
     }
 
-    /// Draws one fault of a family: its trigger, its duration in microseconds, and its effect.
+    /// Draws one fault of a family: its trigger, its duration in microseconds, and its effect. All chances are in thousandths.
     fn fault(&mut self, family: Family) -> (Trigger, u64, Harm) {
         let trigger = self.any_time();
         match family {

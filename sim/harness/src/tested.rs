@@ -87,7 +87,7 @@ pub struct Tested {
     warned: WarningCounts,
     #[serde(default, rename = "failed_ticks", skip_serializing_if = "SeenInLog::is_empty")]
     seen_in_log: SeenInLog,
-    /// What trials have done and found.
+    /// What trials have done and found. It is empty unless the campaign consists of trials.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Routes::is_empty")]
     pub routes: Routes,
@@ -127,6 +127,7 @@ impl Tested {
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
         self.clients.add(&other.clients);
+        // `None` < `Some(false)` < `Some(true)`, so it is enough that one run has done it.
         self.inspected = self.inspected.max(other.inspected);
         self.uses_bus = self.uses_bus.max(other.uses_bus);
         for (program, reports) in &other.reports_folds {
@@ -188,6 +189,7 @@ impl Tested {
 
     pub(crate) fn probable_mistakes(&self) -> Vec<Warning> {
         let noun = self.run_noun();
+        // `Needs` says what it takes for a warning to fail a campaign: with `NEVER` it cannot, and with `STRICT` it fails a strict one.
         let named = |name: &'static str| move |text: String| Warning::new(name, Needs::NEVER, text);
         let mut all = self.warned.warnings(noun);
         all.extend(self.clients.doubts().map(named("unjudged_clients")));
@@ -241,9 +243,9 @@ impl Tested {
 
     /// The first request for which there is no route, if that is all that is wrong with the requests.
     pub(crate) fn only_unrouted(&self) -> Option<&String> {
-        self.nowhere
-            .as_ref()
-            .filter(|_| self.succeeded && self.no_success().is_none() && self.clients.untested().next().is_none())
+        let has_no_other_flaw =
+            || self.succeeded && self.no_success().is_none() && self.clients.untested().next().is_none();
+        self.nowhere.as_ref().filter(|_| has_no_other_flaw())
     }
 
     fn no_success(&self) -> Option<String> {

@@ -1,4 +1,7 @@
 //! Validates a list of actions, and works out which ids and other actions each of them needs.
+//!
+//! A placeholder such as `{order}` or `{order2}` is the *name* of an id from the *pool* `order`. An action that creates
+//! ids of a pool is a *maker* of it. It either sends the new id, or learns it from the field that its `id` names.
 
 use std::{cmp::Reverse, collections::BTreeSet, ops::RangeInclusive};
 
@@ -154,10 +157,12 @@ impl<'a> Catalogue<'a> {
         if self.predecessor(action).is_some_and(|earlier| blocked.contains(&earlier)) {
             return false;
         }
-        self.samples[index].iter().filter(|name| action.makes.as_ref() != Some(name)).all(|name| {
+        let is_available = |name: &String| {
             let makers = self.makers(self.pool_of(name));
             makers.is_empty() || makers.iter().any(|maker| !blocked.contains(maker))
-        })
+        };
+        // The id that the action makes itself need not exist.
+        self.samples[index].iter().filter(|name| action.makes.as_ref() != Some(name)).all(is_available)
     }
 }
 
@@ -175,6 +180,7 @@ fn awaited_names(action: &Definition) -> Vec<String> {
     event.key.iter().chain(event.data.values()).flat_map(|text| placeholders::in_text(text)).collect()
 }
 
+/// Checks that the new id of an action has exactly one source: its awaited event, its request or its response.
 fn check_makes(action: &Definition, names: &[String]) -> Result<(), String> {
     let Some(made) = &action.makes else {
         return match action.id_field {

@@ -60,6 +60,7 @@ struct EchoingDraw<'a> {
     draw: &'a mut dyn Draw,
     /// The numbers of earlier bodies that this one has not taken yet.
     earlier: Vec<Number>,
+    /// Collects the numbers that are no echoes, for later bodies.
     fresh: &'a mut Vec<Number>,
 }
 

@@ -36,8 +36,9 @@ pub(crate) fn final_reads(
     let drawn = operations.iter().filter(|it| has_rule(&it.method_name(), it.target()));
     reads.extend(drawn.map(|read| read.clone().without_waits()));
 
-    let mut seen = BTreeSet::new();
+    // These references cannot be filled in for a final read.
     reads.retain(|read| !read.target().contains("${event") && !read.target().contains("${before"));
+    let mut seen = BTreeSet::new();
     reads.retain(|read| seen.insert((read.service.clone(), read.target().to_owned())));
     for read in &mut reads {
         read.after = named_operations(&read.path);
@@ -52,6 +53,7 @@ fn named_operations(text: &str) -> Vec<u64> {
 }
 
 impl Actions {
+    /// Returns a read for each action that is a GET with a rule, and for each request that has the ids which it needs.
     fn reads_of_ids(&self, operations: &[Operation], has_rule: &dyn Fn(&str, &str) -> bool) -> Vec<Operation> {
         let gets: Vec<&Definition> = self.list.iter().filter(|it| has_rule(&it.method, &it.path)).collect();
         let pools: BTreeSet<&str> =
@@ -79,19 +81,23 @@ impl Actions {
                     ids.entry(pool).or_default().insert(id);
                 }
             }
+            // An id that the service chooses is not known yet. A reference such as `${7.id}` stands for it.
             if let Some((made, field)) = action.makes.as_deref().zip(action.id_field.as_deref()) {
                 let reference = format!("${{{}.{}}}", operation.id, event_field(field).unwrap_or(field));
                 ids.insert(made, [reference].into());
             }
         }
+        // Elsewhere in the request, any word counts that looks like an id: one of a shared pool, or one such as `order7`.
         let text = format!("{} {}", operation.target(), operation.body);
         let words: BTreeSet<&str> = text.split(['/', '?', '&', '=', '"', ' ', ':', ',', '[', ']', '}']).collect();
         for pool in pools {
             let shared = if let Some(Pool::Shared(all)) = self.pools.get(*pool) { all.as_slice() } else { &[] };
-            let is_own = |word: &str| word.strip_prefix(pool).is_some_and(|number| number.parse::<u64>().is_ok());
-            let own = words.iter().filter(|word| is_own(word)).map(|word| (*word).to_owned());
-            let found = own.chain(shared.iter().map(plain).filter(|id| words.contains(id.as_str())));
-            found.for_each(|id| _ = ids.entry(pool).or_default().insert(id));
+            let is_numbered = |word: &str| word.strip_prefix(pool).is_some_and(|number| number.parse::<u64>().is_ok());
+            let numbered_ids = words.iter().filter(|word| is_numbered(word)).map(|word| (*word).to_owned());
+            let shared_ids = shared.iter().map(plain).filter(|id| words.contains(id.as_str()));
+            for id in numbered_ids.chain(shared_ids) {
+                ids.entry(pool).or_default().insert(id);
+            }
         }
         ids
     }
@@ -109,8 +115,9 @@ fn ids_in_path(template: &str, target: &str) -> Option<Vec<(String, String)>> {
     let mut ids = Vec::new();
     for (part, segment) in parts.iter().zip(&segments) {
         match placeholders::in_text(part).pop() {
-            Some(name) if part.len() == name.len() + 2 => ids.push((name, decoded(segment)?)),
+            Some(name) if part.len() == name.len() + "{}".len() => ids.push((name, decoded(segment)?)),
             None if part != segment => return None,
+            // The texts are equal, or a placeholder is only a piece of this part.
             _ => {}
         }
     }

@@ -7,6 +7,9 @@
 //! * A race is a request of another customer at about the same time.
 //! * Some sequences let timers of their ids fire before they go on.
 //! * Requests that wait for an event keep their delays, so that an outage does not turn them all into one race.
+//!
+//! A placeholder such as `{order}` or `{order2}` is the *name* of an id from the *pool* `order`. An action that creates ids
+//! of a pool is a *maker* of it. Actions, ids and steps are referred to by their indices.
 
 mod moves;
 mod rivals;
@@ -42,6 +45,9 @@ const RACE_GAPS_US: [u64; 4] = [0, 0, 5_000, 30_000];
 const RACE_IF_HURRIED: u64 = 60;
 const WHOLE_POOL: u64 = 60;
 const NEW_ID: u64 = 85;
+
+/// The chance, in percent, that a maker which takes no new id is left out, and does not try an old one.
+const LEFT_OUT_WITHOUT_NEW_ID: u64 = 50;
 
 /// A sequence has this many tries for each request, because an action may find no ids.
 const TRIES: usize = 6;
@@ -85,6 +91,7 @@ pub(super) fn draw_all(
         };
         sequence.fill_pools();
         sequence.grow(shape.operations - operations.len())?;
+        // Actions are numbered from 1 here.
         actions.extend(sequence.steps.iter().map(|step| u16::try_from(step.action + 1).unwrap_or(0)));
         operations.extend(sequence.into_operations());
     }
@@ -108,8 +115,9 @@ impl DrawRates {
     fn draw(list: &[Definition], draw: &mut dyn Draw) -> Self {
         let mut weights = Vec::new();
         for (index, action) in list.iter().enumerate() {
-            let minimum = u64::from(index == 0 || action.makes.is_some());
-            weights.push(action.weight_in_percent() * draw.pick(&[minimum, 1, 1, 1, 3]));
+            // A factor of 0 leaves an action out. That never happens to the first action, or to a maker.
+            let least_factor = u64::from(index == 0 || action.makes.is_some());
+            weights.push(action.weight_in_percent() * draw.pick(&[least_factor, 1, 1, 1, 3]));
         }
         Self {
             weights,
@@ -120,6 +128,7 @@ impl DrawRates {
         }
     }
 
+    /// Draws the index of an action by the weights.
     fn any_action(&self, draw: &mut dyn Draw) -> usize {
         let mut left = draw.below(self.weights.iter().sum());
         let mut index = 0;
@@ -184,6 +193,7 @@ struct Sequence<'a> {
 }
 
 impl Sequence<'_> {
+    /// Draws how many ids of each pool the sequence may have. The ids that no action makes exist from the start.
     fn fill_pools(&mut self) {
         for (name, pool) in &self.catalogue.actions.pools {
             let spare = pool.size() - self.catalogue.ids_needed(name);
@@ -223,6 +233,7 @@ impl Sequence<'_> {
         Ok(())
     }
 
+    /// Adds a request of an action after those that it needs. It gives up, without an error, if a need cannot be met.
     fn add_with_needs(&mut self, index: usize, is_needed: bool) -> Result<(), String> {
         let action = &self.catalogue.actions.list[index];
         let (mut bindings, mut after) = (Bindings::new(), BTreeSet::new());
@@ -234,16 +245,18 @@ impl Sequence<'_> {
         let mut new_id_pool = None;
         if let Some(pool) = &action.makes {
             bindings.remove(pool);
-            let has_old = action.id_field.is_none() && !self.candidates(pool, &bindings).is_empty();
-            if !self.is_full(pool) && (is_needed || !has_old || self.draw.chance(NEW_ID)) {
+            let can_try_old_id = action.id_field.is_none() && !self.candidates(pool, &bindings).is_empty();
+            let needs_new_id = is_needed || !can_try_old_id;
+            if !self.is_full(pool) && (needs_new_id || self.draw.chance(NEW_ID)) {
                 new_id_pool = Some(pool);
-            } else if !has_old || self.draw.chance(50) {
+            } else if !can_try_old_id || self.draw.chance(LEFT_OUT_WITHOUT_NEW_ID) {
                 return Ok(());
             }
         }
         let draft = self.draft(index)?;
         for name in &draft.names {
-            if new_id_pool != Some(name) && !self.bind(name, &mut bindings)? {
+            let is_new_id = new_id_pool == Some(name);
+            if !is_new_id && !self.bind(name, &mut bindings)? {
                 return Ok(());
             }
         }
@@ -289,12 +302,14 @@ impl Sequence<'_> {
         let pool = self.catalogue.pool_of(name);
         let mut makers = self.catalogue.makers(pool);
         makers.retain(|maker| !self.preparing.contains(maker));
+        // If there is no id yet, a maker is asked for one.
         if self.candidates(name, bindings).is_empty() && !makers.is_empty() && !self.is_full(pool) {
             let maker = *self.draw.pick(&makers);
             self.perform(maker, true)?;
         }
         let candidates = self.candidates(name, bindings);
         let Some(id) = self.choose(&candidates, self.recent_ids.get(name).copied()) else { return Ok(false) };
+        // `{order}` brings the ids that it was made with, but `{order2}` does not.
         if name == pool {
             bindings.extend(self.ids[id].made_with.clone());
         }
@@ -310,13 +325,16 @@ impl Sequence<'_> {
             let is_taken =
                 bindings.values().any(|bound| self.ids[*bound].pool == pool && self.ids[*bound].value == id.value);
             let agrees = id.made_with.iter().all(|(other, its)| bindings.get(other).is_none_or(|bound| bound == its));
-            if !is_taken && (agrees || name != pool) {
+            // A further id such as `{order2}` need not agree.
+            let is_further_id = name != pool;
+            if !is_taken && (agrees || is_further_id) {
                 candidates.push(index);
             }
         }
         candidates
     }
 
+    /// Chooses one of `among`. `recent` is favoured, as much as the sequence is sticky.
     fn choose(&mut self, among: &[usize], recent: Option<usize>) -> Option<usize> {
         match recent {
             _ if among.is_empty() => None,
@@ -329,6 +347,7 @@ impl Sequence<'_> {
     fn make_id(&mut self, pool: &str, action: &Definition, bindings: &Bindings) -> usize {
         let step = self.steps.len();
         let (value, made_by) = match (&action.id_field, self.catalogue.actions.pools.get(pool)) {
+            // The service chooses the id, so a reference such as `${7.id}` stands for it.
             (Some(field), _) => {
                 let field = event_field(field).unwrap_or(field);
                 (format!("${{{}.{field}}}", self.operation_id(step)).into(), Some(step))
@@ -350,6 +369,7 @@ impl Sequence<'_> {
         let mut values =
             Values(bindings.iter().map(|(name, id)| (name.clone(), self.ids[*id].value.clone())).collect());
         values.0.insert(NUMBER.to_owned(), self.operation_id(self.steps.len()).into());
+        // An id that comes from the awaited event is sent as a reference to that event's field.
         if let (Some(made), Some(of_event)) = (&action.makes, action.id_of_event()) {
             values.0.insert(made.clone(), of_event.into());
         }
@@ -363,6 +383,7 @@ impl Sequence<'_> {
         self.steps.push(Step { action: index, draft, operation, event, bindings, after, moment });
     }
 
+    /// Advances the sequence's moment by a pause or the gap of a race, and perhaps past a timer. Returns that of the request.
     fn next_moment(&mut self, action: usize, after: &BTreeSet<usize>) -> Moment {
         let Self { draw, moment, rates, steps, .. } = self;
         if !draw.chance(rates.hurried) {
@@ -382,6 +403,7 @@ impl Sequence<'_> {
         self.with_required_customer(self.moment, action, after)
     }
 
+    /// With `same_customer`, a request is sent by the customer of the latest step that it comes after.
     fn with_required_customer(&self, moment: Moment, action: usize, after: &BTreeSet<usize>) -> Moment {
         match after.last() {
             Some(latest) if self.catalogue.actions.list[action].same_customer => {

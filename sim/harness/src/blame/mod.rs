@@ -145,17 +145,20 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
     let mut curve = Curve::from([(last, Share::CERTAIN)]);
     let samples = if options.samples == 0 { SAMPLES } else { options.samples };
     let located = locate(&mut curve, last, &mut |step, precision| estimator.share(step, precision.samples(samples)));
-    if estimator.strayed > 0 && curve.values().all(|share| share.of == 0 || *share == Share::CERTAIN) {
+    let has_no_estimate = || curve.values().all(|share| share.of == 0 || *share == Share::CERTAIN);
+    if estimator.strayed > 0 && has_no_estimate() {
         return Err(BlameError::NoBranches);
     }
     let ((before_step, step), mut certainty) = match located {
         Ok(steps) => (steps, Certainty::Located),
         Err(OutOfTime) => (steepest(&curve), Certainty::TimeRanOut),
     };
-    let (before, after) = (curve.get(&before_step).copied(), curve.get(&step).copied());
-    let (before, after) = (before.unwrap_or_default(), after.unwrap_or(Share::CERTAIN));
-    let start = curve.get(&0).copied().unwrap_or_default();
-    if certainty == Certainty::Located && start.interval_permille().1 >= after.interval_permille().0 {
+    let before = curve.get(&before_step).copied().unwrap_or_default();
+    let after = curve.get(&step).copied().unwrap_or(Share::CERTAIN);
+    // If the confidence interval at the start reaches that after the step, the share has not really risen.
+    let (_, highest_at_start) = curve.get(&0).copied().unwrap_or_default().interval_permille();
+    let (lowest_after, _) = after.interval_permille();
+    if certainty == Certainty::Located && highest_at_start >= lowest_after {
         certainty = Certainty::FromTheStart;
     }
     let at = usize::try_from(step).unwrap_or(usize::MAX).min(original.records.len());
@@ -182,6 +185,7 @@ struct Estimator<'a> {
     plan: &'a Plan,
     cast: Cast,
     options: &'a BlameOptions,
+    /// The original failure, which a future must repeat, and what tells kinds of failures apart.
     target: (Kinds, Failing),
     records: &'a [Record],
     checkpoints: &'a [Fingerprint],
@@ -245,6 +249,7 @@ impl Estimator<'_> {
         past.fold(Fingerprint::default(), dacapo_core::trace::Fingerprint::then)
     }
 
+    /// Draws and runs the future with the number `sample`. `fingerprint` is that of the past, which it must reproduce.
     fn try_future(&self, past: &Past, fingerprint: Fingerprint, sample: u64) -> FutureOutcome {
         let seed = digest_of(digest_of(self.plan.seed, "blame"), &sample);
         let mut future = continuation::draw(self.plan, &self.cast, past, seed);
@@ -254,6 +259,7 @@ impl Estimator<'_> {
         // A fault that begins at a point may have reached that point in the past. It is then left out too.
         // Without it another fault may reach its point, so this repeats.
         loop {
+            // There is no past to reproduce.
             if past.step == 0 {
                 break;
             }
@@ -272,8 +278,9 @@ impl Estimator<'_> {
             tried.left_out += (before - future.plan.faults.len()) as u64;
         }
         let Ok(outcome) = self.runner.run(&future.plan, &options) else { return tried };
-        let shared = outcome.checkpoints.iter().zip(self.checkpoints).take((past.step / CHECKPOINT_RECORDS) as usize);
-        if shared.into_iter().any(|(one, other)| one != other) {
+        let checkpoints_in_past = (past.step / CHECKPOINT_RECORDS) as usize;
+        let mut pairs = outcome.checkpoints.iter().zip(self.checkpoints).take(checkpoints_in_past);
+        if pairs.any(|(own, original)| own != original) {
             return tried;
         }
         let (kinds, failing) = &self.target;

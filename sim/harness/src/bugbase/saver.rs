@@ -123,8 +123,10 @@ impl FailureSaver {
         let occurrence = violated.occurrence(&plan, finding);
         let is_like = |bug: &KnownBug| bug.recurs(&self.base.occurrence(bug), scenario, &plan, &occurrence);
         let is_of_trial = occurrence.finding.is_some();
-        let is_saved = self.provisional.iter().any(|added| is_like(&added.bug))
-            || self.base.contents()?.bugs.iter().any(|bug| (is_of_trial || bug.plan == plan) && is_like(bug));
+        let is_saved_provisionally = self.provisional.iter().any(|added| is_like(&added.bug));
+        // Without a run, only a finding of trials can be recognised in another plan.
+        let is_same = |bug: &KnownBug| (is_of_trial || bug.plan == plan) && is_like(bug);
+        let is_saved = is_saved_provisionally || self.base.contents()?.bugs.iter().any(is_same);
         if !is_saved {
             let added = self.add(None, plan, None, (violated, &occurrence), engine, origin)?;
             self.provisional.push(added);
@@ -194,7 +196,11 @@ impl FailureSaver {
     /// Whether a saved bug is to be shrunk.
     pub fn is_due(&self, bug: &KnownBug) -> bool {
         let is_small = bug.plan.trial_outline().is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
-        let is_wanted = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk && !is_small);
+        let is_wanted = match self.shrinking {
+            Shrinking::None => false,
+            Shrinking::First => !self.has_shrunk && !is_small,
+            Shrinking::All => true,
+        };
         is_wanted && bug.small.is_none()
     }
 
@@ -267,6 +273,7 @@ impl FailureSaver {
         }
     }
 
+    /// Counts a failure as one more of the bug `known`. Without one, it keeps the failure's provisional bug, or saves a new one.
     fn add(
         &mut self,
         known: Option<KnownBug>,
@@ -320,11 +327,13 @@ impl FailureSaver {
             if !is_like(occurrence) || self.provisional.iter().any(|added| added.bug.id == bug.id) {
                 continue;
             }
+            // The failure is the very one that was saved.
             let is_repeated = bug.plan == *plan && (!is_of_trial || bug.message == occurrence.message);
             // A finding that was saved and then accepted must not stand for one that only sounds the same.
             if !is_repeated && self.accepted.iter().any(|it| it.covers(bug.smallest(), &saved)) {
                 continue;
             }
+            // The bug has no other plan than the one that has just failed, so no rerun is needed.
             if is_of_trial && is_repeated && bug.small.is_none() {
                 return Ok(Some(bug));
             }
@@ -340,6 +349,7 @@ impl FailureSaver {
             if rerun.as_ref().is_some_and(|rerun| is_like(&in_plan(rerun))) {
                 return Ok(Some(bug));
             }
+            // The saved plan no longer shows the finding, so this plan replaces it.
             if is_of_trial {
                 *rerun = Some(occurrence.clone());
                 return self.base.renew_with(bug, plan, occurrence, origin(), self.inputs.as_ref()).map(Some);

@@ -83,19 +83,22 @@ impl Examination<'_> {
         let mut doubting_plan = None;
         if first.run.outcome.violation.is_some() && plan.details().trusts_bus {
             let with_all_promises = plan.clone().doubting_bus();
-            let again = run_timed(&with_all_promises)?;
+            let (rerun, rerun_timing) = run_timed(&with_all_promises)?;
             // A violation that the second run does not repeat still stands. It shows that a service is not deterministic.
-            if again.0.run.outcome.violation.is_some() {
-                ((first, timing), doubting_plan) = (again, Some(with_all_promises));
+            if rerun.run.outcome.violation.is_some() {
+                (first, timing) = (rerun, rerun_timing);
+                doubting_plan = Some(with_all_promises);
             }
         }
-        let (plan, mut timing) = (doubting_plan.as_ref().unwrap_or(plan), timing.take());
+        let plan = doubting_plan.as_ref().unwrap_or(plan);
+        let mut timing = timing.take();
         let other = timing.other_plan(runner, plan, options.engine, &first.run.outcome)?;
         let mut run = match &other {
             Some(other) => self.run_without(&[], runner, other, options, explains)?,
             None => self.judge(first, &[], runner, plan, options, explains)?,
         };
-        (run.result.local.timing, run.result.local.other_plan) = (timing, other.or(doubting_plan).map(Box::new));
+        run.result.local.timing = timing;
+        run.result.local.other_plan = other.or(doubting_plan).map(Box::new);
         Ok(run)
     }
 
@@ -111,6 +114,7 @@ impl Examination<'_> {
         self.judge(self.first_run(runner, plan, options)?, left_out, runner, plan, options, explains)
     }
 
+    /// Judges a first run against the acceptances. Then it runs the plan again to compare, and to explain, as far as is asked.
     fn judge(
         &self,
         first: FirstRun,
@@ -131,6 +135,7 @@ impl Examination<'_> {
                 result.failure = Some(SeedFailure::Undecided(limit.message.clone()));
             }
             (Some((_, Occurrence { identity, .. })), Some(acceptance)) => {
+                // The accepted finding may hide another failure, so the plan is run again without the faults that it names.
                 let faults = acceptance.faults_in(plan);
                 if !faults.is_empty() {
                     let reduced = faults.iter().copied().fold(plan.clone(), Plan::without_fault);
@@ -163,9 +168,11 @@ impl Examination<'_> {
         }
         let difference = compared.into_difference();
         if let Some(difference) = &difference {
-            (result.failure, result.accepted) = (Some(SeedFailure::Differs(difference::of_seed(difference))), None);
+            result.failure = Some(SeedFailure::Differs(difference::of_seed(difference)));
+            result.accepted = None;
         }
         let is_explained = self.telling != Telling::Brief && explains(&result);
+        // A *lenient* finding only warns here, and would fail a strict campaign.
         if is_explained && result.local.lenient.is_some() {
             result.local.if_strict = self.finding_if_strict(runner, plan, options)?;
         }
@@ -231,9 +238,8 @@ impl Examination<'_> {
 
     fn acceptance_of(&self, plan: &Plan, outcome: &Outcome, occurrence: &Occurrence) -> Option<&Acceptance> {
         let has_begun = |id: &u32| outcome.faults.iter().any(|fault| fault.id == *id && fault.begun > 0);
-        self.accepted
-            .iter()
-            .find(|it| it.covers(plan, occurrence) && (it.after.is_none() || it.faults_in(plan).iter().any(has_begun)))
+        let has_cause = |it: &Acceptance| it.after.is_none() || it.faults_in(plan).iter().any(has_begun);
+        self.accepted.iter().find(|it| it.covers(plan, occurrence) && has_cause(it))
     }
 }
 

@@ -115,6 +115,7 @@ impl Mix {
 /// so that a campaign can end when it has tested enough. A last round of light seeds makes up for the early full ones,
 /// which reach less of the user's code.
 pub fn making_up_for(scenario: &dyn Scenario, seeds: &[u64]) -> Vec<Vec<u64>> {
+    // A single seed is not made up for.
     let [_, .., last] = seeds else { return Vec::new() };
     let further = || (1..).map(|offset| last.wrapping_add(offset)).filter(|seed| !seeds.contains(seed));
     let count = seeds.iter().filter(|seed| has_light_turn(scenario, **seed)).count();
@@ -136,6 +137,7 @@ fn is_light(scenario: &dyn Scenario, seed: u64) -> bool {
     has_light_turn(scenario, seed) && !EARLY_FULL_SEEDS.contains(&seed)
 }
 
+/// Whether a seed is light, or would be if it were not one of the `EARLY_FULL_SEEDS`.
 fn has_light_turn(scenario: &dyn Scenario, seed: u64) -> bool {
     Engines::Both.of(seed) == Engine::Event && !has_full_turn(scenario, seed)
 }
@@ -162,6 +164,7 @@ fn disturbs_services(kind: Family) -> bool {
     of_handlers.contains(&kind) || of_instances.contains(&kind) || of_messages.contains(&kind)
 }
 
+/// Gives caches and windows their default sizes, drops the demand for tokens, and narrows the ranges of times.
 fn make_room(settings: &mut Settings) {
     let (plain, lane_open_max) = (Settings::plain(), settings.limits.lane_open_max);
     settings.limits = dacapo_core::Limits { lane_open_max, ..plain.limits };
@@ -189,6 +192,7 @@ fn leave_effects_unknown(plan: &mut Plan) {
     plan.mask.retain(|kind, _| !kind.is_of_providers());
     let family = Family::OutsideErrorStored;
     let what = Harm::OutsideErrorStored { share_permille: 1_000, applied: stream.chance(500), status: None };
+    // It gets the id that the first drawn fault of its family would have.
     let (id, duration_us) = (family as u32 * 100 + 1, plan.settings.duration_us);
     plan.faults.push(Fault { id, family, trigger: Trigger::At { us: 0 }, duration_us, what });
     plan.mask.insert(family, 1);
@@ -207,6 +211,7 @@ fn aim_at_calls(plan: &mut Plan) {
     plan.set_details(&PlanDetails { aims_at_calls, ..plan.details() });
 }
 
+/// Moves the faults that make time jump to the moment at which `BEFORE_JUMPS_PERCENT` of the requests have begun.
 fn put_jumps_last(plan: &mut Plan) {
     let mut times_us: Vec<u64> = plan.operations.iter().map(|operation| operation.at_us).collect();
     times_us.retain(|at_us| *at_us < plan.settings.duration_us);

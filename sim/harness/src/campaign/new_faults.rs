@@ -57,10 +57,9 @@ impl Profile {
         let is_named = |kind: Family| kind.is_named_in(&self.name);
         let mut profile = self.clone();
         for &(new, older) in NEW_KINDS {
-            if is_named(new) || is_named(older) || (new.is_of_outsides() && scenario.calls().is_empty()) {
-                continue;
-            }
-            if !new.is_of_outsides() && !has_bus(scenario) {
+            // Faults of external services need calls, and all others need a bus.
+            let can_happen = || if new.is_of_outsides() { !scenario.calls().is_empty() } else { has_bus(scenario) };
+            if is_named(new) || is_named(older) || !can_happen() {
                 continue;
             }
             if let Some(strength) = self.families.get(&older) {

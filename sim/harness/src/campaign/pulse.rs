@@ -40,6 +40,7 @@ impl Pulse {
         (every, report): (Duration, &(dyn Fn(Self) + Sync)),
         run: impl FnOnce(&RunOptions) -> T,
     ) -> T {
+        // The step and the time of the latest record.
         let last = Arc::new((AtomicU64::new(0), AtomicU64::new(0)));
         let written = Arc::clone(&last);
         let options = tapped(options, move |record| {
@@ -47,6 +48,7 @@ impl Pulse {
             written.1.store(record.at.0, Relaxed);
         });
         thread::scope(|scope| {
+            // Nothing is sent. The sender is dropped when `run` has returned, which ends the thread.
             let (_running, ended) = mpsc::channel::<()>();
             // An error is ignored: without the thread, a long run only reports no progress.
             let _ = thread::Builder::new().spawn_scoped(scope, move || {

@@ -195,6 +195,7 @@ impl SeedResult {
     /// Adds what `tester` has observed of the run.
     #[must_use]
     pub fn watched_by(mut self, tester: &Tester) -> Self {
+        // `self.tested` is replaced below, and the tester does not know this part of it.
         let calls_differ = self.tested.calls_differ.take();
         if self.has_passed() {
             tester.passed(&self.local.judged);
@@ -209,6 +210,7 @@ impl SeedResult {
         if let Some(finding) = &self.local.if_strict {
             self.tested.routes.set_story(finding);
         }
+        // Both are set if the accepted warning is one that would fail a strict campaign.
         if self.accepted_warning.is_some() && self.accepted_as.is_some() {
             self.tested.routes.accept_warning();
         }

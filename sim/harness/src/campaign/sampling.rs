@@ -44,6 +44,7 @@ pub(super) enum Baselines {
 }
 
 pub(super) fn further_runs(seed: u64, policy: &Policy, facts: RunFeatures) -> (RerunRule, Baselines) {
+    // Whether the seed may run again just to let time pass.
     let tries_time = !facts.programs || seed.is_multiple_of(PROGRAMS_RERUN_EVERY);
     let rerun = match facts {
         _ if policy.draws_new_faults => RerunRule::Never,

@@ -78,6 +78,7 @@ impl Schedule<'_> {
             if is_interrupted {
                 waiting.append(&mut seen);
             }
+            // Counts the results that no running seed precedes. After an interrupt, it waits for none.
             let first_running = running.first().filter(|_| !is_interrupted).map_or(u64::MAX, |(index, _)| *index);
             while let Some(next) = waiting.first_entry().filter(|next| *next.key() < first_running) {
                 let result = next.remove();
@@ -95,6 +96,7 @@ impl Schedule<'_> {
             if is_interrupted {
                 return Ok(CampaignEnd::Interrupted);
             }
+            // Starts seeds for the idle workers.
             let is_time_over = workers.is_time_over();
             while !is_time_over
                 && (keep_going || !has_failed)
@@ -114,12 +116,14 @@ impl Schedule<'_> {
                     None => CampaignEnd::SeedsDone,
                 });
             }
+            // Takes the result of a seed that has ended, or else the violation of one that is still running.
             let ended = workers.wait(tally)?;
             let has_ended = ended.is_some();
             let Some(mut result) = ended.or_else(|| workers.seen()) else { continue };
             let slot = running.iter().position(|(_, seed)| *seed == result.seed);
             let slot = slot.expect("workers run the seeds that they were given");
             let (index, _) = if has_ended { running.remove(slot) } else { running[slot] };
+            // A violation that was seen stands, even if the runs that were to explain it have failed.
             if let Some(violated) = seen.remove(&index)
                 && matches!(result.failure, Some(SeedFailure::Harness(_) | SeedFailure::Unusable(_)))
             {

@@ -90,8 +90,8 @@ impl SeedRuns<'_> {
         if !result.has_passed() {
             return Ok(run);
         }
-        let (scenario, options) =
-            (self.runner.scenario(), RunOptions { engine: options.engine, ..RunOptions::default() });
+        let scenario = self.runner.scenario();
+        let options = RunOptions { engine: options.engine, ..RunOptions::default() };
         let update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
         let facts = RunFeatures { update, programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
         let (rerun, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
@@ -103,6 +103,7 @@ impl SeedRuns<'_> {
             return Ok(run);
         }
 
+        // Compares the workflows of both runs with baselines. Only a deviation of the first run fails the seed.
         let profile = self.policy.profile(self.profile, scenario);
         let draw = &|seed| Some(self.policy.mark_drawn((self.draw)(seed, &profile).ok()?, scenario));
         let mut judge = WorkflowJudge { runner: self.runner, draw, accepted: self.examination.accepted, common };
@@ -140,6 +141,7 @@ impl SeedRuns<'_> {
         Ok((run, passed))
     }
 
+    /// Makes the second run, if the rule asks for one, and adds its counts and warnings to `result`. Returns it if it passed.
     fn rerun_as_strict(
         &self,
         rerun: RerunRule,

@@ -167,7 +167,8 @@ impl Tally {
 
     /// How many seeds ran to their end with every property held.
     pub fn passed(&self) -> u64 {
-        self.seeds.saturating_sub(self.failed.len() as u64 - self.saved_failing + self.cut_short.seeds())
+        let failed_seeds = self.failed.len() as u64 - self.saved_failing;
+        self.seeds.saturating_sub(failed_seeds + self.cut_short.seeds())
     }
 
     /// Whether some seed has reached the mark.

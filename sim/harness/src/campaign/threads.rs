@@ -25,8 +25,10 @@ pub(super) fn run(
     progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     tally: &mut Tally,
 ) -> Result<Report, PlanError> {
-    let ((seed_sender, queue), (sender, results)) = (mpsc::channel(), mpsc::channel());
-    let (queue, jobs) = (&Mutex::new(queue), campaign.jobs.max(1));
+    let (seed_sender, queue) = mpsc::channel();
+    let (sender, results) = mpsc::channel();
+    let queue = &Mutex::new(queue);
+    let jobs = campaign.jobs.max(1);
     thread::scope(|scope| {
         for _ in 0..jobs {
             let sender = sender.clone();
@@ -91,8 +93,14 @@ impl Workers<JournalError> for Threads<'_> {
 
     fn wait(&mut self, _: &Tally) -> Result<Option<SeedResult>, JournalError> {
         let run = self.results.recv().expect("the threads outlive the campaign");
-        let run = run.unwrap_or_else(|panic| resume_unwind(panic)).map_err(|error| self.error = Some(error));
-        let Ok(FinishedRun { result, outcome, difference, .. }) = run else { return Ok(None) };
+        let FinishedRun { result, outcome, difference, .. } = match run.unwrap_or_else(|panic| resume_unwind(panic)) {
+            Ok(finished) => finished,
+            Err(error) => {
+                // This interrupts the campaign.
+                self.error = Some(error);
+                return Ok(None);
+            }
+        };
         self.done += 1;
         let progress = Progress { done: self.done, of: self.of, outcome: &outcome, difference: difference.as_deref() };
         self.is_stopped |= (self.progress)(progress).is_break();

@@ -108,6 +108,7 @@ impl Timing {
             return Ok(None);
         }
         let is_at_end = violation.step == 0;
+        // The run may have ended too soon.
         if is_at_end && self.facts.timers && plan.details().until_rest.is_none() {
             let longer = plan.clone().until_rest();
             let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
@@ -115,6 +116,7 @@ impl Timing {
             self.excused = timing.excused;
             return Ok(Some(other.unwrap_or(longer)));
         }
+        // A session may have expired. The requests that are refused only with jumps of time show whether it has.
         let may_be_of_response = is_at_end || violation.step == self.answered_at;
         if !may_be_of_response || !self.has_jumped || self.unauthorized.is_empty() {
             return Ok(None);
@@ -125,6 +127,7 @@ impl Timing {
         if refused.is_empty() {
             return Ok(None);
         }
+        // The violation counts if the jumps cause it without those requests too.
         let fewer = plan.without_operations(&refused).until_rest();
         if other.fails_by_jumps_alone(runner, &fewer, engine)? {
             return Ok(Some(fewer));
@@ -152,6 +155,7 @@ impl Timing {
     }
 }
 
+/// Returns the plan without the faults that make time jump to a deadline. They are those that await a workflow.
 fn without_deadline_faults(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     plan.faults.retain(|fault| !fault.awaits_workflow());

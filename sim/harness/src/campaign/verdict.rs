@@ -61,8 +61,9 @@ impl Verdict {
         is_strict: bool,
     ) -> Self {
         // A mark that `chances` tracks is missed only if enough runs could have reached it.
-        let is_own = |mark: &str| tally.chances.runs().all(|(name, _)| name != mark);
-        let is_due = |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (is_own(mark) || tally.chances.expect(mark));
+        let is_tracked = |mark: &str| tally.chances.runs().any(|(name, _)| name == mark);
+        let is_due =
+            |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (!is_tracked(mark) || tally.chances.expect(mark));
         let missed = tally.missing(expected).into_iter().filter(is_due).map(|mark| format!("`{mark}` never happened"));
         Self::of(tally, ended, Some(missed.chain(never).collect()), (1, SEEDS_OF_CAMPAIGN), is_strict)
     }
@@ -114,7 +115,10 @@ impl Verdict {
         // A recorded test is not to blame for routes whose trials have not run yet.
         let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
         // Coverage is judged over all partitions together.
-        if let Some(missed) = missed.filter(|_| !is_premature && !tally.is_part && tally.gaps.is_empty()) {
+        let is_whole = !tally.is_part && tally.gaps.is_empty();
+        // What is `untested` makes the campaign inconclusive, what is `unreached` does so only if it fails for gaps, and
+        // `doubts` never do.
+        if let Some(missed) = missed.filter(|_| is_whole && !is_premature) {
             match tally.tested.only_unrouted() {
                 Some(unrouted) => unreached.push(unrouted.clone()),
                 None => untested = tally.tested.in_vain(),

@@ -16,7 +16,9 @@ const MS: u64 = 1_000;
 pub(crate) fn draw(family: Family, seed: u64, stream: &mut Stream, cast: &Cast, run_us: u64) -> (Trigger, u64, Harm) {
     let (first, last) = (run_us / 50, run_us / 10 * 7);
     let us = if stream.chance(500) {
-        stateless_between(seed, "moment of many faults", &stream.between(0, 1), first, last) + ms(stream, 0, 1_500)
+        // One of the two shared moments, and up to 1.5 s after it.
+        let moment = stream.between(0, 1);
+        stateless_between(seed, "moment of many faults", &moment, first, last) + ms(stream, 0, 1_500)
     } else {
         stream.between(first, last)
     };
@@ -46,6 +48,7 @@ pub(crate) fn draw(family: Family, seed: u64, stream: &mut Stream, cast: &Cast, 
         Family::Failover => {
             let (after_us, silent) = (ms(stream, 0, 400), stream.chance(300));
             let lingers_us = if stream.chance(300) { ms(stream, 100, 3_000) } else { 0 };
+            // The replica's clock is off by up to 10 s, in either direction.
             let clock_us = ms(stream, 0, 20_000) as i64 - 10_000_000;
             (after_us + lasts_us / 3, Harm::Failover { after_us, silent, lingers_us, clock_us })
         }

@@ -122,10 +122,14 @@ pub(crate) fn fit(plan: &mut Plan) {
 /// Refuses a plan that needs a store in a file. A power cut of a bus is allowed, and acts as a silent crash.
 pub(crate) fn check(plan: &Plan) -> Result<(), PlanError> {
     let is_refused = |fault: &&Fault| needs_file(fault.family) && fault.family != Family::PowerCut;
-    let fault = plan.faults.iter().find(is_refused).map(|fault| ("fault", fault.id));
-    let older = plan.settings.older.map(|schema| ("older", schema.unsigned_abs()));
     let range = "no disks, backups, restores or older stores in a cluster, whose log is in a database";
-    fault.or(older).map_or(Ok(()), |(setting, value)| Err(PlanError::Setting { setting, value: value.into(), range }))
+    if let Some(fault) = plan.faults.iter().find(is_refused) {
+        return Err(PlanError::Setting { setting: "fault", value: fault.id.into(), range });
+    }
+    match plan.settings.older {
+        Some(schema) => Err(PlanError::Setting { setting: "older", value: schema.unsigned_abs().into(), range }),
+        None => Ok(()),
+    }
 }
 
 fn needs_file(family: Family) -> bool {

@@ -15,6 +15,7 @@ pub fn now(run_us: u64, off: ClocksOff) -> Now {
 /// The run's time at which a host's monotonic clock will show `due`, if its drift does not change until then.
 pub fn run_us(due: Timestamp, run_us: u64, off: ClocksOff) -> u64 {
     let left_us = due.0.saturating_sub(now(run_us, off).monotonic.0);
+    // The microseconds that the host's clock counts in one second of the run.
     let rate = u64::try_from(1_000_000 + off.ppm).unwrap_or(1).max(1);
     run_us + (u128::from(left_us) * 1_000_000).div_ceil(u128::from(rate)) as u64
 }

@@ -27,6 +27,9 @@ use crate::{
 /// If a backup cannot be made, for example while the bus is down, it is retried after this time.
 const BACKUP_RETRY_US: u64 = 50_000;
 
+/// Overlapping faults never lose more packets than this, in thousandths.
+const LOSS_MAX_PERMILLE: u32 = 900;
+
 #[derive(Debug, Clone, Copy, Default)]
 struct State {
     /// How often an `On` trigger's point was reached.
@@ -189,10 +192,9 @@ impl FaultTable {
         }
         let mut begun = Vec::new();
         for (fault, state) in self.faults.iter().zip(&mut self.states) {
-            if matches!(fault.trigger, Trigger::At { us } if us <= now_us)
-                && state.begun_us.is_none()
-                && !fault.awaits_workflow()
-            {
+            // A fault that awaits a workflow begins only when it meets a suitable event or request.
+            let is_due = matches!(fault.trigger, Trigger::At { us } if us <= now_us) && !fault.awaits_workflow();
+            if is_due && state.begun_us.is_none() {
                 state.begun_us = Some(now_us);
                 begun.push(fault.id);
             }
@@ -221,7 +223,8 @@ impl FaultTable {
         for index in &self.at_points {
             let fault = &self.faults[*index];
             let Trigger::On { host: at, point: name, identity, nth } = &fault.trigger else { continue };
-            if at != host || name != point.name || identity.is_some_and(|identity| identity != point.identity) {
+            let is_other_identity = identity.is_some_and(|identity| identity != point.identity);
+            if at != host || name != point.name || is_other_identity {
                 continue;
             }
             let state = &mut self.states[*index];
@@ -320,7 +323,7 @@ impl FaultTable {
             Harm::PacketLoss { a, b, share_permille } if is_pair(a, b, from, to) => *share_permille,
             _ => 0,
         };
-        self.active().map(lost).sum::<u32>().min(900)
+        self.active().map(lost).sum::<u32>().min(LOSS_MAX_PERMILLE)
     }
 
     /// Whether all faults have ended for good.
@@ -361,11 +364,12 @@ impl FaultTable {
         for (fault, _) in self.active() {
             match &fault.what {
                 Harm::Partition { a, b } => {
-                    cut |= a.contains(from) && b.contains(to) || b.contains(from) && a.contains(to);
+                    cut |= (a.contains(from) && b.contains(to)) || (b.contains(from) && a.contains(to));
                 }
                 Harm::PartitionOneWay { from: mute, to: deaf } => cut |= mute.contains(from) && deaf.contains(to),
                 Harm::Isolate { host } => cut |= host == from || host == to,
                 Harm::Hold { a, b } => held |= is_pair(a, b, from, to),
+                // This fault may keep a request waiting until a timer has fired.
                 Harm::TimerFirst { .. } => held |= self.hold().is_some_and(|hold| hold.holds_messages_of(from)),
                 Harm::Swizzle { links, .. } => {
                     let stalled = links.iter().take(self.stage(fault.id));
@@ -415,6 +419,7 @@ impl FaultTable {
                 Some(if *silent { Down::Silent } else { Down::Killed })
             }
             Harm::PowerCut { host, .. } if host == name => Some(Down::Silent),
+            // The bus is asked to end `asked_us` before the restore, which comes at the fault's end.
             Harm::Restore { asked_us } if *name == cast::bus() && now_us + asked_us >= begun + fault.duration_us => {
                 Some(Down::Leaving)
             }
@@ -572,6 +577,7 @@ impl FaultTable {
             }
             match (&fault.what, &fault.trigger) {
                 (Harm::BitRot { bits }, _) if state.begun_us.is_some() => disk.rotten.push((fault.id, *bits)),
+                // A fault that has yet to take the host down at a point of its disk. The disk counts down to that point.
                 (what, Trigger::On { host, point, identity: None, nth })
                     if host == name && state.begun_us.is_none() && !self.healed && what.takes_down(name) =>
                 {
@@ -639,7 +645,8 @@ fn next_phase_us(what: &Harm, (begun_us, end_us): (u64, u64), now_us: u64) -> Op
         Harm::CrashLoop { down_us, up_us, .. } => {
             let period = (down_us + up_us).max(1);
             let into = now_us.saturating_sub(begun_us) % period;
-            Some(now_us - into + if into < *down_us { *down_us } else { period })
+            let phase_ends = if into < *down_us { *down_us } else { period };
+            Some(now_us - into + phase_ends)
         }
         _ => None,
     }

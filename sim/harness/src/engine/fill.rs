@@ -74,6 +74,7 @@ impl Answers {
         let (mut filled, encoding) = (operation.without_details(), operation.details().encoding);
         if filled.path.contains(OPEN) || filled.body.contains(OPEN) {
             let resolve = |name: &str| self.resolve(name, &operation.after, event);
+            // The value as the inside of a JSON string.
             let escaped = |value: &Value| {
                 let quoted = Value::from(plain(value)).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
@@ -123,6 +124,7 @@ impl Answers {
         let StoredAnswer { body, headers } = self.responses.get(&id)?;
         let body = body.as_deref().map(|text| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text)));
         let headers = serde_json::json!({ "headers": headers.iter().cloned().collect::<Value>() });
+        // Once the response has arrived, its body is searched, and then its headers. Last comes that operation's event.
         let in_response = body.iter().flat_map(|body| [body, &headers]).find_map(|whole| lookup(whole, parts.clone()));
         in_response.cloned().or_else(|| event_value(self.event(id)?, name.split_once('.')?.1))
     }
@@ -180,6 +182,7 @@ fn form(object: &str) -> String {
 }
 
 /// Replaces each reference that `resolve` knows. In JSON, a reference that is a whole string is replaced with its quotes.
+/// `resolve` gets the reference's name, and whether it is such a whole string.
 fn replaced(text: &str, is_json: bool, resolve: impl Fn(&str, bool) -> Option<String>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, from)) = rest.split_once(OPEN)

@@ -25,6 +25,7 @@ const PERSONS_PER_ROUND: u64 = 2;
 #[derive(Debug, Clone, Default)]
 pub struct Persons {
     to_declare: Vec<Rule>,
+    /// The declarations of personal fields and the forgotten persons, according to the log.
     book: Book,
     remembered: BTreeSet<Key>,
     /// The events that hold personal values.

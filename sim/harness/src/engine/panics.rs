@@ -25,11 +25,13 @@ impl Watch {
             let previous = panic::take_hook();
             panic::set_hook(Box::new(move |info| {
                 crate::logs::panicked();
-                let noted = RECORDED.with(|noted| match noted.try_borrow_mut() {
-                    Ok(mut noted) => noted.as_mut().map(|noted| noted.push(info.to_string())).is_some(),
-                    Err(_) => false,
+                let is_recorded = RECORDED.with(|recorded| {
+                    let Ok(mut recorded) = recorded.try_borrow_mut() else { return false };
+                    let Some(panics) = recorded.as_mut() else { return false };
+                    panics.push(info.to_string());
+                    true
                 });
-                if !noted {
+                if !is_recorded {
                     previous(info);
                 }
             }));

@@ -153,6 +153,7 @@ impl PendingOperations {
                 due_us.push(*at_us);
                 break;
             }
+            // An operation whose time has come may still have to wait for a delay after its event or timer.
             if self.waits.delay_us(*id) > 0
                 && let Readiness::FromUs(from_us) = self.readiness(&self.entries[id].operation)
                 && from_us > now_us

@@ -19,6 +19,7 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || policy::demanded_of_services(plan, scenario.properties());
     let details = plan.details();
     let trusts_bus = details.trusts_bus && plan.bug.is_none();
+    // Calls that were never tried are judged only in plans whose bus and couriers record them.
     let records_calls = !trusts_bus && details.couriers_doubt && plan.behaviour_with(&details).bus_routines;
     let with_operators = |judge: Judge| {
         let judge = judge.judging_pauses(plan.pauses_service());
@@ -27,6 +28,7 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     if plan.is_of_cluster() {
         return with_operators(Judge::of_cluster(&plan.settings.limits, properties()));
     }
+    // After each restore of a backup, the properties begin afresh.
     let spares = (0..plan.restores()).map(|_| properties()).collect();
     let new = if trusts_bus { Judge::of_services } else { Judge::new };
     let judge = new(&plan.settings.limits, properties()).renewing(spares);

@@ -29,7 +29,8 @@ pub struct Releases {
     until_us: Vec<(NodeName, u64)>,
     /// The files of read models outlast crashes and updates, and end with the run.
     data: DataDirectory,
-    /// Whether the plan predates steps that wait for many states at once.
+    /// Whether the plan predates steps that wait for many states at once. This flag and the next three make instances
+    /// behave as they did when an older plan was drawn.
     wakes_for_each_state: bool,
     trusts_failures: bool,
     trusts_responses: bool,
@@ -96,6 +97,7 @@ impl Releases {
     pub fn progress(&self, scenario: &dyn Scenario) -> LogProgress {
         let mut progress = LogProgress::new(scenario.may_be_skipped()).giving_up(self.obsolete(scenario));
         progress.persons = self.forgets_persons.then(|| Persons::new(scenario.personal_fields()));
+        // If an update takes `retry_parked` away, the bus no longer retries that service's parked lanes by itself.
         for former in self.previous.iter().filter(|former| retries_parked(former)) {
             if !scenario.services().iter().any(|present| present.name == former.name && retries_parked(present)) {
                 progress.stop_probing.insert(former.name.clone());

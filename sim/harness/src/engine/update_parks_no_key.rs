@@ -41,6 +41,7 @@ pub(crate) struct UpdateParksNoKey {
     /// The services that have had an instance of a previous release, and the events that such instances have written.
     updated: BTreeSet<String>,
     written_by_old: BTreeSet<EventId>,
+    /// The handlers, as (service, type), that have failed before the update.
     failed_before: BTreeSet<(ServiceName, EventType)>,
     failing: BTreeMap<(ServiceName, Position), Failure>,
     checks: u64,
@@ -59,6 +60,7 @@ struct Failure {
     at: Moment,
     /// Whether a fault may explain this failure, or an earlier one.
     is_disturbed: bool,
+    /// Whether the event stops the release, in the sense of the module's documentation.
     is_stopped: bool,
 }
 
@@ -74,6 +76,7 @@ impl UpdateParksNoKey {
     fn on_frame(&mut self, record: &Record, frame: &ToBus) -> Verdict {
         match (frame, self.instances.get(&record.node).cloned()) {
             (ToBus::Hello(hello), _) => {
+                // The incarnation of a previous release carries a mark, so marking it again changes nothing.
                 let is_old = of_former_release(hello.incarnation) == hello.incarnation;
                 self.updated.extend(is_old.then(|| hello.service.to_string()));
                 self.instances.insert(record.node.clone(), Instance { service: hello.service.clone(), is_old });
@@ -103,7 +106,8 @@ impl UpdateParksNoKey {
 
     fn on_nack(&mut self, record: &Record, Instance { service, is_old }: Instance, nack: &Nack) {
         let Some(event) = self.log.get(&nack.position).cloned() else { return };
-        let (handler, delivery) = ((service.clone(), event.event_type.clone()), (service, nack.position));
+        let handler = (service.clone(), event.event_type.clone());
+        let delivery = (service, nack.position);
         let earlier = self.failing.remove(&delivery);
         let (was_disturbed, was_stopped) = earlier.map_or((false, false), |it| (it.is_disturbed, it.is_stopped));
         let is_disturbed = was_disturbed || self.injects_failures || !self.other_faults_on.is_empty();
@@ -136,6 +140,7 @@ impl UpdateParksNoKey {
         self.log.extend(commit.events.iter().map(|event| (event.position, Arc::clone(event))));
         // After a restore, a position may get another event.
         self.failing.retain(|(_, position), _| commit.events.iter().all(|event| event.position != *position));
+        // A failure becomes a stop when its key is parked, unless a fault may explain it.
         for change in &commit.lanes {
             let LaneChange::Put(LaneRecord { service, key, parked: Some(_), .. }) = change else { continue };
             for ((failed, _), failure) in &mut self.failing {

@@ -28,6 +28,7 @@ pub struct WaitingTimers {
     healed: Option<(WallTime, Position)>,
     /// The due time of the timer that has fired last since `healed`.
     last_fired: Option<WallTime>,
+    /// Whether the wall clock of the bus is stopped.
     is_stopped: bool,
     /// When the run first waited for a later timer, and how often each timer has been set since.
     resting_since_us: Option<u64>,
@@ -52,6 +53,7 @@ impl WaitingTimers {
         }
         self.position = event.position;
         let Some(Change { timer, due, .. }) = Change::of(event) else { return };
+        // A change without a due time ends the timer. If the event's id has `ID_PREFIX`, it has fired; otherwise it is cancelled.
         if let Some(due) = due {
             if self.resting_since_us.is_some() {
                 *self.renewals.entry(timer.clone()).or_default() += 1;
@@ -88,6 +90,7 @@ impl WaitingTimers {
             return None;
         }
         let renews = |timer: &TimerId| self.renewals.get(timer).is_some_and(|count| *count > RENEWALS_MAX);
+        // A timer that renews itself after firing is skipped. One that is postponed for ever is a lease: the run ends before it.
         let candidates = self.waiting.iter().filter(|(timer, waiting)| !renews(timer) || waiting.is_postponed);
         let (timer, waiting) = candidates.min_by_key(|(_, waiting)| waiting.due)?;
         if renews(timer) || waiting.due > limit {
@@ -110,6 +113,7 @@ impl WaitingTimers {
 
     fn is_owed(&self, waiting: &WaitingTimer) -> bool {
         let Some((healed_at, healed_end)) = self.healed else { return false };
+        // Once the clock is stopped, timers that were set after the healing are not waited for.
         waiting.due <= healed_at && (waiting.set_at <= healed_end || !self.is_stopped)
     }
 

@@ -178,6 +178,7 @@ impl SeenLog {
             Some(Change { timer, due: Some(_), .. }) => _ = self.set_timers.insert(timer),
             Some(Change { timer, .. }) => {
                 self.set_timers.remove(&timer);
+                // If the event's id has `ID_PREFIX`, the timer has fired. Otherwise it was cancelled.
                 if event.id.as_str().starts_with(ID_PREFIX) {
                     self.fired_timers.push((timer, at_us));
                 }

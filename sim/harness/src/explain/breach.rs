@@ -41,6 +41,7 @@ pub(crate) fn build_breach(
     if !past.is_about_events() || !past.is_of_service() || plan.has_trial() {
         return None;
     }
+    // Rules are judged again over the records, to learn which id has failed and which states were looked up.
     let has_rules = scenario.declarations().rules().next().is_some();
     let retelling = has_rules.then(|| Retelling::of(scenario, plan, past.records, violation)).flatten();
     let subject = Subject::of(&past, plan);

@@ -3,7 +3,8 @@
 //! * Each fact appears once. A request that is shown with its event is not listed. Only the likeliest lines show their code.
 //! * A request that succeeded, and caused no event of the story, only **sets things up**. All such requests share a line.
 //! * A GET that has succeeded has changed nothing. It is left out, unless the violation names it.
-//! * The code that creates a line knows whether it repeats another one, and records that in [`Line::brief`].
+//! * The code that creates a line knows whether it repeats another one, and records that in [`Line::brief`]. An empty
+//!   text there leaves the line out.
 
 use std::collections::BTreeSet;
 
@@ -51,6 +52,7 @@ pub(crate) fn text(story: &[Line]) -> Vec<String> {
     if story.iter().all(|line| line.brief.is_none()) {
         return Vec::new();
     }
+    // A line with a role is a suspect, and the lowest rank is the likeliest. Only a *deciding* line shows its code.
     let likeliest = story.iter().filter_map(|line| Some((line.rank, line.role?))).min();
     let mut lines = Vec::new();
     for mut line in story.iter().filter(|line| line.brief.as_deref() != Some("")).cloned() {
@@ -86,7 +88,8 @@ pub(super) fn shorten_value(line: &mut Line) {
         return;
     };
     let end = last + text[last..].chars().next().map_or(0, char::len_utf8);
-    let is_relevant = line.role.is_some() || end + ".".len() >= text.len();
+    let ends_line = end + ".".len() >= text.len();
+    let is_relevant = line.role.is_some() || ends_line;
     let chars_max = if is_relevant { VALUE_CHARS_MAX.0 } else { VALUE_CHARS_MAX.1 };
     if text[first..end].chars().count() > chars_max {
         line.brief = Some([&text[..first], &clipped(&text[first..end], chars_max), &text[end..]].concat());

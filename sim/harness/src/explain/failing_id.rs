@@ -48,10 +48,12 @@ impl FailingId {
         }
         let (subject, origins) = (Subject::of(&past, plan)?, Origins::of(&past, plan));
         let may_be_race = History::of(&past).is_some_and(|it| it.is_violating_race() || it.is_unchecked_decision());
+        // Only a declared workflow or invariant has a line. Without one, a race may be to blame.
         if subject.line.is_none() && may_be_race {
             return None;
         }
-        let (of_keys, mut later) = (origins.of_keys(&subject.keys()), answered_after(&past, subject.last));
+        let of_keys = origins.of_keys(&subject.keys());
+        let mut later = answered_after(&past, subject.last);
         later.extend(never_released(records).into_iter().map(|operation| (operation, NOT_SENT)));
         let mut awaited = Vec::new();
         if let Ending::Stuck(steps) = &subject.ending {
@@ -116,6 +118,7 @@ fn routes_leading_on(
 ) -> Option<Vec<String>> {
     let log = past.writes.log.values().copied();
     let steps: Vec<&Event> = log.filter(|event| types.contains(event.event_type.as_str())).collect();
+    // Counts how ids have left that step: within the same correlation, and so without a further request, or by a route.
     let (mut without_request, mut routes) = (0, Vec::new());
     for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.event_type == stuck.event_type) {
         let mut later = steps[index..].iter().filter(|next| next.event_type != step.event_type);

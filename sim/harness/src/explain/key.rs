@@ -43,6 +43,7 @@ pub(super) struct History<'a> {
 }
 
 impl<'a> History<'a> {
+    /// Takes the key that the message names as `key@version`, or else the first that it names, or else one of the commit.
     pub(super) fn of(past: &'a Past<'a>) -> Option<Self> {
         let log = || past.writes.log.values().copied();
         let named = log().rev().find(|event| past.names(&format!("{}@{}", event.key, event.version)));
@@ -110,8 +111,8 @@ impl<'a> History<'a> {
                 None => format!("{key} was at version {version}, after {}.", self.describe(first - 1)),
             });
         }
-        if let (Some(Race { decisions: [one, other], .. }), Some((_, earlier, later)), 2) =
-            (&race, self.find_missed(), shown.len())
+        if let (Some(Race { decisions: [one, other], .. }), Some((_, earlier, later))) = (&race, self.find_missed())
+            && shown.len() == 2
         {
             let when = match earlier.at.0.abs_diff(later.at.0) {
                 0..1_000 => "At the same moment".to_owned(),

@@ -52,6 +52,7 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
         past.records.iter().filter(|record| own_steps.contains(&record.step) || story.belongs(record)).collect();
     // Records that have no description do not count towards the limit.
     shown.retain(|record| story.sentence_for(record).is_some());
+    // Trying the sentences has marked their events as introduced.
     story.introduced.clear();
     if shown.len() <= SENTENCES_MAX + 1 {
         return story.describe(&shown);
@@ -59,7 +60,8 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let (mut sentences, mut left_out) = (Vec::new(), 0);
     for (index, record) in shown.iter().enumerate() {
         let is_middle = (SENTENCES_MAX / 3..shown.len() - SENTENCES_MAX * 2 / 3).contains(&index);
-        if is_middle && !(story.with_faults && matches!(record.what, What::FaultBegun { .. })) {
+        let is_shown_fault = story.with_faults && matches!(record.what, What::FaultBegun { .. });
+        if is_middle && !is_shown_fault {
             left_out += 1;
             continue;
         }
@@ -165,6 +167,7 @@ struct MessageStory<'a> {
     subjects: BTreeSet<Position>,
     /// The services that the violation names. If it is empty, all services are included.
     services: Vec<String>,
+    /// Whether the faults are few enough to be told.
     with_faults: bool,
     /// Each message, both under the step of its sending and under that of its arrival.
     messages: BTreeMap<u64, Message>,
@@ -232,6 +235,7 @@ impl<'a> MessageStory<'a> {
             | What::CommitFailed { .. }
             | What::Cluster(InCluster::FailedOver { .. }) => self.with_faults,
             What::Recovered { .. } => {
+                // The first recovery is only the start of the bus.
                 let mut before = self.past.records.iter().take_while(|other| other.step < record.step);
                 self.with_faults && before.any(|other| matches!(other.what, What::Recovered { .. }))
             }
@@ -253,6 +257,7 @@ impl<'a> MessageStory<'a> {
             }
             What::FrameSent { frame, .. } => is_about && self.includes(&self.client(record, frame)),
             What::Applied { .. } => {
+                // Only if the violation is itself about an event that this node has applied.
                 let last = self.past.at(self.past.violation.step);
                 is_about
                     && last.is_some_and(|last| last.node == record.node && matches!(last.what, What::Applied { .. }))
@@ -385,6 +390,7 @@ impl<'a> MessageStory<'a> {
             FromBus::Fenced(it) => {
                 format!("the bus tells {client} that {} is no longer its to complete", self.event(it.position))
             }
+            // A page with one of these two numbers is a signal of the bus, and answers no request for events.
             FromBus::Events(page) if ![PAUSES_GRANTED, GIVE_BACK].contains(&page.request) => {
                 format!("the bus sends {client} {} events, as all up to position {}", page.events.len(), page.position)
             }

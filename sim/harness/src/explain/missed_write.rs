@@ -21,6 +21,7 @@ use crate::{
     plan::Plan,
 };
 
+/// The properties that check a history, and the functions of its operations that write.
 const CHECKERS: [&str; 3] = ["set", "register", "queue"];
 const WRITES: [&str; 4] = ["add", "write", "cas", "enqueue"];
 
@@ -44,15 +45,14 @@ impl<'a> MissedWrite<'a> {
         }
         let is_named = |it: &&Operation| past.violation.steps.contains(&it.began.step);
         let named: Vec<&Operation> = history.operations.iter().filter(is_named).collect();
+        // `succeeded` is the step of the acknowledgement, so the read is the named operation that was acknowledged last.
         let read = *named.iter().max_by_key(|it| it.succeeded())?;
         let is_missed = |write: &&Operation| {
             // An earlier read may stand for the write whose value it has shown.
             let is_shown = named.iter().any(|it| it.is("read") && has_written(write, it.result()));
-            WRITES.iter().any(|f| write.is(f))
-                && write.invoked.key == read.invoked.key
-                && write.succeeded().is_some_and(|step| step < read.began.step)
-                && (is_named(write) || is_shown)
-                && !has_written(write, read.result())
+            let precedes_read = write.succeeded().is_some_and(|step| step < read.began.step);
+            let writes_key = WRITES.iter().any(|f| write.is(f)) && write.invoked.key == read.invoked.key;
+            writes_key && precedes_read && (is_named(write) || is_shown) && !has_written(write, read.result())
         };
         let write = history.operations.iter().filter(is_missed).max_by_key(|it| it.succeeded())?;
         let mut between = fault_spans(past, plan);

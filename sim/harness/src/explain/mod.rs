@@ -91,6 +91,7 @@ struct Past<'a> {
 
 impl<'a> Past<'a> {
     fn of(scenario: &'a dyn Scenario, records: &'a [Record], violation: &'a Violation) -> Self {
+        // A violation at the end of the run has the step 0. The record after that of a violation may hold a trial's finding.
         let end = records.partition_point(|record| violation.step == 0 || record.step <= violation.step);
         let writes = Writes::of(&records[..end], scenario.has_programs_on_bus());
         let finding = records.get(end).and_then(trial::finding_in).filter(|it| it.violates(violation.property));
@@ -199,6 +200,7 @@ pub(crate) fn explain_knowing(
         let sentences = messages::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text));
         sentences.chain(handlings::story::of_fold(&past)).collect()
     });
+    // A closing line that names the pattern of the mistake stays last.
     let pattern = story.pop_if(|line| line.kind == LineKind::Pattern);
     for sentence in time::sentences(&past, plan) {
         time::insert(&mut story, sentence);
@@ -287,7 +289,9 @@ pub(crate) fn listed_steps(
     violation: &Violation,
 ) -> Vec<u64> {
     let mut steps = Timeline::of(&Past { detail, ..Past::of(scenario, records, violation) }, plan).steps();
-    steps.extend(Some(violation.step).filter(|step| *step > 0 && steps.last() != Some(step)));
+    if violation.step > 0 && steps.last() != Some(&violation.step) {
+        steps.push(violation.step);
+    }
     steps
 }
 

@@ -23,6 +23,7 @@ pub(crate) struct Needs {
     fails_without_faults: bool,
     /// The faults that move clocks, if the plan passes without them.
     clock_faults: Vec<Fault>,
+    /// Whether the plan passes without the jumps of time that its workload makes.
     has_time_jumps: bool,
     is_ended_by_bound: bool,
 }

@@ -61,8 +61,8 @@ pub(super) fn lines(past: &Past<'_>, exits_max: usize, cause: &Cause<'_>) -> Vec
     lines
 }
 
-/// The latest variations up to step `until`, each once. Records that say who ran meanwhile come first. Those of the final
-/// reads come last, because those reads only pass through the same places.
+/// The latest *variations* up to step `until`, each once: what Linux may do and need not, such as a switch of threads. Those
+/// that say who ran meanwhile come first. Those of the final reads come last, since they only pass through the same places.
 fn variations(past: &Past<'_>, until: u64) -> Vec<Line> {
     let all = past.records.iter().rev().filter_map(|record| match &record.what {
         What::Program(InProgram::Variation { id, text }) if record.step <= until => Some((*id, text, record)),
@@ -123,6 +123,7 @@ fn related_lines(past: &Past<'_>) -> Vec<Line> {
         let is_seen_at = record.step == past.violation.step;
         let (words, text) = match &record.what {
             What::Said { text } if is_seen_at || output_of(record).is_some() => ("writes".to_owned(), message_of(text)),
+            // A customer's messages only repeat its requests and responses.
             What::Message { to, text }
                 if is_seen_at || !(customers.contains(to) || customers.contains(&record.node)) =>
             {

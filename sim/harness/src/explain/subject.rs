@@ -83,6 +83,7 @@ impl<'a> Subject<'a> {
         let Retelling { declaration, breach, states } =
             Retelling::of(past.scenario, plan, past.records, past.violation)?;
         let events: Vec<&Event> = breach.events.iter().filter_map(|it| past.writes.log.get(it).copied()).collect();
+        // A *silent* request has written no event. A violation with the step 0 was seen only at the end of the run.
         let ending = if breach.rule.as_ref().is_some_and(|rule| rule.is_silent) {
             Ending::Precedes
         } else if past.violation.step > 0 {
@@ -142,7 +143,8 @@ impl<'a> Subject<'a> {
         Some(subject)
     }
 
-    /// The event that violates a `followed_by`, and the types of that rule.
+    /// The event that violates a `followed_by`, and the types of that rule. Such a violation is seen at the end of the run,
+    /// and so has the step 0. Its only evidence is the commit of that event.
     fn unfollowed_event(&self, past: &Past<'a>) -> Option<(&'a Event, BTreeSet<String>)> {
         let violation = past.violation;
         let (0, [step]) = (violation.step, &violation.steps[..]) else { return None };

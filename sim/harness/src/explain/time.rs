@@ -54,7 +54,8 @@ fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let is_of_fault = |at: &Timestamp| at.0 < plan.settings.duration_us;
     jumps.sort_by_cached_key(|(at, words)| Reverse((is_named(words), is_of_fault(at), *at)));
     let relevant = jumps.iter().filter(|(at, words)| is_named(words) || is_of_fault(at)).count();
-    let others = jumps.split_off(SHOWN_MAX.min(if relevant > 0 { relevant } else { jumps.len() })).len() as u64;
+    let shown = if relevant > 0 { relevant } else { jumps.len() };
+    let others = jumps.split_off(shown.min(SHOWN_MAX)).len() as u64;
     jumps.sort_unstable();
     let mut sentences: Vec<String> =
         jumps.iter().map(|(at, words)| format!("At {at} the simulator {words}.")).collect();
@@ -64,7 +65,7 @@ fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     sentences
 }
 
-/// Describes the timers that still wait at the end. Those of keys that the violation names come first.
+/// Describes the timers that still wait, if the violation is at the end of the run (step 0). Those of named keys come first.
 pub(super) fn waiting_timers(past: &Past<'_>) -> Option<String> {
     if past.violation.step > 0 {
         return None;

@@ -74,23 +74,24 @@ pub(super) struct Timeline {
 impl Timeline {
     pub(super) fn of(past: &Past<'_>, plan: &Plan) -> Self {
         let (mut requests, mut faults) = (requests(past), faults(past, plan));
-        let all = (requests.len(), faults.len());
-        let is_long = all.0 + all.1 > LINES_MAX;
+        let (all_requests, all_faults) = (requests.len(), faults.len());
+        let is_long = all_requests + all_faults > LINES_MAX;
         let history = History::of(past.records);
+        // The steps whose requests and operations are listed.
         let mut named = past.violation.steps.clone();
         let missed = MissedWrite::of(past, plan, &history);
         named.extend(missed.as_ref().map(|missed| missed.write.began.step));
         // What begins after the operations that contradict each other is not their cause.
-        if let Some(last) =
-            named.iter().max().filter(|_| history.at(&named).any(|it| it.succeeded().is_some()) && !past.is_stall())
-        {
+        let is_contradiction = || history.at(&named).any(|it| it.succeeded().is_some()) && !past.is_stall();
+        if let Some(last) = named.iter().max().filter(|_| is_contradiction()) {
             faults.retain(|(_, line)| line.steps[0] <= past.violation.step.max(*last));
         }
-        named.extend(worth_listing(past, &requests, is_long.then(|| LINES_MAX - faults.len().min(FAULTS_MAX))));
+        let room = is_long.then(|| LINES_MAX - faults.len().min(FAULTS_MAX));
+        named.extend(worth_listing(past, &requests, room));
         let cause = Cause::of(past, &named, None);
         named.extend(cause.requests.iter().map(|request| request.step));
         if is_long || !cause.lines.is_empty() {
-            // A fault that stops a host is the likelier cause, and among those the one that is nearest to the listed requests.
+            // The likeliest causes come first: faults that have changed files, then those that stop a host, then the nearest.
             let stops_host = |fault: &Fault| fault.what.hosts().into_iter().any(|host| fault.what.takes_down(host));
             let near = cause.requests.first().map_or(u64::MAX, |request| request.step);
             faults
@@ -102,7 +103,8 @@ impl Timeline {
         }
         requests.retain(|it| it.outcomes.iter().chain([&it.sent]).any(|record| named.contains(&record.step)));
         let of_clients = operations_of_clients(past, &history, &named);
-        let left_out = (all.0 - requests.len() + history.operations.len() - of_clients.len(), all.1 - faults.len());
+        let requests_left_out = all_requests - requests.len() + history.operations.len() - of_clients.len();
+        let left_out = (requests_left_out, all_faults - faults.len());
         let has_several = past.scenario.cast().len() > 1;
         let mut lines: Vec<Line> =
             requests.iter().map(|request| request.line(past, has_several)).chain(of_clients).collect();
@@ -176,8 +178,8 @@ fn worth_listing(past: &Past<'_>, requests: &[Request<'_>], room: Option<usize>)
     kept.truncate(if past.is_stall() && !past.detail.actions.is_empty() { UNKNOWN_MAX } else { room });
     let is_unknown = |it: &&Record| matches!(it.what, What::OperationUnknown { .. });
     let is_kept = |path: &str| requests.iter().any(|it| it.path == path && kept.contains(&it.operation));
-    let unknown =
-        last.filter(|it| !past.has_bus && it.method != "GET" && it.outcomes.iter().any(is_unknown) && is_kept(it.path));
+    let has_no_response = |it: &Request<'_>| it.method != "GET" && it.outcomes.iter().any(is_unknown);
+    let unknown = last.filter(|it| !past.has_bus && has_no_response(it) && is_kept(it.path));
     let all = requests.iter().filter(|it| kept.contains(&it.operation)).chain(unknown.take(UNKNOWN_MAX));
     all.map(|request| request.sent.step).collect()
 }
@@ -192,7 +194,8 @@ fn operations_of_clients(past: &Past<'_>, history: &History, steps: &[u64]) -> V
     let is_named = |it: &&Operation| {
         let (value, is_unknown) = (&it.invoked.value, it.outcome() == EntryType::Info);
         let has_key = || listed.iter().any(|other| other.invoked.key == it.invoked.key && it.began < other.began);
-        value != NULL && past.names(value) && (value.len() > 3 || (is_unknown && has_key())) && !listed.contains(it)
+        let is_unambiguous = || value.len() > 3 || (is_unknown && has_key());
+        value != NULL && past.names(value) && is_unambiguous() && !listed.contains(it)
     };
     let named: Vec<&Operation> = history.operations.iter().rev().filter(is_named).take(UNKNOWN_MAX).collect();
     let line = |operation: &Operation| {
@@ -328,6 +331,7 @@ fn spaced(body: &str) -> String {
 /// The faults that began, each with what it did to files.
 fn faults<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<(&'a Fault, Line)> {
     let mut faults: Vec<(&Fault, Line)> = Vec::new();
+    // Both hold what a fault has done to files, each with the index of that fault and the host.
     let mut database_files: BTreeMap<(usize, &NodeName), u64> = BTreeMap::new();
     let mut lost: Vec<(usize, &NodeName, String)> = Vec::new();
     for record in past.records {
@@ -401,6 +405,7 @@ fn most_related(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
         token.rsplit_once(':').is_some_and(|(file, line)| file.contains('.') && line.starts_with(char::is_numeric))
     };
     let named: BTreeSet<&str> = message.split_whitespace().filter(|token| !is_source(token)).flat_map(words).collect();
+    // For each request, the words of the message that it has. `sharing` counts the requests that have each word.
     let shared: Vec<BTreeSet<&str>> = requests
         .iter()
         .map(|it| {
@@ -418,6 +423,7 @@ fn most_related(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
     let is_rare = |requests_with_it: usize| requests_with_it * 2 <= requests.len();
     let is_own_path = |path: &str| is_rare(requests.iter().filter(|it| it.path == path).count());
     let subject = seen_at.map(|it| it.path).filter(|path| is_own_path(path));
+    // A rare word scores 1,000 divided by the requests that have it, and being named 1,000. A third of the best is close.
     let score = |(request, shared): (&Request<'_>, &BTreeSet<&str>)| {
         let rare = shared.iter().map(|word| sharing[word]).filter(|n| is_rare(*n as usize));
         let by_words: u64 = rare.map(|n| 1_000 / n).sum();
@@ -430,8 +436,8 @@ fn most_related(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
     scored.sort_by_key(|(score, _)| std::cmp::Reverse(*score));
     let least = scored.first().map_or(0, |(best, _)| best / 3).max(1);
     let close = scored.into_iter().take_while(|(score, _)| *score >= least).map(|(_, operation)| operation);
-    let mut close =
-        Some(writing_named_keys(past, requests)).filter(|all| !all.is_empty()).unwrap_or_else(|| close.collect());
+    let writers = writing_named_keys(past, requests);
+    let mut close = if writers.is_empty() { close.collect() } else { writers };
     close.retain(|operation| seen_at.is_none_or(|it| it.operation != *operation));
     // That request alone says too little. An empty result makes the caller list the last requests, which is a better guess.
     if let Some(seen_at) = seen_at.filter(|_| !close.is_empty()) {

@@ -73,6 +73,7 @@ fn differing_types<'a>(past: &Past<'a>) -> BTreeSet<&'a str> {
     types
 }
 
+/// Chooses at most `EVENTS_MAX` events. Those that differ are preferred, and so are their causes.
 fn choose_events<'a>(events: &[&'a Event], differs: &dyn Fn(&Event) -> bool) -> Vec<&'a Event> {
     let mut wanted = BTreeSet::new();
     for event in events.iter().rev() {

@@ -113,19 +113,18 @@ impl<'a> Writes<'a> {
                     let (at, known) = begun.as_ref().map_or((*at, known.get(node)), |(at, known)| (*at, Some(known)));
                     let (events, guards) = batch(frame);
                     for event in events {
-                        let (demanded, known) =
-                            (demanded(events, guards, &event.key), known.and_then(|it| it.get(&event.key)));
-                        let sending =
-                            SendRecord { node, at, known: known.copied(), demanded, given_up: None, events, guards };
+                        let known = known.and_then(|it| it.get(&event.key)).copied();
+                        let demanded = demanded(events, guards, &event.key);
+                        let sending = SendRecord { node, at, known, demanded, given_up: None, events, guards };
                         let all = sent.entry(&event.id).or_default();
                         let prior = all.iter().rev().map(|(_, prior)| *prior).find(|prior| prior.node == node);
-                        all.push((
-                            frame,
-                            prior.filter(|_| begun.is_none()).map_or(sending, |prior| sending.after(prior)),
-                        ));
+                        // If the handler has run again, this is a new decision. Otherwise it follows from the prior send.
+                        let prior = prior.filter(|_| begun.is_none());
+                        all.push((frame, prior.map_or(sending, |prior| sending.after(prior))));
                     }
                 }
                 What::FrameReceived { frame: Frame::ToBus(frame), .. } => {
+                    // Finds the send whose frame this is.
                     for event in batch(frame).0 {
                         let mut all = sent.get(&event.id).into_iter().flatten();
                         received.extend(

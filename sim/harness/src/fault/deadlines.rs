@@ -53,10 +53,11 @@ impl Fault {
 
 /// Draws the trigger, the duration and the harm of a fault of one of these kinds.
 pub(crate) fn draw(family: Family, stream: &mut Stream, run_us: u64) -> (Trigger, u64, Harm) {
-    // Some workloads send everything at once.
+    // Some workloads send everything at once, so a quarter of these faults begin at 0. The others begin in the first two thirds.
     let us = if stream.chance(250) { 0 } else { stream.between(0, run_us / MS * 2 / 3) * MS };
     // With a small share, the fault also reaches the later steps of a workflow.
-    let (share_permille, lag_us) = (*stream.pick(&[250, 500]), stream.between(100, 700) * MS);
+    let share_permille = *stream.pick(&[250, 500]);
+    let lag_us = stream.between(100, 700) * MS;
     let what = if family == Family::TimerFirst {
         Harm::TimerFirst { share_permille, lag_us, handled: stream.chance(333) }
     } else {

@@ -252,6 +252,7 @@ impl Family {
 
     /// Whether it makes a run one of [several buses](crate::cluster).
     pub const fn is_of_cluster(self) -> bool {
+        // These families are declared in one block, from `Cluster` to `LossyFailover`.
         Self::Cluster as u32 <= self as u32 && self as u32 <= Self::LossyFailover as u32
     }
 

@@ -19,12 +19,14 @@ impl Occurrence {
     /// Whether the trial of this occurrence proves that an earlier finding is absent.
     pub fn rules_out(&self, earlier: &Identity) -> bool {
         let Some(finding) = self.finding.as_ref().filter(|finding| was_compared(finding)) else { return false };
+        // A finding without a route is about a property of every program.
         if earlier.route.is_none() {
             return true;
         }
         if earlier.is_like(&self.identity) || earlier.shares_place(&self.identity) {
             return false;
         }
+        // The statuses of the racing requests. 0 stands for a missing response.
         let statuses = &finding.statuses;
         match Verdict::named(&earlier.property) {
             Some(Verdict::NoErrorInRace) => !statuses.is_empty() && !statuses.iter().any(|it| matches!(it, 0 | 500)),

@@ -102,12 +102,14 @@ impl Kinds {
         let plain = without_values(&text);
         if property != SCRIPT_ERRORS || shape.is_empty() {
             // Ignore names of event types and services if the bus failed, which treats all alike, or if there is a source location.
-            let skip_names =
-                !shape.is_empty() || PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == property);
-            let is_named = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
-            let counts =
-                |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || skip_names && is_named(token));
-            shape.extend(tokens(&plain).filter(counts).map(|word| word.trim_end_matches('s')));
+            let is_of_bus = PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == property);
+            let skip_names = !shape.is_empty() || is_of_bus;
+            let is_type_or_service = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
+            let is_ignored = |token: &str| {
+                ["", "and"].contains(&token) || self.is_name(token) || (skip_names && is_type_or_service(token))
+            };
+            // Without its final `s`, a plural is the same word as its singular.
+            shape.extend(tokens(&plain).filter(|token| !is_ignored(token)).map(|word| word.trim_end_matches('s')));
         }
         shape.into_iter().collect::<Vec<_>>().join(" ")
     }
@@ -144,6 +146,7 @@ fn without_values(text: &str) -> String {
             }
             _ => continue,
         }
+        // Only a quote or a brace gets here.
         if !kept.ends_with('#') {
             kept.push('#');
         }

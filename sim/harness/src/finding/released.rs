@@ -95,6 +95,7 @@ pub(crate) fn finding_with_story(plan: &Plan, violated: &Violated) -> Option<Fin
     let mut finding = finding(&plan.trial_outline()?, &violated.property, &violated.message)?;
     finding.story = lines_of(&violated.told, true);
     for line in &mut finding.story {
+        // A difference that begins with a backtick is a row. If the message does not quote it, it is one of the further rows.
         if line.kind == LineKind::Difference && line.text.starts_with('`') && !violated.message.contains(&line.text) {
             line.kind = LineKind::FurtherRow;
         }
@@ -107,6 +108,7 @@ pub(super) fn location(text: &str) -> Location {
     // A route may name its service, as `GET /stats of api` does.
     let mut splits = text.rmatch_indices(" of ").map(|(at, of)| (&text[..at], &text[at + of.len()..]));
     let before_route = splits.find(|(_, source)| begins_with_route(source));
+    // Without a route, the text may be `<column> of table <table>`. Otherwise it is `<field> of <source>`.
     if let (None, Some((column, table))) = (before_route, text.rsplit_once(" of table ")) {
         return Location::in_table(Some(column), table);
     }

@@ -36,6 +36,7 @@ pub struct Coverage {
     rows: Vec<Row>,
     /// The types of all events.
     types: BTreeSet<String>,
+    /// What the invariants' functions have looked at: types of events, fields and variables.
     reading: Reading,
     #[serde(skip_serializing_if = "LieTally::is_empty")]
     pub(crate) lies: LieTally,
@@ -126,7 +127,9 @@ impl Row {
         let mut parts = vec![format!("{judged} judged, {} undecided", grouped(self.undecided))];
         if !self.rules.is_empty() {
             // A fold that has only rules has no ids.
-            parts.truncate(usize::from(!self.types.is_empty()));
+            if self.types.is_empty() {
+                parts.clear();
+            }
             let rules = count(self.rules.len() as u64, "rule", "rules");
             parts.push(format!("{} of {rules}", count(self.verdicts(), "verdict", "verdicts")));
             let skipped: u64 = self.rules.iter().map(|rule| rule.tally.skipped_count()).sum();
@@ -223,6 +226,7 @@ impl Coverage {
 
     /// The rules that have had no verdict, unless they are named as untested.
     pub fn idle_rules(&self) -> Vec<String> {
+        // The name of a route's rule is a method and a path, and `untested` has only paths.
         let is_meant = |name: &str| is_exempt(&self.untested, name.split_once(' ').map_or(name, |(_, path)| path));
         let idle = self.rows.iter().flat_map(|row| &row.rules).filter(|it| it.tally.judged == 0 && !is_meant(&it.name));
         idle.map(|rule| readable(&rule.name).into_owned()).collect()
@@ -243,6 +247,7 @@ impl Coverage {
     /// Summarises what nothing judges, in at most two lines of this width. `types` are the unwatched event types, and `hint`
     /// says how to see the full list.
     pub fn unjudged(&self, untried: &[String], types: &[&str], width: usize, hint: &str) -> Vec<String> {
+        // The first line lists the unnoticed lies. The untried routes take their place if there are none, or else are counted.
         let (mut lies, remedy) = (self.lies.line(width), format!("{REMEDY}{hint}"));
         let mut before = String::new();
         if lies.is_empty() && !untried.is_empty() {

@@ -181,6 +181,7 @@ impl RunTimers {
             quietly(|| evaluator.settle(&mut memory));
             for id in changed {
                 let previous = unsatisfied.remove(&id);
+                // The evaluator has only this declaration, so its index is 0.
                 let Some(entry) = memory.entries.get(&(0, id.clone())) else { continue };
                 let Some(since) = entry.unsatisfied.as_ref().map(|it| it.since) else { continue };
                 unsatisfied.insert(id, previous.filter(|(previous, _)| *previous == since).unwrap_or((since, commit)));
@@ -189,16 +190,19 @@ impl RunTimers {
         histories
     }
 
+    /// Whether the id has waited for the timer, and its next step is the event at `fired`, or is caused by it.
     fn firing_takes_next_step(&self, timer: &Timer, fired: Position, steps: &[Step]) -> bool {
         let Some(next) = steps.iter().find(|step| step.position >= fired) else { return false };
         let mut causes = std::iter::successors(Some(next.position), |at| self.at(*at).cause.filter(|it| it < at));
         self.has_waited_for(timer, next) && causes.any(|cause| cause == fired)
     }
 
+    /// Whether a step of the id that has waited for the timer is in the commit of the cancellation, or is its cause.
     fn step_cancels(&self, declaration: &Declaration, timer: &Timer, cancelled: Position, steps: &[Step]) -> bool {
         let LoggedEvent { commit, cause, .. } = self.at(cancelled);
         let can_rest_midway = declaration.steps().is_some_and(|it| !it.waits_after.is_empty());
         for step in steps.iter().filter(|step| step.commit == *commit || Some(step.position) == *cause) {
+            // If the id became unsatisfied after its first commit, it was satisfied in between: it has had its rest.
             let has_rested = step.unsatisfied_from > Some(steps[0].commit);
             if self.has_waited_for(timer, step) && (has_rested || !can_rest_midway) {
                 return true;
@@ -250,6 +254,7 @@ impl Histories {
 /// A timer's delay, if it is known. A fixed time was computed just before its commit, so its delay is rounded to seconds.
 fn delay_of(set: &SetTimer, committed: WallTime, are_clocks_right: bool) -> Option<Duration> {
     let delay = set.due(committed).since(committed);
+    // A fixed time is the same whenever the timer is committed.
     let has_fixed_time = set.due(WallTime(0)) == set.due(WallTime(1));
     if !has_fixed_time {
         return Some(delay);

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::judging::properties;
 
+/// A path through a workflow, with the invariant that its cases have broken, if any.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct DeclaredVariant {
     pub(crate) workflow: String,
@@ -20,6 +21,7 @@ pub(crate) struct DeclaredVariant {
     pub(crate) broken: Option<String>,
 }
 
+/// The paths of one run, by id.
 #[derive(Default)]
 pub(crate) struct RunPaths(BTreeMap<String, IdPaths>);
 
@@ -62,6 +64,7 @@ impl RunPaths {
 
     /// Counts the cases of each variant. `other` is the run's violation of a property that is not a declaration.
     pub(crate) fn count(self, all: &[Declaration], other: Option<&Violation>) -> BTreeMap<DeclaredVariant, u64> {
+        // Built-in properties are never attributed to ids.
         let other = other.filter(|violation| properties::named(violation.property).is_none());
         let mut variants = BTreeMap::new();
         for (id, mut of_id) in self.0 {
@@ -70,6 +73,7 @@ impl RunPaths {
             }
             for (workflow, cases) in of_id.cases {
                 for (index, case) in cases.list().iter().enumerate() {
+                    // A case that is still open counts only if it is violated, or may rightly wait at its last step.
                     let may_wait = all[workflow].steps().is_some_and(|it| it.waits_after.contains(case.path.last()));
                     if case.is_violated || may_wait || !cases.is_open(index) {
                         of_id.ended.push((workflow, case.clone()));
@@ -78,8 +82,8 @@ impl RunPaths {
             }
             for (workflow, Case { path, is_violated, .. }) in of_id.ended {
                 let broken = of_id.broken.clone().filter(|_| is_violated);
-                *variants.entry(DeclaredVariant { workflow: all[workflow].name.clone(), path, broken }).or_default() +=
-                    1;
+                let variant = DeclaredVariant { workflow: all[workflow].name.clone(), path, broken };
+                *variants.entry(variant).or_default() += 1;
             }
         }
         variants

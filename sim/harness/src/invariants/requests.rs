@@ -7,6 +7,7 @@
 //!   any events of that time that have no cause and belong to no other request. Each group of them is tried as an *alternative*.
 //! * Operations with one `Idempotency-Key` are attempts of one request. If they differ, none of them is judged.
 //! * The records of requests that no customer has sent are left to the evaluator, as on a real log.
+//! * No rule runs for a request that is `unreadable`. With an `excuse`, a rule may fail although the service is right.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,6 +44,7 @@ pub(super) struct Requests {
     has_programs: bool,
     /// In a cluster, a bus that is no longer the leader may not know that yet, and still respond to reads.
     is_cluster: bool,
+    /// Whether the plan has a rolling update.
     has_update: bool,
 }
 
@@ -92,8 +94,8 @@ impl Requests {
                 let mut request = AnsweredRequest::default();
                 // A program gets only the headers of the workload.
                 let customer = (!self.has_programs).then(|| record.node.to_string());
-                (request.service, request.caller) =
-                    (service.to_string(), self.header_of(*operation, "caller").or(customer));
+                request.service = service.to_string();
+                request.caller = self.header_of(*operation, "caller").or(customer);
                 (request.method, request.target, request.body) = (method.clone(), path.clone(), body_value(body));
                 // The trace does not contain the value that a reference in a header resolved to.
                 request.excuse = request.caller.as_ref().filter(|it| it.contains("${")).map(|_| Skip::LeftOut);
@@ -104,6 +106,7 @@ impl Requests {
                     sent.runs.push((route.clone(), *time));
                 }
             }
+            // A timeout, throttling or a server error leaves the outcome unknown, so such a response is not judged.
             What::OperationAnswered { operation, status, body, .. } if asking::is_known(*status) => {
                 let key = self.key_of(*operation);
                 // A reference to a field that no response had is sent unresolved.
@@ -115,9 +118,10 @@ impl Requests {
                 if sent.replacements != known.replacements() {
                     request.unreadable = Some(Skip::Restore);
                 }
+                let is_final_read = *operation >= INSPECTIONS_FROM;
                 let options = match self.written.get(&key) {
                     Some(writing) => self.with_events(request, sent, writing, known.log()),
-                    None => self.without_events(request, sent, known, *operation >= INSPECTIONS_FROM),
+                    None => self.without_events(request, sent, known, is_final_read),
                 };
                 return options.into_iter().map(Arc::new).collect();
             }
@@ -178,8 +182,10 @@ impl Requests {
         log: &Log,
     ) -> Vec<AnsweredRequest> {
         (request.events, request.window) = (writing.events.clone(), Window::before(writing.first));
+        // An earlier excuse is for an unknown caller, so it lapses if the record names the caller.
         let has_caller = writing.record.as_ref().is_some_and(|recorded| recorded.caller.is_some());
-        request.excuse = writing.is_brought_back.then_some(Skip::Restore).or(request.excuse.filter(|_| !has_caller));
+        request.excuse =
+            if writing.is_brought_back { Some(Skip::Restore) } else { request.excuse.filter(|_| !has_caller) };
         if let Some(recorded) = &writing.record {
             (request.time, request.record) = (recorded.time, recorded.record.clone());
             request.caller = recorded.caller.clone().or(request.caller);
@@ -195,6 +201,7 @@ impl Requests {
         vec![request, with_further]
     }
 
+    /// The alternatives for a request to which no events are attributed. `is_final` says whether it is a final read.
     fn without_events(
         &self,
         mut request: AnsweredRequest,
@@ -205,12 +212,14 @@ impl Requests {
         let (log, is_write) = (known.log(), !is_safe(&request.method));
         request.window = self.window_of(sent, known, is_final);
         request.route = sent.runs.first().map(|(route, _)| route.clone());
+        let has_no_route = sent.runs.is_empty() && matches!(request.status, 404 | 405);
         if sent.was_sent_to_old_log && is_write && self.has_programs {
             request.excuse = Some(Skip::Restore);
-        } else if self.has_update && sent.runs.is_empty() && matches!(request.status, 404 | 405) && !is_final {
+        } else if self.has_update && has_no_route && !is_final {
             request.excuse = Some(Skip::FormerRelease);
         }
         let mut options = Vec::new();
+        // A write that has succeeded may have made any unclaimed events, unless its route is known to have written nothing.
         if is_write && request.status < 400 && sent.runs.is_empty() {
             options = with_any_of(&request, &self.unclaimed_since(sent.log_end, log));
         }
@@ -222,6 +231,7 @@ impl Requests {
         options
     }
 
+    /// The positions in the log whose states the request may have seen.
     fn window_of(&self, sent: &SentRequest, known: &Known, is_final: bool) -> Window {
         let log = known.log();
         let first = if self.is_cluster && !is_final { Position::ZERO } else { sent.log_end.min(log.end()) };
@@ -231,6 +241,7 @@ impl Requests {
             let settled = log.entries().partition_point(|entry| entry.durable.at.0 + SETTLE_US <= sent.at.0);
             window.first_if_lagging = Some(Position(settled as u64));
         } else if known.replacements() > 0 {
+            // After a restore, a view may stem from the previous log.
             window.first_if_lagging = None;
         }
         window

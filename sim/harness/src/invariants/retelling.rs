@@ -29,6 +29,7 @@ impl Retelling {
                 known.observe(record);
                 judge.observe(&known, record).ok()?;
             }
+            // Step 0 means that the violation was seen at the end of the run.
             if violation.step == 0 {
                 judge.finish(&known).ok()?;
             }
@@ -47,11 +48,12 @@ fn states_of(declaration: &Declaration, breach: &Breach, known: &Known) -> BTree
         if breach.events.binary_search(&event.position).is_err() {
             continue;
         }
-        // The events of a violated rule include those of the other ids that it has read.
+        // The events of a violated rule include those of the other ids that it has read. 0 is the index of the only declaration.
         let entry = memory.entries.get(&(0, breach.id.clone()));
         let Some(entry) = entry.filter(|entry| breach.rule.is_none() || entry.position == event.position) else {
             continue;
         };
+        // Only a workflow has steps. A fold shows its own state.
         let state = match (declaration.steps(), &entry.step, entry.cases.len()) {
             (None, ..) => entry.state.to_string(),
             (_, None, _) => "not begun".to_owned(),

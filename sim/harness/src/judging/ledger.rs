@@ -1,4 +1,4 @@
-//! Accounts for each request of a test, and each rival that was considered for one: was it tried, and if not, why?
+//! Accounts for each request of a test, and each *rival* (a request to race it with): was it tried, and if not, why?
 //!
 //! When trials are chosen, each gets a [`Claim`], which names the seeds that would try it. When the campaign has ended, each
 //! claim is settled into exactly one [`State`]:
@@ -156,6 +156,7 @@ impl Claim {
 
     fn state(&self, all: &[Self], ran: &Ran) -> State {
         let results = || self.seeds.iter().filter_map(|seed| ran.get(seed));
+        // A result of `None` is a trial that counts.
         if results().any(Option::is_none) {
             return State::Tried;
         }
@@ -167,6 +168,7 @@ impl Claim {
                 state => state,
             };
         }
+        // Of the reasons why its trials do not count, the heaviest is given.
         match results().flatten().max() {
             Some(reason) if self.otherwise != State::OnlyReads => State::LeftOut(reason.clone()),
             _ => self.otherwise.clone(),

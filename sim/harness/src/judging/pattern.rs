@@ -20,6 +20,7 @@ pub(crate) fn of(message: &str) -> String {
             if stays || !part.contains(char::is_numeric) {
                 return part.to_owned();
             }
+            // A part is a run of letters and digits, and the symbol after it. The star replaces all but that symbol.
             format!("*{}", part.trim_start_matches(char::is_alphanumeric))
         });
         pattern.push(starred.collect::<String>());
@@ -63,9 +64,12 @@ fn words(message: &str) -> Vec<&str> {
 pub(crate) fn is_place(word: &str) -> bool {
     let mut parts = word.split(':');
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    parts.next().is_some_and(|file| file.contains('.')) && parts.clone().next().is_some() && parts.all(is_number)
+    let is_file = parts.next().is_some_and(|file| file.contains('.'));
+    let has_line = parts.clone().next().is_some();
+    is_file && has_line && parts.all(is_number)
 }
 
+/// Whether the list has this name. An entry that ends with a star stands for all names that begin like it.
 pub(crate) fn is_exempt(exempt: &[String], name: &str) -> bool {
     exempt.iter().any(|it| it.strip_suffix('*').map_or(it == name, |begin| name.starts_with(begin)))
 }

@@ -62,6 +62,7 @@ impl Policy {
         self.unmet(needs).severity() == Severity::Violation
     }
 
+    /// The needs that this policy leaves unmet.
     fn unmet(&self, needs: Needs) -> Needs {
         let is_named = needs.fault.is_some_and(|kind| self.named_faults.contains(&kind));
         let demand = needs.demand.filter(|_| needs.demand != self.demanded);
@@ -188,6 +189,7 @@ pub fn has_strict_programs(details: &PlanDetails) -> bool {
 
 /// What a verdict means for the campaign of its trial.
 pub fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
+    // Naming a route as a webhook demands that it bears being sent twice, or in another order.
     let is_named = matches!(trial.aim, Some(Aim::Twice { is_named: true } | Aim::Swapped { is_named: true }));
     let policy = Policy { demanded: is_named.then_some(Demand::Webhook), ..Policy::strict_if(trial.is_strict) };
     let needs = match verdict {

@@ -22,6 +22,7 @@ pub fn draw(
     services: &[&ServiceName],
 ) -> Result<DrawnWorkload, String> {
     let asked = workload.draw(seed, shape.customers, shape.operations, shape.lasting.as_secs_f64())?;
+    // Operations are numbered from 1, and those of the actions follow the workload's own.
     let mut all = DrawnWorkload::from(operations(asked, 1, services, shape.customers)?);
     if let Some(declared) = workload.actions() {
         let with_line = |why: String| format!("{}: {why}", declared.line());
@@ -32,6 +33,7 @@ pub fn draw(
         let drawn =
             actions.draw_with(&mut Stream::new(seed, "actions"), shape, own as u64 + 1, &bodies).map_err(with_line)?;
         all.operations.extend(drawn.operations);
+        // Each operation has the number of its action. The workload's own have 0.
         all.actions = [vec![0; own], drawn.actions].concat();
     }
     Ok(all)

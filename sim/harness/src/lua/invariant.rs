@@ -138,12 +138,14 @@ impl Invariant {
     }
 }
 
+/// Which of the [`TYPES`] the function of this name is about, judging by the fields that it reads and the types that it quotes.
 fn types_used(workload: &LuaWorkload, name: &str, has_bus: bool) -> Vec<&'static str> {
     let has = |read: &BTreeSet<String>, fields: &str| fields.split_whitespace().any(|field| read.contains(field));
     let mut about = Vec::new();
     for ((kind, fields), read) in TYPES.into_iter().zip(workload.fields_read(name, &TYPES.map(|(kind, _)| kind))) {
         let (is_read, is_named) = (has(&read, fields), has_bus && workload.quotes(name, kind));
-        // An event may have such a type, too.
+        // An event may have such a type, too. So if the function reads fields of events, it takes both signs.
+        // A function that is about any other type also gets `end`, which is the last type and has no fields.
         let is_about = if has(&read, FIELDS_OF_EVENTS) {
             is_read && is_named
         } else {
@@ -217,8 +219,8 @@ impl RunInvariant {
 
     fn ask(&mut self, seen: &Value, time: WallTime) -> Verdict {
         let Self { invariant, function, checks, had_subject, .. } = self;
-        *had_subject |= invariant.about.iter().all(|kind| *kind == "end")
-            || invariant.about.iter().any(|kind| seen["type"] == *kind);
+        let is_about_events_only = invariant.about.iter().all(|kind| *kind == "end");
+        *had_subject |= is_about_events_only || invariant.about.iter().any(|kind| seen["type"] == *kind);
         match invariant.timing {
             CallTime::ForEach => {
                 *checks += 1;
@@ -267,6 +269,7 @@ impl Property for RunInvariant {
             return Ok(());
         }
         let (mut eye, mut verdict) = (std::mem::take(&mut self.eye), Ok(()));
+        // The eye only learns that there is an objection, and returns the steps behind it. The violation is kept in `verdict`.
         let looked = eye.look_closely(record, &mut |observation, exchange| {
             verdict = self.see(observation, exchange, now);
             if verdict.is_ok() { Ok(()) } else { Err(String::new()) }
@@ -274,7 +277,8 @@ impl Property for RunInvariant {
         self.eye = eye;
         if let (Err(violation), Err((_, mut steps))) = (&mut verdict, looked) {
             steps.retain(|step| *step != record.step);
-            (violation.step, violation.steps, self.had_subject) = (record.step, steps, true);
+            (violation.step, violation.steps) = (record.step, steps);
+            self.had_subject = true;
         }
         verdict
     }

@@ -1,4 +1,5 @@
-//! Decides whether a campaign should have reached a mark. A mark that may have been missed by mere chance does not count against it.
+//! Decides whether a campaign should have reached a *mark*, which is a notable situation that a run records.
+//! A mark that may have been missed by mere chance does not count against the campaign.
 
 use std::collections::BTreeSet;
 
@@ -47,6 +48,7 @@ impl Chances {
             let could = match mark.needs {
                 Needs::Nothing => true,
                 Needs::OutOfReach(_) => false,
+                // Only the event engine is told apart from the others.
                 Needs::On(needed, _) if (needed == Engine::Event) != (engine == Engine::Event) => false,
                 Needs::OneOf(families) | Needs::Rare(families) | Needs::On(_, families) | Needs::In(_, families) => {
                     families.is_empty() || families.iter().any(|family| begun.contains(family.name()))
@@ -60,6 +62,7 @@ impl Chances {
     /// Whether these runs should have reached a mark, provided that it is reachable.
     pub fn expect(&self, mark: &str) -> bool {
         let could = || self.runs().find(|(name, _)| *name == mark).map_or(0, |(_, runs)| runs.could);
+        // `one_in` says how many runs it takes on average, if the mark's frequency is stated.
         self.seeds >= SEEDS_CONCLUSIVE && one_in(mark, &self.profile).is_none_or(|runs| could() >= runs * TIMES)
     }
 

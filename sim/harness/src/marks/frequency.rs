@@ -17,6 +17,7 @@ const UNSEEN: u64 = 100_000;
 
 type ByProfile = &'static [(&'static str, u64)];
 
+/// Each row has some marks, and their frequency by profile. A mark may be in several rows, of which the first that fits counts.
 const FREQUENCIES: &[(&[&str], ByProfile)] = &[
     // With two operations a minute, few of them overlap. Two runs of one day each were measured.
     (

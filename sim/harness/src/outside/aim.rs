@@ -1,4 +1,4 @@
-//! Chooses the calls that the drawn faults of a light seed affect.
+//! Chooses the calls that the drawn faults of a light seed affect. `campaign/README.md` says which seeds are light.
 //!
 //! * All faults spare the same calls, so that workflows get as far as their later ones.
 //! * Fewer workflows reach a late call. So a call's chance of being affected grows with the number of earlier events on its key.

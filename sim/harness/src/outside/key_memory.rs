@@ -22,6 +22,7 @@ use crate::{fault::Fault, plan::Plan};
 #[derive(Debug, Default)]
 pub struct KeyMemory {
     forgets: bool,
+    /// Whether a provider with a key lifetime of 0 acts on every request.
     judges_keyless: bool,
     /// False in older plans, where a key from before a restore ages from its next attempt.
     keeps_keys_after_restore: bool,
@@ -32,12 +33,14 @@ pub struct KeyMemory {
 struct KeyUse {
     last: Option<WallTime>,
     times_forgotten: u32,
+    /// A pinned key is never forgotten.
     is_pinned: bool,
 }
 
 impl KeyMemory {
     pub fn of(plan: &Plan) -> Self {
         let forgets = plan.faults.iter().any(Fault::awaits_workflow);
+        // Plans of earlier releases lack this behaviour, and keep their old rules.
         let is_current = plan.behaviour().survives_waits;
         let judges_keyless = is_current && plan.has_strict_end();
         Self { forgets, judges_keyless, keeps_keys_after_restore: is_current, keys: BTreeMap::new() }
@@ -51,7 +54,8 @@ impl KeyMemory {
             return;
         }
         let used = self.keys.entry((outside.clone(), request.idempotency_key.clone())).or_default();
-        if !used.is_pinned && used.last.is_some_and(|last| knows_no_keys || delivered.since(last) > lifetime) {
+        let has_expired = |last: WallTime| knows_no_keys || delivered.since(last) > lifetime;
+        if !used.is_pinned && used.last.is_some_and(has_expired) {
             used.times_forgotten += 1;
         }
         used.last = used.last.max(Some(delivered.max(call.time)));
@@ -63,7 +67,8 @@ impl KeyMemory {
     /// Must be called when a backup is restored.
     pub fn restart_ages(&mut self) {
         for used in self.keys.values_mut() {
-            (used.last, used.is_pinned) = (None, self.keeps_keys_after_restore);
+            used.last = None;
+            used.is_pinned = self.keeps_keys_after_restore;
         }
     }
 }

@@ -89,6 +89,7 @@ impl Provider {
             return Decision::without_work(Some(reply), &format!("the caller gets a 429{header}"));
         }
         let is_in_lane = |it: &&mut QueuedRequest| it.request.caller == request.caller && it.request.key == request.key;
+        // A different call for the same event key overtakes a queued request. A repeat of that request is not queued a second time.
         match self.queued.iter_mut().find(is_in_lane) {
             Some(earlier) if earlier.request.http.idempotency_key != request.http.idempotency_key => {
                 earlier.is_overtaken = true;

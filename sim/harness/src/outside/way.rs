@@ -93,11 +93,14 @@ impl CallFaults<'_> {
     pub fn on_the_way(&self, attempt: &AttemptId, sender: Sender<'_>) -> (u64, Vec<Fate>) {
         let (may_break_off, may_be_copied) = match sender {
             Sender::Courier(call) => {
-                (attempt.number == 1, !(self.spares_keyless && key_lifetime(call) == Some(Duration::ZERO)))
+                let is_first_attempt = attempt.number == 1;
+                let is_spared = self.spares_keyless && key_lifetime(call) == Some(Duration::ZERO);
+                (is_first_attempt, !is_spared)
             }
             Sender::Program => (false, true),
         };
         let identity = (&attempt.key, attempt.version, attempt.number);
+        // The first fate is that of the attempt itself.
         let (mut way_us, mut fates) = (0_u64, vec![Fate::Answered]);
         for Fault { id, what, .. } in self.affecting(attempt) {
             let happens = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
@@ -155,6 +158,11 @@ impl CallFaults<'_> {
     }
 }
 
+/// Whether the reply is a 2xx with a body. HTTP allows none for 204 and 205.
+fn is_success_with_body(reply: &Reply) -> bool {
+    (200..300).contains(&reply.status) && !matches!(reply.status, 204 | 205) && !reply.body.is_empty()
+}
+
 impl Fate {
     /// Whether the attempt gets as far as the provider.
     pub fn reaches_provider(self) -> bool {
@@ -165,6 +173,7 @@ impl Fate {
     pub fn settle(self, decision: Decision, served: &Served, is_late: bool) -> (Returned, Option<String>) {
         let of_provider = match (decision.reply, served) {
             (Some(reply), _) => Returned::OfFault(reply),
+            // A remark without a reply means that the provider does not respond.
             _ if decision.remark.is_some() => Returned::Lost,
             (_, Served::Answered(status, body)) => Returned::OfMock(Reply { body: body.clone(), ..reply(*status) }),
             (_, Served::Not | Served::Objected(_)) => Returned::Nothing,
@@ -176,11 +185,7 @@ impl Fate {
             }
             Self::Answered => (of_provider, None),
             Self::BreaksOff => match of_provider {
-                Returned::OfMock(reply)
-                    if (200..300).contains(&reply.status)
-                        && !matches!(reply.status, 204 | 205)
-                        && !reply.body.is_empty() =>
-                {
+                Returned::OfMock(reply) if is_success_with_body(&reply) => {
                     (Returned::BrokenOff(reply), Some("the body of that response breaks off"))
                 }
                 whole => (whole, None),

@@ -206,6 +206,7 @@ impl JournalIndex {
 fn read_line<T: DeserializeOwned>(reader: &mut BufReader<File>, path: &Path) -> Result<Option<T>, JournalError> {
     let mut line = Vec::new();
     reader.read_until(b'\n', &mut line).map_err(io_at(path))?;
+    // An editor may have put a byte order mark before the first line.
     match serde_json::from_slice(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line)) {
         Err(_) if !line.ends_with(b"\n") || line.contains(&0) => Ok(None),
         read => read.map(Some).map_err(malformed(path)),

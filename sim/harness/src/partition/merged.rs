@@ -109,15 +109,16 @@ impl Merged {
         for (index, journal) in journals.iter_mut().enumerate() {
             for (place, done) in std::mem::take(&mut journal.done) {
                 let kept = merged.done.entry(place).or_insert((index, done));
-                // A run that could not be completed has no fingerprint.
-                if kept.1.fingerprint == 0 {
+                let kept_fingerprint = kept.1.fingerprint;
+                // A run that could not be completed has the fingerprint 0.
+                if kept_fingerprint == 0 {
                     *kept = (index, done);
-                } else if done.fingerprint != 0 && done.fingerprint != kept.1.fingerprint {
+                } else if done.fingerprint != 0 && done.fingerprint != kept_fingerprint {
                     let elsewhere = merged.elsewhere.entry(done.seed).or_default();
-                    let mut earlier = elsewhere.iter().copied().chain([*kept]);
-                    if earlier.any(|(other, run)| {
+                    let differs_in_same_directory = elsewhere.iter().copied().chain([*kept]).any(|(other, run)| {
                         directories[other] == directories[index] && run.fingerprint != done.fingerprint
-                    }) {
+                    });
+                    if differs_in_same_directory {
                         merged.differing.insert(done.seed);
                     } else {
                         elsewhere.push((index, done));

@@ -76,7 +76,8 @@ impl Aim {
     /// The longest wait of a held step for its rival.
     const LEAD_MAX_US: u64 = 50_000_000;
 
-    /// Validates the aim. The error completes a sentence whose subject is the trial.
+    /// Validates the aim. `tried` are the numbers of the requests under test.
+    /// The error completes a sentence whose subject is the trial.
     pub(super) fn check(&self, tried: &[u32], hosts: &[NodeName]) -> Result<(), String> {
         let steps: Vec<&Step> = match (self, tried) {
             (Self::Circumstance(circumstance), _) => return circumstance.check(tried, hosts),

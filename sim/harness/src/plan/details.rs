@@ -1,4 +1,5 @@
 //! The [details](dacapo_core::details) of a plan, and its form in a file.
+//! In memory they are encoded in the text of `Plan::profile`, beside the profile's name. In a file they have their own field.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -185,8 +186,9 @@ impl Plan {
 
     /// This plan, whose calls are judged as in a strict campaign, or as in any other.
     pub(crate) fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
-        let (details, strict_keys) = (self.details(), is_strict && self.restores() > 0 && !scenario.calls().is_empty());
-        if (details.strict_keys, details.strict_own_keys) != (strict_keys, strict_keys) {
+        let details = self.details();
+        let strict_keys = is_strict && self.restores() > 0 && !scenario.calls().is_empty();
+        if details.strict_keys != strict_keys || details.strict_own_keys != strict_keys {
             self.set_details(&PlanDetails { strict_keys, strict_own_keys: strict_keys, ..details });
         }
         self

@@ -12,7 +12,8 @@ impl Plan {
     }
 }
 
-/// Returns the profile with this fault added, if the scenario gets the fault by default.
+/// Returns the profile with this fault added, if the scenario gets the fault by default: if it has personal fields, and the
+/// profile has rolling updates, whose strength the fault takes. A profile whose name mentions either fault stays as it is.
 pub(crate) fn widened(profile: &Profile, scenario: &dyn Scenario) -> Option<Profile> {
     let is_named = [Family::PersonForgotten, Family::RollingUpdate].iter().any(|kind| kind.is_named_in(&profile.name));
     let strength = profile.families.get(&Family::RollingUpdate).filter(|_| !is_named)?;
@@ -21,7 +22,8 @@ pub(crate) fn widened(profile: &Profile, scenario: &dyn Scenario) -> Option<Prof
     Some(wider)
 }
 
-/// Takes the fault out of a drawn plan that cannot have it.
+/// Takes the fault out of a drawn plan that cannot have it: one with a store of an older schema, with faults that make copies
+/// of the store, or with a disk that lies or rots.
 #[doc(hidden)]
 pub fn fit(plan: &mut Plan) {
     use Family as F;

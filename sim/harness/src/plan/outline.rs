@@ -72,6 +72,7 @@ impl Trial {
     }
 }
 
+/// Without an aim, two requests race by their timing, and a single one is struck by a fault of the plan.
 fn kind_of(aim: Option<&Aim>, tried: &[u32]) -> TrialKind {
     let has_rival = tried.len() == 2;
     match aim {

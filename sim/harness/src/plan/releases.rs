@@ -26,6 +26,7 @@ pub(crate) fn fit(plan: &mut Plan, scenario: &dyn Scenario) {
     }
     let mut updated = Some(updated_hosts(scenario)).filter(|hosts| !hosts.is_empty());
     plan.mask.extend(updated.is_some().then_some((Family::RollingUpdate, 1)));
+    // The first update takes the hosts. Any other finds none left, and is dropped.
     plan.faults.retain_mut(|fault| match &mut fault.what {
         Harm::RollingUpdate { hosts, .. } => updated.take().map(|updated| *hosts = updated).is_some(),
         _ => true,
@@ -36,11 +37,12 @@ pub(crate) fn fit(plan: &mut Plan, scenario: &dyn Scenario) {
 pub(crate) fn check(plan: &Plan, scenario: &dyn Scenario) -> Result<(), PlanError> {
     for (fault, hosts) in updates(plan) {
         let (updated, settings) = (updated_hosts(scenario), &plan.settings);
+        let ends_in_time =
+            matches!(fault.trigger, Trigger::At { us } if us.saturating_add(fault.duration_us) <= settings.duration_us);
         // Only their engine knows the former releases of programs.
         let why = if !plan.is_of_programs() && hosts.iter().any(|host| !updated.contains(host)) {
             "names a host without a former release; give the simulation one, or leave the host out"
-        } else if !matches!(fault.trigger, Trigger::At { us } if us.saturating_add(fault.duration_us) <= settings.duration_us)
-        {
+        } else if !ends_in_time {
             "may not end in time; let it begin at a certain time, and end within the run"
         } else if turns(hosts, 0, fault.duration_us).any(|(_, down)| down.end - down.start < settings.tick_us) {
             "is too short for its hosts; let it, or the run, last longer"

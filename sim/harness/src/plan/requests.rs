@@ -21,8 +21,10 @@ impl Plan {
         })?;
         let services = LazyCell::new(|| scenario.services());
         let has_bus = LazyCell::new(|| has_bus(scenario));
+        // Details are appended to the path, whose own text is the target.
+        let has_details = |operation: &&Operation| operation.target().len() < operation.path.len();
         let check = |operations: &[Operation], is_at_the_end: bool| {
-            operations.iter().filter(|it| it.target().len() < it.path.len()).try_for_each(|it| {
+            operations.iter().filter(has_details).try_for_each(|it| {
                 let is_on_bus = services.iter().any(|service| service.name == it.service);
                 let checked = check_request(it, is_on_bus, is_at_the_end);
                 checked.and_then(|()| waits::check(it, *has_bus, is_at_the_end)).map_err(|why| {
@@ -41,6 +43,7 @@ fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) ->
     let details = RequestDetails::try_read(&operation.path).map_err(|why| {
         format!("the details behind its path are damaged ({why}); make a path of `other.target()`, not of `other.path`")
     })?;
+    // The details name a method only if it is none of GET, POST, PUT and DELETE.
     if let Some(method) = details.method.as_ref().filter(|method| is_on_bus && *method != "PATCH") {
         return Err(format!("a service on the bus has no routes for {method}; use GET, POST, PUT, PATCH or DELETE"));
     }

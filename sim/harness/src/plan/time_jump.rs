@@ -101,5 +101,6 @@ pub(crate) fn recorded(record: &Record) -> Option<&str> {
 
 /// Formats a duration, in days if it is at least one day.
 pub(crate) fn length(us: u64) -> String {
+    // Days are rounded down, unless less than a hundredth of a day is missing.
     if us < DAY_US { span(us) } else { count((us + DAY_US / 100) / DAY_US, "day", "days") }
 }

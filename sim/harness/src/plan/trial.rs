@@ -24,7 +24,7 @@ const SCHEDULES: [(u32, u32, u32, i32); Trial::SCHEDULES] = [
 /// The name of a table of events begins with this. The tables of databases are named without their schemas.
 const LOG_PREFIX: &str = "log.";
 
-/// The longest pause before a request.
+/// The longest pause before a request: an hour.
 const PAUSE_MAX_US: u64 = 3_600_000_000;
 
 /// The requests of a trial, and the role of each. The faults of its plan count calls from the tried request on.
@@ -235,7 +235,8 @@ impl Trial {
             hosts.extend(scenario.has_programs_on_bus().then(crate::cast::bus));
             aim.check(&self.tried, &hosts).or_else(wrong)?;
         }
-        if self.job.as_ref().is_some_and(|job| job.due_us.max(job.hold_us) > 24 * PAUSE_MAX_US) {
+        let day_us = 24 * PAUSE_MAX_US;
+        if self.job.as_ref().is_some_and(|job| job.due_us.max(job.hold_us) > day_us) {
             return wrong("waits too long for its job; use a `due_us` and a `hold_us` of at most a day".to_owned());
         }
         self.check_fixtures().or_else(wrong)?;

@@ -17,6 +17,7 @@ impl Hash for PortableRecord<'_> {
             // How many bytes are lost does not count. Python's bytecode holds its source's path, and PostgreSQL's caches
             // hold addresses, which move with the user's variables.
             What::Program(InProgram::Lost { file, .. }) => {
+                // Python writes bytecode to a temporary file, whose name ends with an address.
                 let (file, _address) = file.split_once(".pyc.").unwrap_or((file, ""));
                 (step, at, node, file).hash(hasher);
             }
@@ -34,6 +35,7 @@ struct PortableHasher<'a> {
 impl Hasher for PortableHasher<'_> {
     fn write(&mut self, bytes: &[u8]) {
         match str::from_utf8(bytes) {
+            // The root directory, `/`, is not replaced.
             Ok(text) if self.directory.len() > 1 && text.contains(self.directory) => {
                 self.hasher.write(with_dots(text, self.directory).as_bytes());
             }
@@ -52,6 +54,7 @@ fn with_dots(text: &str, directory: &str) -> String {
     let (mut shortened, mut copied) = (String::new(), 0);
     for (start, _) in text.match_indices(directory) {
         let end = start + directory.len();
+        // Dots after the path may end a sentence, so they continue the name only if more of a name follows.
         if !text[..start].ends_with(is_in_name) && !text[end..].trim_start_matches('.').starts_with(is_in_name) {
             shortened.extend([&text[copied..start], "."]);
             copied = end;

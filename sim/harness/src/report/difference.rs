@@ -23,7 +23,8 @@ fn traces_of_seed(difference: &Difference) -> String {
         return lines.remove(0) + "\nfurther runs of the plan were equal: it is not deterministic only now and then";
     };
     lines.extend(records);
-    for context in difference.context_and_calls().0 {
+    let (contexts, _) = difference.context_and_calls();
+    for context in contexts {
         lines.push(format!("earlier records of {}:", context.about));
         lines.extend(context.records.iter().map(|record| line(record).to_string()));
     }
@@ -45,7 +46,8 @@ pub(crate) fn of_check(difference: &Difference) -> String {
 }
 
 fn with_calls(traces: String, difference: &Difference) -> String {
-    difference.context_and_calls().1.into_iter().fold(traces, |text, calls| text + "\n" + calls)
+    let (_, differing_calls) = difference.context_and_calls();
+    differing_calls.into_iter().fold(traces, |text, calls| text + "\n" + calls)
 }
 
 /// The warning that two runs with equal traces make different system calls; `calls` is what [`of_calls`] says.
@@ -58,6 +60,7 @@ pub(crate) fn of_calls_alone(plan: &Plan, calls: &str) -> String {
 pub(crate) fn of_calls(after: usize, first: Option<&FirstCall>) -> String {
     let line = |Call { at, host, text }: &Call| format!("  {at} {host} {text}");
     let mut lines = Vec::new();
+    // Either run may have had no further call, so the time and the host come from the first run that had one.
     match first.and_then(|first| Some((first, first.variants.iter().flatten().next()?))) {
         Some((FirstCall { before, variants }, Call { at, host, .. })) => {
             lines.push(format!("the first system call that differs is one of {host}, at {at}"));
@@ -80,6 +83,7 @@ pub(crate) fn of_calls(after: usize, first: Option<&FirstCall>) -> String {
 /// The last equal records, the next one of each run below its heading, and the field that differs; none if they are
 /// not known.
 fn records(difference: &Difference, headings: [&str; 2], ended: &str) -> Option<Vec<String>> {
+    // At least one run must have a next record.
     difference.one.as_ref().or(difference.other.as_ref())?;
     let mut lines: Vec<String> = difference.before.iter().map(|record| line(record).to_string()).collect();
     for (heading, record) in headings.into_iter().zip([&difference.one, &difference.other]) {

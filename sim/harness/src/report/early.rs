@@ -103,6 +103,7 @@ fn last_sentences(story: &[String], property: &str, lines_max: usize) -> Vec<Str
     let shown: Vec<&String> = story[..failure].iter().filter(|line| !line.starts_with("(Not listed")).collect();
     let first = shown.len().saturating_sub(lines_max);
     let mut last: Vec<String> = shown[first..].iter().map(|line| (*line).clone()).collect();
+    // Details are indented. If the cut falls among them, the first line is replaced by the sentence that they belong to.
     if let Some(sentence) = shown.iter().take(first + 1).rfind(|line| !line.starts_with(' ')) {
         last[0].clone_from(sentence);
     }

@@ -10,6 +10,7 @@ const FAULTS_SHOWN_MAX: usize = 6;
 
 /// Names the faults that are needed for the violation or, if that is not known, the last ones before it.
 pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
+    // `without_faults` says whether the property is violated without any fault. Like `needed`, it is `None` if that was not tried.
     let Violated { faults, without_faults, .. } = violated;
     if faults.is_empty() {
         return vec!["none had begun".to_owned()];

@@ -200,6 +200,7 @@ impl<'a> FailureReport<'a> {
     /// Prints the title, the story and the lines to look at.
     #[doc(hidden)]
     pub fn print_beginning(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
+        // `told` is the story in sentences, and `story` has the records behind it. Step 0 means the end of the run.
         let Violated { step, at_us, told, story, .. } = self.violated;
         self.print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, "");

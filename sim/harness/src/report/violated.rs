@@ -178,6 +178,7 @@ pub(crate) fn story(steps: &[u64], records: &[Record], lines_max: usize) -> Vec<
     steps[hidden..].iter().filter_map(|step| at(records, *step)).map(narrate::line).collect()
 }
 
+/// The record of a step, among all records of a run. Steps count from 1.
 fn at(records: &[Record], step: u64) -> Option<&Record> {
     records.get(usize::try_from(step.checked_sub(1)?).ok()?)
 }

@@ -90,7 +90,9 @@ impl Calls {
         if self.listed.len() < LISTED_MAX {
             self.listed.push_back(Call { at, host, text });
         }
-        if self.listed.len() > BEFORE_CALLS && self.list_after.is_none_or(|after| self.hashes.len() < after) {
+        // Until the step of interest, only the last few calls are kept. There is one hash for each step so far.
+        let is_before_step = self.list_after.is_none_or(|after| self.hashes.len() < after);
+        if is_before_step && self.listed.len() > BEFORE_CALLS {
             self.listed.pop_front();
         }
     }

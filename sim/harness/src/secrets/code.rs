@@ -30,6 +30,7 @@ fn secrets_in(text: &str, line: &str) -> Vec<String> {
         let is_credential = SCHEMES.contains(&scheme) && is_distinctive(credential) && is_encoded(credential);
         return Vec::from_iter(is_credential.then(|| credential.to_owned()));
     }
+    // A text in capitals is the name of a variable.
     if is_in_capitals(text) {
         return Vec::new();
     }
@@ -41,8 +42,8 @@ fn secrets_in(text: &str, line: &str) -> Vec<String> {
     // The value of a constant, or the default of a variable. A text such as "password" only names a field.
     if !is_secret(text) {
         let before = line.rsplit_once(text).map_or("", |(before, _)| before);
-        for name in words(before).filter(|name| is_in_capitals(name)).chain(words(assigned).filter(|it| is_secret(it)))
-        {
+        let constants = words(before).filter(|name| is_in_capitals(name));
+        for name in constants.chain(words(assigned).filter(|it| is_secret(it))) {
             secrets.extend(of_variable(name, text));
         }
     }

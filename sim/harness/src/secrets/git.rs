@@ -34,6 +34,7 @@ pub fn create_directory(path: impl AsRef<Path>) -> io::Result<()> {
 pub(crate) fn keep_out_of_git(file: &Path) -> io::Result<()> {
     let (Some(directory), Some(name)) = (work_directory(file), file.file_name()) else { return Ok(()) };
     let Ok(rules) = fs::read(directory.join(FILE)) else { return Ok(()) };
+    // In a `.gitignore`, these characters have a meaning of their own, and `?` matches any character.
     let rule = name.to_string_lossy().replace(['[', '\\', '!', '#', '\n'], "?");
     if String::from_utf8_lossy(&rules).lines().any(|line| line == rule) {
         return Ok(());

@@ -25,23 +25,27 @@ const TOKEN_BYTES_MIN: usize = 20;
 
 /// Whether a secret can be masked even without the name of its field. Short ones, plain words, numbers and paths cannot.
 pub fn is_distinctive(secret: &str) -> bool {
-    let is_word = secret.len() < 2 * SECRET_BYTES_MIN
-        && [u8::is_ascii_lowercase, u8::is_ascii_digit].iter().any(|is| secret.as_bytes().iter().all(is));
-    secret.len() >= SECRET_BYTES_MIN && !is_word && !secret.starts_with('/')
+    let is_all = |is: fn(&u8) -> bool| secret.as_bytes().iter().all(is);
+    let is_word_or_number =
+        secret.len() < 2 * SECRET_BYTES_MIN && (is_all(u8::is_ascii_lowercase) || is_all(u8::is_ascii_digit));
+    secret.len() >= SECRET_BYTES_MIN && !is_word_or_number && !secret.starts_with('/')
 }
 
 /// The secrets in a variable: its whole value, or the password and the tokens of a URL.
 pub fn of_variable(name: &str, value: &str) -> Vec<String> {
     let mut all: Vec<String> = find(value).into_iter().map(|range| value[range].to_owned()).collect();
     all.retain(|secret| is_distinctive(secret));
-    let last_word = name.rsplit(['_', '-', ':']).next().unwrap_or_default().to_ascii_lowercase();
-    // Under a name such as `TOKEN_STORE` or `SORT_KEY`, a plain word is a setting.
-    let is_password = last_word.contains("pass") || last_word == "secret";
     if let Some((_, address)) = value.split_once("://") {
         all.extend(in_path(address));
-    } else if is_distinctive(value) && (is_secret(name) || last_word == "key" && value.contains(char::is_numeric))
-        || is_password && value.len() >= SECRET_BYTES_MIN && !value.starts_with('/')
-    {
+        return all;
+    }
+    let last_word = name.rsplit(['_', '-', ':']).next().unwrap_or_default().to_ascii_lowercase();
+    // Under a name such as `TOKEN_STORE` or `SORT_KEY`, a plain word is a setting. Only a password may be a plain word.
+    let is_key = last_word == "key" && value.contains(char::is_numeric);
+    let is_token = is_distinctive(value) && (is_secret(name) || is_key);
+    let names_password = last_word.contains("pass") || last_word == "secret";
+    let is_password = names_password && value.len() >= SECRET_BYTES_MIN && !value.starts_with('/');
+    if is_token || is_password {
         all.push(value.to_owned());
     }
     all
@@ -76,6 +80,7 @@ pub fn is_secret(name: &str) -> bool {
     ];
     const WHOLE: [&str; 11] =
         ["pass", "pwd", "pw", "pin", "otp", "jwt", "auth", "xauth", "session", "access", "refresh"];
+    // Of a nested name such as `user[pin]`, whose brackets may be percent-encoded, the last part is compared as a whole.
     let name = name.to_ascii_lowercase().replace(['-', '_', ']'], "").replace("%5d", "").replace("%5b", "[");
     PARTS.iter().any(|part| name.contains(part)) || name.rsplit('[').next().is_some_and(|last| WHOLE.contains(&last))
 }
@@ -131,7 +136,8 @@ fn replaced(text: &str, mut ranges: Vec<Range<usize>>, known: &BTreeSet<String>)
         if !is_distinctive(secret) && is_secret(secret) && value_in(&text[end..]).is_some() {
             continue;
         }
-        ranges.extend((!text[..at].ends_with(is_word) && !text[end..].starts_with(is_word)).then_some(at..end));
+        let is_whole_word = !text[..at].ends_with(is_word) && !text[end..].starts_with(is_word);
+        ranges.extend(is_whole_word.then_some(at..end));
     }
     ranges.sort_by_key(|range| range.start);
     let (mut result, mut at) = (String::new(), 0);
@@ -151,9 +157,12 @@ fn secret_after<'a>(name: &str, text: &'a str) -> Option<(&'a str, usize)> {
     match name {
         "key" if text.starts_with('=') => value_in(text).filter(|(_, length)| *length >= KEY_BYTES_MIN),
         _ if text.starts_with("://") => {
-            let (user, password) =
-                text[3..].split(['/', ' ', '"', '\'', '\n']).next()?.rsplit_once('@')?.0.split_once(':')?;
-            Some((&text[user.len() + 4..], password.len()))
+            // The password in `scheme://user:password@host`. It begins after the `://`, the user and a colon.
+            let address = &text[3..];
+            let authority = address.split(['/', ' ', '"', '\'', '\n']).next()?;
+            let (credentials, _host) = authority.rsplit_once('@')?;
+            let (user, password) = credentials.split_once(':')?;
+            Some((&address[user.len() + 1..], password.len()))
         }
         _ if is_secret(name) => value_in(text).or_else(|| unquoted_in(&name.to_ascii_lowercase(), text)),
         _ => None,
@@ -179,12 +188,15 @@ fn unquoted_in<'a>(name: &str, text: &'a str) -> Option<(&'a str, usize)> {
 /// Finds a value in quotation marks or in a form. Returns the text from its start, and its length.
 fn value_in(text: &str) -> Option<(&str, usize)> {
     let until = |rest: &str, ends: &[char]| rest.find(ends).unwrap_or(rest.len());
+    // A part of a multipart body: the name's closing quote, an empty line, and the value.
     if let Some(rest) = text.strip_prefix("\"\r\n\r\n") {
         return Some((rest, until(rest, &['\r'])));
     }
+    // A form, a query or a cookie: `name=value`.
     if let Some(rest) = text.strip_prefix('=').filter(|rest| !rest.starts_with(['"', '\''])) {
         return Some((rest, until(rest, &['&', ';', ' ', '"', '\'', '\r', '\n'])));
     }
+    // Otherwise the value is quoted. It follows `:` or `=`, or is an attribute of the same tag, as in `name="csrf" value="…"`.
     let unquoted = text.trim_start_matches(['\\', '"', '\'']);
     let rest = match unquoted.trim_start().strip_prefix([':', '=']) {
         Some(rest) => rest.trim_start(),

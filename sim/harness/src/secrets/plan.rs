@@ -55,6 +55,7 @@ pub fn of_flags(line: &str) -> BTreeSet<String> {
     let mut all: BTreeSet<String> = find(line).into_iter().map(|range| line[range].to_owned()).collect();
     let words: Vec<&str> = line.split_whitespace().map(|word| word.trim_matches(['\'', '"'])).collect();
     for pair in words.windows(2) {
+        // A word is either `name=value`, or the value of the flag before it, as in `--password value`.
         if let Some((name, value)) = pair[1].split_once('=') {
             all.extend(of_variable(name, value));
         } else if pair[0].starts_with("--") && !pair[0].contains('=') && !pair[1].starts_with('-') {

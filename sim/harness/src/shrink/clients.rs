@@ -13,6 +13,7 @@ type Clients = BTreeMap<NodeName, u64>;
 /// lowered together before each is lowered alone.
 pub(super) fn smaller(plan: &Plan) -> Vec<Plan> {
     let clients = plan.details().clients;
+    // `change` gives the new count of a client, or `None` to remove it.
     let changed = |change: &dyn Fn(&NodeName, u64) -> Option<u64>| -> Clients {
         clients.iter().filter_map(|(name, count)| Some((name.clone(), change(name, *count)?))).collect()
     };

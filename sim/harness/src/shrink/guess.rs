@@ -21,12 +21,14 @@ pub(super) fn candidates(plan: &Plan, records: &[Record], named: &[u64]) -> Vec<
     let Some((&operation, &(sent_us, ended_us))) = named.iter().find_map(|id| attempts.get_key_value(id)) else {
         return Vec::new();
     };
-    let met = attempts.iter().filter(|(_, (from_us, to_us))| *from_us <= ended_us && *to_us >= sent_us);
-    let first_us = met.clone().fold(sent_us, |first_us, (_, (from_us, _))| first_us.min(*from_us));
-    let met: Vec<(u64, u64)> = met.map(|(id, (from_us, _))| (*id, from_us - first_us)).collect();
+    // The requests that overlapped the named one, itself included, as (id, time after the first of them was sent).
+    let overlapping = attempts.iter().filter(|(_, (from_us, to_us))| *from_us <= ended_us && *to_us >= sent_us);
+    let first_us = overlapping.clone().fold(sent_us, |first_us, (_, (from_us, _))| first_us.min(*from_us));
+    let met: Vec<(u64, u64)> = overlapping.map(|(id, (from_us, _))| (*id, from_us - first_us)).collect();
     let takes_down = |id: u32| {
         plan.faults.iter().any(|it| it.id == id && it.what.hosts().into_iter().any(|host| it.what.takes_down(host)))
     };
+    // The faults that took a host down after the request was sent, as (id, time after that).
     let later = records.iter().filter_map(|record| match record.what {
         What::FaultBegun { fault } if takes_down(fault) => Some((fault, record.at.0.checked_sub(sent_us)?)),
         _ => None,

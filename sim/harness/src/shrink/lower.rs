@@ -29,6 +29,7 @@ pub(super) fn lower_numbers(number: u64, least: u64) -> Vec<u64> {
         return Vec::new();
     }
     let span = number - least;
+    // An eighth, a quarter and a half of the way from `least`; then three quarters, and the number itself rounded down.
     let between = [8, 4, 2].map(|part| rounded(least + span / part, 1));
     let near = [rounded(least + span / 4 * 3, 2), rounded(number, 1), rounded(number, 2)];
     let mut numbers: Vec<u64> = [least].into_iter().chain(between).chain(near).collect();
@@ -230,6 +231,7 @@ pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator
 /// Plans in which everything happens sooner: without the idle time before the first operation, then at a half and at nine
 /// tenths of all times. Runs of programs are costly, so for them a sixteenth is tried before the half.
 pub(super) fn sooner(plan: &Plan) -> impl Iterator<Item = Plan> {
+    // Computes a new time from the old one and that of the first operation.
     type Change = fn(u64, u64) -> u64;
     let first = plan.operations.iter().map(|operation| operation.at_us).min().unwrap_or(0);
     let changes: [Option<Change>; 4] = [
@@ -259,31 +261,31 @@ pub(super) fn with_meeting_operations(plan: &Plan) -> impl Iterator<Item = Plan>
     let operations = items::operations(plan);
     let all: Vec<Item> = items::faults(plan).into_iter().chain(operations.iter().copied()).collect();
     let without = |out: usize| [&all[..out], &all[out + 1..]].concat();
-    let fewer: Vec<Vec<Item>> =
-        (!plan.faults.is_empty()).then_some(operations).into_iter().chain((0..all.len()).map(without)).collect();
+    let without_faults = (!plan.faults.is_empty()).then_some(operations);
+    let fewer: Vec<Vec<Item>> = without_faults.into_iter().chain((0..all.len()).map(without)).collect();
     fewer.into_iter().flat_map(move |kept| {
         let fewer = items::with_only(plan, &kept);
         let count = fewer.operations.len();
         let pairs = (0..count).flat_map(move |moved| (0..count).map(move |other| (moved, other)));
         // An operation that others wait for is usually just setup.
-        let awaited: Vec<bool> = fewer
-            .operations
-            .iter()
-            .map(|it| fewer.operations.iter().any(|later| later.after.contains(&it.id)))
-            .collect();
+        let is_awaited = |id: u64| fewer.operations.iter().any(|later| later.after.contains(&id));
+        let awaited: Vec<bool> = fewer.operations.iter().map(|it| is_awaited(it.id)).collect();
         let is_small = count <= ALL_MEET_MAX;
-        pairs.filter(move |(moved, other)| moved != other && (is_small || !(awaited[*moved] || awaited[*other]))).map(
-            move |(moved, other)| {
-                let mut plan = fewer.clone();
-                let (at_us, customer) = (plan.operations[other].at_us, plan.operations[other].customer);
-                plan.operations[moved].at_us = at_us;
-                if plan.operations[moved].customer == customer {
-                    plan.operations[moved].customer = u32::from(customer == 0);
-                    plan.settings.customers = plan.settings.customers.max(2);
-                }
-                plan
-            },
-        )
+        let pairs = pairs.filter(move |(moved, other)| {
+            let has_setup = awaited[*moved] || awaited[*other];
+            moved != other && (is_small || !has_setup)
+        });
+        pairs.map(move |(moved, other)| {
+            let mut plan = fewer.clone();
+            let (at_us, customer) = (plan.operations[other].at_us, plan.operations[other].customer);
+            plan.operations[moved].at_us = at_us;
+            if plan.operations[moved].customer == customer {
+                // Customer 0 hands the request to customer 1, and any other to customer 0.
+                plan.operations[moved].customer = u32::from(customer == 0);
+                plan.settings.customers = plan.settings.customers.max(2);
+            }
+            plan
+        })
     })
 }
 

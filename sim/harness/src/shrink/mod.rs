@@ -195,7 +195,8 @@ fn shrink_with_other(
 ) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
     let (shrunk, other) = shrink_until(runner, start, options, &mut limits, watch)?;
     let Some(other) = other.filter(|other| size(other) < size(&shrunk.plan)) else { return Ok((shrunk, None)) };
-    let (first, watch) = (with_records(runner, &other, options)?, Watch { note: watch.note, ..Watch::NOBODY });
+    let first = with_records(runner, &other, options)?;
+    let watch = Watch { note: watch.note, ..Watch::NOBODY };
     let (other, _) = shrink_until(runner, (&other, &first), options, &mut limits, watch)?;
     Ok((shrunk, Some(other)))
 }
@@ -240,6 +241,7 @@ fn shrink_until(
     let records = &first.records;
     let named = explain::named_operations(runner.scenario(), records, violation);
     let is_costly = plan.behaviour().costly_runs && size(plan) > OVERLAP_ITEMS_MIN;
+    // Guesses at a much smaller plan, in the order in which they are tried.
     let mut guesses = if is_costly { guess::candidates(plan, records, &named) } else { Vec::new() };
     let id = explain::FailingId::of(runner.scenario(), plan, records, violation);
     guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, &id.request_sets)));
@@ -249,14 +251,17 @@ fn shrink_until(
     let trial = plan.details().trial.map(|trial| (trial, recorded::named(records, violation)));
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
-    let (of_id, judgement) = (id.as_ref().map(|id| id.request_sets[1].clone()), &first.reached.invariants);
+    // The id's sets of requests widen. The second has the requests of all its keys.
+    let of_id = id.as_ref().map(|id| id.request_sets[1].clone());
+    let judgement = &first.reached.invariants;
     let has_workflow = runner.scenario().declarations().list().iter().any(|it| it.steps().is_some());
-    let goes_on = judgement.first.is_some() || violation.step == 0;
+    // Step 0 is the end of the run. A violated declaration does not end its run either.
+    let has_run_to_end = judgement.first.is_some() || violation.step == 0;
     let target = TargetFailure {
         kinds: kinds.clone(),
         failing: failing.clone(),
         resting: id.filter(|_| violation.step == 0),
-        stuck: (has_workflow && goes_on).then(|| judgement.stuck.clone()),
+        stuck: (has_workflow && has_run_to_end).then(|| judgement.stuck.clone()),
     };
     let progress = Progress::of(watch, plan);
     let cheap = on_event_engine(runner, plan, &|other| kinds.is(&failing, other), options, watch);
@@ -313,6 +318,7 @@ impl Shrinker<'_> {
             while self.try_these(clients::smaller(&self.plan))? {}
             self.take_variations_out()?;
             self.lower()?;
+            // If the round has changed nothing, try three last resorts. Each adopts a smaller plan if it finds one.
             if self.plan == before
                 && self.is_minimal()?
                 && !self.let_one_fault_do_all()?
@@ -368,6 +374,7 @@ impl Shrinker<'_> {
         self.try_these([without]).map(drop)
     }
 
+    /// Tries the plan without all faults, then with plain settings, and then without each group of faults, once for each.
     fn cut_groups(&mut self) -> Result<(), OutOfTime> {
         let operations = items::operations(&self.plan);
         self.try_these([items::with_only(&self.plan, &operations)])?;

@@ -34,6 +34,7 @@ pub(super) fn candidates<'a>(plan: &'a Plan, records: &[Record]) -> impl Iterato
         let alone = vec![(operation, sent_us)];
         let with_before = before.map(|before| vec![before, (operation, sent_us)]);
         [alone].into_iter().chain(with_before).flat_map(move |operations| {
+            // The nearest moments come first: 0, -1, +1, -2, +2 steps, and so on.
             let moves = (0..=STEPS * 2).map(|n| if n % 2 == 0 { n / 2 } else { -(n + 1) / 2 } * STEP_US);
             moves.map(move |by_us| {
                 with_only_fault(plan, &operations, Some((fault, fault_us.saturating_add_signed(by_us))))
@@ -63,6 +64,7 @@ fn overlaps(records: &[Record]) -> Vec<Overlap> {
 }
 
 /// The plan with only these operations and this fault, each given as (id, time).
+/// The fault `Cluster` always stays, since it only sets up the buses.
 pub(super) fn with_only_fault(plan: &Plan, operations: &[(u64, u64)], fault: Option<(u32, u64)>) -> Plan {
     let mut plan = items::with_only_operations(plan, operations.iter().map(|(id, _)| *id).collect());
     for operation in &mut plan.operations {

@@ -47,6 +47,7 @@ fn as_sent(mut plan: Plan, sent_us: &BTreeMap<u64, u64>) -> Plan {
 }
 
 impl Shrinker<'_> {
+    /// Runs the passes of the shortcut. `own` are the requests of the failing id.
     pub(super) fn shrink_for_id(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
         if self.plan.behaviour().costly_runs {
             self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
@@ -64,6 +65,7 @@ impl Shrinker<'_> {
             self.take_variations_out()?;
             self.take_waits_for_timers_out()?;
             while self.try_these(settings::with_fewer_customers(&self.plan))? {}
+            // If the round has changed nothing, try three last resorts. Each adopts a smaller plan if it finds one.
             if self.plan == before
                 && self.is_minimal()?
                 && !self.let_one_fault_do_all()?
@@ -77,6 +79,7 @@ impl Shrinker<'_> {
     /// A race may need the load of the requests just before it. Programs have few runs, so these are tried before any search.
     fn try_with_neighbours(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
         let whole = self.plan.clone();
+        // A plan that has only a few other requests is small enough already.
         if whole.operations.len() <= own.len() + NEIGHBOURS[1] {
             return Ok(());
         }

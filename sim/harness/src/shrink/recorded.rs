@@ -14,6 +14,7 @@ use crate::{
 /// The ids of the requests on which a violation is based.
 pub(super) fn named(records: &[Record], violation: &Violation) -> Vec<u32> {
     let id = |record: &Record| match record.what {
+        // An operation's id is that of its request, plus `IDS` for each time that it was sent before.
         What::OperationSent { operation, .. } => Some((operation % Trial::IDS) as u32),
         _ => None,
     };
@@ -27,6 +28,7 @@ impl Shrinker<'_> {
         self.trials.steps_max = None;
         let with = |ids: &[u32]| whole.with_trial(with_only(trial, ids));
         let changing = trial.requests.iter().filter(|it| !it.is_read && trial.before.contains(&it.id)).map(|it| it.id);
+        // First try the named requests alone, and then with those before the tried one that change something.
         let guesses = [named.to_vec(), changing.chain(named.iter().copied()).collect()];
         let mut ids = match self.take_first(guesses.iter().map(|ids| with(ids)))? {
             Some(index) => guesses[index].clone(),
@@ -56,6 +58,7 @@ fn without_repetitions(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
+/// The trial with only these requests, the tried ones, and those whose responses supply their values.
 fn with_only(trial: &Trial, ids: &[u32]) -> Trial {
     let (mut wanted, mut kept) = ([ids, &trial.tried].concat(), BTreeSet::new());
     while let Some(id) = wanted.pop() {

@@ -17,6 +17,7 @@ pub(super) fn of_failure(plan: &Plan, records: &[Record], id: Option<&FailingId>
     if plan.operations.len() < OPERATIONS_MIN {
         return Vec::new();
     }
+    // The id's first set of requests has those that caused its events.
     let mut suspects = id.map_or_else(|| open_requests(records), |id| id.request_sets[0].iter().copied().collect());
     suspects.extend(named);
     around(&plan.operations, &suspects)

@@ -98,19 +98,18 @@ pub(super) fn with_fewer_customers(plan: &Plan) -> Vec<Plan> {
     } else {
         let compact: BTreeMap<u32, u32> = used.iter().copied().zip(0..).collect();
         fewer.extend(renumbered(plan, &compact, (used.len() as u32).max(1)));
-        for (index, last) in used.iter().enumerate().skip(1).rev() {
-            let merged = used.iter().copied().zip(0..).map(|(customer, number)| {
-                (
-                    customer,
-                    if customer == *last {
-                        0
-                    } else if number as usize > index {
-                        number - 1
-                    } else {
-                        number
-                    },
-                )
-            });
+        for (index, taken_over) in used.iter().enumerate().skip(1).rev() {
+            // Customer 0 gets the requests of `taken_over`, and the later customers close the gap.
+            let new_number = |customer: u32, number: u32| {
+                if customer == *taken_over {
+                    0
+                } else if number as usize > index {
+                    number - 1
+                } else {
+                    number
+                }
+            };
+            let merged = compact.iter().map(|(&customer, &number)| (customer, new_number(customer, number)));
             fewer.extend(renumbered(plan, &merged.collect(), used.len() as u32 - 1));
         }
     }

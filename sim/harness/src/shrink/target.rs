@@ -51,6 +51,7 @@ impl TargetFailure {
             return CandidateOutcome::Passes;
         }
         if !self.kinds.is(&self.failing, violation) {
+            // Another failure at the end of the run may come only from a removed request, and then is no bug of its own.
             let may_lack_request = violation.step == 0 && (self.resting.is_some() || self.stuck.is_some());
             return if may_lack_request { CandidateOutcome::Passes } else { CandidateOutcome::FailsOtherwise };
         }

@@ -119,12 +119,9 @@ impl<'a> Trials<'a> {
             let failing = results.iter().position(|fate| matches!(fate, CandidateOutcome::Fails(_)));
             self.limits.counted.extend(&digests[..failing.map_or(allowed, |index| index + 1)]);
             // Candidates after the first failing one are tried only with several jobs, so they must have no effect.
-            for (plan, fate) in
-                batch.iter().zip(&results).take_while(|(_, fate)| !matches!(fate, CandidateOutcome::Fails(_)))
-            {
-                if *fate == CandidateOutcome::FailsOtherwise
-                    && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than))
-                {
+            for (plan, fate) in batch.iter().zip(&results).take(failing.unwrap_or(allowed)) {
+                let is_smallest = |than: &Plan| size(plan) < size(than);
+                if *fate == CandidateOutcome::FailsOtherwise && self.otherwise.as_ref().is_none_or(is_smallest) {
                     self.otherwise = Some(plan.clone());
                 }
             }

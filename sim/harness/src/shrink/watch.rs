@@ -15,8 +15,9 @@ use crate::{
 /// The default budget is the time of this many runs of the failing plan. Smaller plans that pass run for longer than it does.
 const RUNS: u32 = 1_000;
 
-/// The minimum and the maximum of the default budget.
-const BUDGET: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(15 * 60));
+/// The limits of the default budget.
+const BUDGET_MIN: Duration = Duration::from_secs(20);
+const BUDGET_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// A campaign tries this many candidates for a plan of programs. On a bus it tries fewer: each run starts several
 /// interpreters, and the first few tries gain the most, since the failing id is known.
@@ -38,7 +39,7 @@ pub fn default_budget(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Resul
 
 /// The default budget for a plan of which one run takes `cost`.
 pub fn budget_for(cost: Duration) -> Duration {
-    Duration::from_secs((cost * RUNS).clamp(BUDGET.0, BUDGET.1).as_secs().next_multiple_of(10))
+    Duration::from_secs((cost * RUNS).clamp(BUDGET_MIN, BUDGET_MAX).as_secs().next_multiple_of(10))
 }
 
 /// How many candidates a campaign tries for a plan; none if only its time bounds it.

@@ -66,7 +66,9 @@ impl Check<'_> {
             runs.serve_if_worker();
         }
         let asked_for = which.clone();
+        // `demands_situations` says whether the check is also judged by what never happened in it.
         let (which, demands_situations) = environment.choose(which);
+        // In a partition of a check on many machines, this has the journal.
         let mut share = match (&which, environment.partition) {
             (Which::Seeds(seeds), Some(partition)) if seeds.len() > 1 => {
                 Some(part::begin(self, partition, seeds, demands_situations)?)
@@ -82,7 +84,8 @@ impl Check<'_> {
             }
         }
         let mut tally = Tally::default();
-        let folder = self.regressions.filter(|_| which == asked_for || !environment.names_one());
+        let is_seed_of_environment = which != asked_for && environment.names_one();
+        let folder = self.regressions.filter(|_| !is_seed_of_environment);
         if let Some(skipped) = self.regressions.filter(|_| folder.is_none()) {
             print_uncaptured(&format!(
                 "note: DACAPO_SEED runs one seed, without the regressions in {}",
@@ -90,6 +93,7 @@ impl Check<'_> {
             ));
         }
         let ran = folder.map_or(Ok(()), |folder| runs.regressions(folder, &mut tally));
+        // The chained fingerprint of the regressions alone.
         let regressions = tally.chained.0;
         let ran = ran.and_then(|()| match which {
             Which::Plan(file) => runs.saved(&read(&file)?, Origin::File(&file), &mut tally),
@@ -220,8 +224,8 @@ fn warn_of_programs(tested: &Tested) {
         Some(advice) => format!("{text}\n{advice}"),
         None => text,
     };
-    let (parked, suspicious) =
-        (tested.parked(), tested.probable_mistakes().into_iter().map(advised).collect::<Vec<_>>());
+    let parked = tested.parked();
+    let suspicious: Vec<_> = tested.probable_mistakes().into_iter().map(advised).collect();
     if !parked.is_empty() || !suspicious.is_empty() || !tested.routes.is_empty() {
         let (plain, runs) = (Plain::default(), test().unwrap_or_else(|| "this check".to_owned()));
         tested.routes.print(&plain);

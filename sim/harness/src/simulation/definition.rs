@@ -62,7 +62,8 @@ impl Definition {
     }
 
     pub fn set_workload(&mut self, workload: Workload) {
-        (self.workload, self.action_paths, self.actions) = (Some(workload), Vec::new(), None);
+        self.workload = Some(workload);
+        (self.action_paths, self.actions) = (Vec::new(), None);
     }
 
     pub fn set_actions(&mut self, actions: Actions) {
@@ -116,6 +117,7 @@ impl Definition {
     pub fn draw(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
         let shape = Shape { customers, operations, lasting: Duration::from_micros(duration_us) };
         let mut drawn = self.workload.as_ref().map_or_else(Vec::new, |workload| workload(draw, shape));
+        // An operation that the workload has left unnumbered gets its place in the list as its id.
         for (id, operation) in (1..).zip(&mut drawn).filter(|(_, operation)| operation.id == 0) {
             operation.id = id;
         }

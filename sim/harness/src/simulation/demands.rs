@@ -15,6 +15,7 @@ use crate::{acceptance::Acceptance, campaign::verdict::never_began, fault::Famil
 #[derive(Clone, Default)]
 pub struct Demands {
     promises: Vec<PropertyFactory>,
+    /// A situation without `make` is a mark that the simulator counts by itself.
     situations: Vec<Sometimes>,
     /// The kinds of faults that have to begin.
     #[doc(hidden)]

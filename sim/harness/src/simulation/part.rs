@@ -100,12 +100,15 @@ impl MergedCheck {
     #[doc(hidden)]
     pub fn judged(merged: &Merged, strict: bool) -> Result<Self, JournalError> {
         let (whole, ends): (CheckIdentity, Vec<End>) = (merged.campaign()?, merged.ends()?);
+        // The earliest failure of all partitions. Only the seeds before its index, `cut`, count.
         let (cut, failure) = ends.iter().filter_map(|end| end.failure.clone()).min().unzip();
         let chained = Fingerprint(ends.first().map_or(0, |end| end.regressions));
         let mut tally = Tally { chained, gaps: merged.gaps(), ..Tally::default() };
         for (_, next) in merged.fingerprints().take_while(|(place, _)| cut.is_none_or(|cut| *place < cut)) {
-            (tally.seeds, tally.chained) = (tally.seeds + 1, tally.chained.then(&Fingerprint(next)));
+            tally.seeds += 1;
+            tally.chained = tally.chained.then(&Fingerprint(next));
         }
+        // Something is missed only if every partition has missed it.
         let mut missed = ends.first().map(|end| end.missed.clone()).unwrap_or_default();
         for end in &ends {
             tally.tested.add(&end.tested);
@@ -127,8 +130,8 @@ impl MergedCheck {
             None if !undecided.is_empty() => Conclusion::Inconclusive,
             None => verdict.conclusion,
         };
-        let (seeds, warnings) =
-            ((tally.passed() as usize).saturating_sub(undecided.len()), verdict.warnings().to_vec());
+        let seeds = (tally.passed() as usize).saturating_sub(undecided.len());
+        let warnings = verdict.warnings().to_vec();
         let untested = undecided.into_iter().cloned().chain(reasons(&verdict)).collect();
         let parked = tally.tested.parked();
         let (mut accepted, mut suspicious) = (tally.cut_short.sentences(), tally.tested.suspicious());

@@ -215,6 +215,7 @@ impl<S: Send> Property for Rule<S> {
     fn observe(&mut self, record: &Record) -> Verdict {
         let Self { state, judge, checks, at_the_end, .. } = self;
         let result = self.eye.look_closely(record, &mut |observation, exchange| {
+            // A promise that is judged at the end only gathers here, which is no check.
             *checks += u64::from(at_the_end.is_none());
             judge(state, observation, exchange)
         });

@@ -195,6 +195,7 @@ impl<'a> Runs<'a> {
         self.workers = None;
     }
 
+    /// Hands the partition's seeds to the workers, except for the first plan of the check, which is run here.
     fn offer(&self, seeds: &[u64], partition: Partition) {
         if let Some(workers) = &self.workers {
             let own = partition.deal(seeds.iter().copied(), self.check.engine_of).map(|(_, seed)| seed);
@@ -228,6 +229,7 @@ impl<'a> Runs<'a> {
         self.rerun_first(tally)
     }
 
+    /// A *light* seed has only some of the faults. While the check would be inconclusive, this runs further rounds of seeds.
     pub(super) fn make_up_for_light_seeds(&mut self, seeds: &[u64], tally: &mut Tally) -> Result<(), CheckError> {
         let Check { demands, runner, engine_of, .. } = *self.check;
         if !demands.mix.applies_to(runner.scenario()) {
@@ -253,6 +255,7 @@ impl<'a> Runs<'a> {
         let runner = self.check.runner;
         let again = AuditedRun::run(runner, plan, &self.options_all(plan)).map_err(wrong)?;
         let traces = Difference::between(&first.outcome, &again.outcome);
+        // Differing system calls only warn, and one such warning is enough.
         if traces.is_none() && tally.tested.calls_differ.is_some() {
             return Ok(());
         }
@@ -268,9 +271,8 @@ impl<'a> Runs<'a> {
     /// Prints what is logged in a run of a plan. Errors in the plan are reported later, when it is judged.
     #[expect(clippy::print_stderr, reason = "whoever asks for one seed wants to see it")]
     fn show(&self, plan: &Plan, with_trace: bool) {
-        if let (Ok((outcome, detail)), logged) =
-            logged(|| recording::run_observed(self.check.runner, plan, self.options(plan).engine))
-        {
+        let observed = logged(|| recording::run_observed(self.check.runner, plan, self.options(plan).engine));
+        if let (Ok((outcome, detail)), logged) = observed {
             for (line, record) in logged.among(&outcome.records, with_trace) {
                 eprintln!("{line}");
                 if with_trace && record.is_some() {
@@ -344,6 +346,7 @@ impl<'a> Runs<'a> {
             let violating = result.violated().and_then(|violated| Plan::from_json(&violated.plan).ok());
             violating.unwrap_or_else(|| plan.clone())
         };
+        // The alarm is taken out meanwhile, since `examine` borrows all of `self`.
         let (alarm, plans) = (std::mem::take(&mut self.alarm), self.check.plans);
         let ran = self.examine(plan, origin, self.first.is_none(), &|result| {
             if let Some(Violated { property, message, .. }) = result.violated() {
@@ -378,7 +381,8 @@ impl<'a> Runs<'a> {
         seen: &dyn Fn(&SeedResult),
     ) -> Result<FinishedRun, PlanError> {
         let options = if is_first { self.options_all(plan) } else { self.options(plan) };
-        let (twice, accepted) = (self.check.twice || is_first, &self.check.demands.accepted);
+        let twice = self.check.twice || is_first;
+        let accepted = &self.check.demands.accepted;
         let examination = Examination { twice, telling: Telling::Brief, accepted, seen };
         let run = |runner: &dyn Runner| {
             if !matches!(origin, Origin::Seed) {
@@ -410,6 +414,7 @@ impl<'a> Runs<'a> {
             let (run, logged) = logged(|| DetailedRun::of(runner, plan, engine, depth));
             run.map(|run| (run, logged))
         };
+        // Only the run that is reported is examined in depth. If the plan is shrunk, that is the run of the smaller plan.
         let (mut run, mut logged) = detailed(drawn, if shrinks { Depth::OneRun } else { Depth::Needs })?;
         if let Some(difference) = Difference::between(failed, &run.outcome) {
             // Two runs that keep their records show more of the difference.
@@ -451,6 +456,7 @@ impl<'a> Runs<'a> {
                 Origin::Seed | Origin::Retimed(_) => save(&plan, violation.property),
                 Origin::File(file) | Origin::Regression(file) => Ok(file.to_owned()),
             },
+            // The picture needs the failure, so it is filled in below.
             picture: Err(String::new()),
             regression: match origin {
                 Origin::Regression(file) | Origin::Retimed(file) => Some(file.to_owned()),

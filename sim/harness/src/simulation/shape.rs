@@ -53,6 +53,7 @@ impl Shape {
             for operation in story {
                 let id = operations.len() as u64 + 1;
                 let operation = operation.numbered(id).by(customer);
+                // An operation without a time of its own gets that of its sequence.
                 let operation = if operation.at_us == 0 { operation.at(at) } else { operation };
                 operations.push(match before {
                     Some(before) => operation.after(before),

@@ -93,6 +93,7 @@ impl Environment {
 fn range(text: &str) -> Option<(u64, usize)> {
     let (first, count) = match text.split_once("..") {
         Some((first, end)) => {
+            // `a..=b` includes its end, which is then one higher.
             let (end, included) = end.strip_prefix('=').map_or((end, 0), |last| (last, 1));
             let (first, end) = (first.trim().parse().ok()?, end.trim().parse::<u64>().ok()?.checked_add(included)?);
             (first, usize::try_from(end.checked_sub(first)?).ok()?)

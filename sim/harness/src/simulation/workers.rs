@@ -131,6 +131,7 @@ impl SeedQueue {
         while is_alive && let Some(seed) = self.take() {
             let reply = writeln!(socket, "{seed}").ok().and_then(|()| lines.next()?.ok());
             is_alive = reply.is_some();
+            // A worker replies with `null` for a seed that has not passed.
             let passed = reply.and_then(|line| serde_json::from_str::<Option<WorkerResult>>(&line).ok()?);
             let progress = passed.map_or(Progress::Other, |passed| Progress::Passed(Box::new(passed.into())));
             self.seeds().taken.insert(seed, progress);
@@ -179,6 +180,7 @@ fn sample_for_this_thread() -> Option<Sample> {
 fn serve(run: &mut dyn FnMut(u64) -> Option<SeedResult>) -> io::Result<()> {
     let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let (incoming, (sender, seeds)) = (BufReader::new(socket.try_clone()?), mpsc::channel());
+    // A thread of its own reads the socket, so that its end stops the process even in the middle of a seed.
     thread::Builder::new().spawn(move || {
         let sent = incoming.lines().map_while(|line| line.ok()?.parse::<u64>().ok());
         sent.for_each(|seed| _ = sender.send(seed));

@@ -17,6 +17,7 @@ const UNKNOWN_MAX: usize = 4;
 pub(super) struct Judges {
     /// The scenario's own properties, except those that only count a situation.
     own: BTreeSet<&'static str>,
+    /// The properties that judge a history of operations. Each entry of a history names its operation in the field `f`.
     checkers: BTreeSet<&'static str>,
     /// The operations (values of `f`) that any of the checkers knows.
     functions: BTreeSet<&'static str>,
@@ -29,7 +30,8 @@ impl Judges {
         let mut judges = Self::default();
         for property in scenario.properties().iter().filter(|it| it.source() != super::DEMANDED_WARNING) {
             let name = property.name();
-            judges.own.extend(property.sometimes().iter().all(|(situation, _)| *situation != name).then_some(name));
+            let only_counts = property.sometimes().iter().any(|(situation, _)| *situation == name);
+            judges.own.extend((!only_counts).then_some(name));
             judges.checkers.extend((!property.functions().is_empty()).then_some(name));
             judges.functions.extend(property.functions());
         }
@@ -63,6 +65,7 @@ impl Clients {
     }
 
     pub(super) fn add(&mut self, other: &Self) {
+        // `None` is less than `Some(false)`, which is less than `Some(true)`, so one run that has tested something is enough.
         self.tested = self.tested.max(other.tested);
         self.reached = self.reached.max(other.reached);
         self.busy.extend(other.busy.clone());
@@ -91,6 +94,7 @@ impl Clients {
         self.reached = Some(!self.were_alone);
         for checker in properties.iter().filter(|it| judges.checkers.contains(it.name)) {
             let name = checker.name.replace('_', "-");
+            // A checker's first situation is what it needs in order to judge anything, with how often that was met.
             match checker.sometimes.first() {
                 Some((needed, 0)) => drop(self.idle.insert(name, (*needed).to_owned())),
                 _ => drop(self.busy.insert(name)),

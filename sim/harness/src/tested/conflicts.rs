@@ -41,6 +41,7 @@ impl OpenEvents {
         self.0.remove(&(position, service.clone()));
     }
 
+    /// Counts a conflict. `losers` are those of a single run.
     pub(super) fn lost(&mut self, service: &ServiceName, conflict: &Conflict, losers: &mut Losers) {
         let Some((event, conflicts)) = self.0.get_mut(&(conflict.position, service.clone())) else { return };
         *conflicts += 1;

@@ -93,6 +93,7 @@ impl Finder {
             probed: bool,
         }
         self.log.insert(event.position, Arc::clone(event));
+        // The bus retries a `probed` key by itself.
         if event.event_type.as_str() == "$Parked"
             && let Ok(Said { service, key, position, reason, probed: false }) = event.data.to()
             && self.lanes.insert((service.clone(), key.clone()))

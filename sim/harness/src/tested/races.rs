@@ -24,6 +24,8 @@ const MORE_WORKERS: &str = "Give it a second worker: `--workers 2` for gunicorn,
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Races(BTreeMap<String, AtService>);
 
+/// The numbers of races by their `Overlap`: the requests have `Met`, a single worker took them `OneAtATime`, the rival waited
+/// `BehindHold` on the same connection, or they stayed `Apart`. That is also the order of the variants.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct AtService {
@@ -48,7 +50,8 @@ struct Obstacle<'a> {
 impl Races {
     pub(super) fn of(meeting: &Meeting) -> Self {
         let mut at = AtService { is_deployed_so: meeting.is_deployed_so, ..AtService::default() };
-        if meeting.is_held { &mut at.holds } else { &mut at.timings }.insert(meeting.overlap, 1);
+        let races = if meeting.is_held { &mut at.holds } else { &mut at.timings };
+        races.insert(meeting.overlap, 1);
         Self([(meeting.service.clone(), at)].into())
     }
 
@@ -80,7 +83,8 @@ impl Races {
     pub(super) fn met(&self) -> u64 {
         let holds = |overlap| self.0.values().filter_map(|at| at.holds.get(&overlap)).sum::<u64>();
         let is_proven = holds(Overlap::Met) > 0 || self.0.values().any(|at| at.is_proven);
-        if !is_proven && holds(Overlap::OneAtATime) + holds(Overlap::BehindHold) > 0 {
+        let has_blocked_hold = holds(Overlap::OneAtATime) + holds(Overlap::BehindHold) > 0;
+        if has_blocked_hold && !is_proven {
             return 0;
         }
         holds(Overlap::Met) + self.0.values().filter_map(|at| at.timings.get(&Overlap::Met)).sum::<u64>()
@@ -123,9 +127,11 @@ impl Races {
                 }
             }
         }
+        // Once some races count, only a hold that has kept its rival out is still an obstacle.
         if self.met() > 0 {
             all.retain(|it| it.is_held && matches!(it.overlap, Overlap::OneAtATime | Overlap::BehindHold));
         }
+        // Prefer a hold to a timing, then the earlier `Overlap`, and then a service that is not deployed so.
         all.into_iter().min_by_key(|it| (!it.is_held, it.overlap, it.is_deployed_so))
     }
 

@@ -252,6 +252,7 @@ impl Routes {
         let void: BTreeMap<u64, Reason> = self.void.iter().cloned().collect();
         let mut claims = claims.clone();
         claims.rivals.iter_mut().for_each(|rival| rival.demand_a_hold(&self.missed_holds));
+        // A route without any finding is marked if it could race only with a copy of its request.
         for Claim { name, otherwise, .. } in &claims.rivals {
             if let State::LeftOut(reason) = otherwise
                 && reason.is_only_copy()
@@ -356,20 +357,19 @@ impl Routes {
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  races  faults  findings", "route")));
-        for (
-            route,
-            Route { raced, races, only_copy, crashes, violations, findings, has_warning, untested, kinds, .. },
-        ) in &self.routes
-        {
+        for (route, counts) in &self.routes {
+            let Route { raced, races, only_copy, crashes, violations, findings, has_warning, untested, kinds, .. } =
+                counts;
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
             let found =
                 findings.difference(violations).map(|name| format!("{} (if strict)", out.styled(Style::Strong, name)));
             let named: Vec<String> = violated.chain(found).collect();
+            let has_only_circumstances = kinds.keys().eq([&TrialKind::Circumstance]);
             let findings = match untested {
                 _ if !named.is_empty() => named.join(", "),
                 Some(why) => format!("{}: {}", out.styled(Style::Strong, &"untested"), reworded(why)),
                 None if only_copy.is_some() && !races.falls_short() => "not raced: a copy changes nothing".to_owned(),
-                None if !has_warning && kinds.keys().eq([&TrialKind::Circumstance]) => {
+                None if !has_warning && has_only_circumstances => {
                     format!("none in {}", count(kinds[&TrialKind::Circumstance].run, "circumstance", "circumstances"))
                 }
                 None => {
@@ -446,7 +446,9 @@ impl Routes {
             // A timing may miss by chance. If all timings of a route do, its gaps report that.
             let weight = if meeting.is_held && !meeting.is_deployed_so { Weight::Named } else { Weight::Harmless };
             self.discount(Reason::new(weight, meeting.to_string()));
-            self.missed_holds.extend((weight == Weight::Named && meeting.overlap == Overlap::Apart).then_some(0));
+            let has_missed_hold = weight == Weight::Named && meeting.overlap == Overlap::Apart;
+            // `conclude` replaces the 0 with the seed.
+            self.missed_holds.extend(has_missed_hold.then_some(0));
         }
     }
 
@@ -457,6 +459,7 @@ impl Routes {
     fn warn(&mut self, finding: &Finding) {
         for route in self.routes.values_mut() {
             route.has_warning = true;
+            // A *blind* trial has missed its step, or could not read its rows.
             route.has_blind_trial |= finding.verdict.is_blind();
             route.findings.extend((finding.severity == Severity::IfStrict).then(|| finding.verdict.name().to_owned()));
         }
@@ -475,6 +478,7 @@ impl Routes {
 
     /// Records the seed of this single run, and the property that it violated, if any.
     pub fn conclude(&mut self, seed: u64, violated: Option<&str>) {
+        // A trial with a violation counts, even if it has missed its aim.
         self.void = self.void.drain(..).filter(|_| violated.is_none()).map(|(_, reason)| (seed, reason)).collect();
         self.missed_holds = self.missed_holds.iter().filter(|_| violated.is_none()).map(|_| seed).collect();
         self.warnings.values_mut().flat_map(BTreeMap::values_mut).for_each(|instance| instance.seed = Some(seed));
@@ -505,6 +509,7 @@ impl Routes {
     /// Counts this single run, if it is a trial.
     pub(crate) fn count(&mut self, kind: Option<TrialKind>, has_failed: bool) {
         for route in self.routes.values_mut() {
+            // A circumstance is no fault, even if it restarts a host.
             if kind == Some(TrialKind::Circumstance) {
                 route.crashes = 0;
             }
@@ -522,7 +527,8 @@ impl Routes {
             // Webhooks, and races of earlier revisions, are simply summed. A hold may invalidate races that timings have counted.
             let others = (route.raced + more.raced).saturating_sub(route.races.met() + more.races.met());
             route.races.add(&more.races);
-            (route.raced, route.crashes) = (others + route.races.met(), route.crashes + more.crashes);
+            route.raced = others + route.races.met();
+            route.crashes += more.crashes;
             route.violations.extend(more.violations.clone());
             route.findings.extend(more.findings.clone());
             for (kind, more) in &more.kinds {
@@ -531,6 +537,7 @@ impl Routes {
             }
             route.has_warning |= more.has_warning;
             route.has_blind_trial |= more.has_blind_trial;
+            // `None` is the least value, so a route stays untested only if it is untested in both.
             route.untested = route.untested.take().min(more.untested.clone());
         }
         for (name, instances) in &other.warnings {

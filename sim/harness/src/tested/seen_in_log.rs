@@ -71,6 +71,8 @@ fn failed_tick(event: &Event) -> Option<String> {
     Some(format!("a tick of the timer {} of {} {}", readable(&timer), event.source, cause.words()))
 }
 
+/// Warns of a call whose default idempotency key derives from the same inputs as that of an earlier call of its step.
+/// The attribute `PLACE` counts such earlier calls.
 fn alike_call(event: &Event) -> Option<String> {
     let courier = event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
     (event.attributes.get(PLACE)? != "0").then(|| {

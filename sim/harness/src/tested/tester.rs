@@ -77,7 +77,9 @@ struct TesterState {
 impl Tester {
     /// For runs of this scenario.
     pub fn of(scenario: &dyn Scenario) -> Self {
-        let (routes, mut cast) = (routes(scenario), Cast::of(scenario, 0));
+        let routes = routes(scenario);
+        // On a bus, a service without known routes is an unmodified program.
+        let mut cast = Cast::of(scenario, 0);
         cast.services.retain(|(name, _)| scenario.has_programs_on_bus() && !routes.contains_key(name));
         let programs = cast.instances().into_iter().collect();
         let parked = scenario.has_programs_on_bus().then(Finder::default);
@@ -153,7 +155,9 @@ impl Tester {
             exposure,
             ..
         } = std::mem::take(&mut *watched);
-        tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
+        if !programs.is_empty() {
+            tested.uses_bus.get_or_insert(false);
+        }
         tested.parked = parked.as_mut().map(std::mem::take).unwrap_or_default().found;
         tested.invariants.untested.clone_from(&exempt);
         tested.doubted_types.clone_from(&doubted_types);
@@ -174,6 +178,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
             }
         }
+        // Only what comes from the scenario is kept for the next run.
         *watched = TesterState {
             routes,
             action_paths,
@@ -193,7 +198,8 @@ impl Tester {
 
 impl TesterState {
     fn observe(&mut self, record: &Record) {
-        self.runs += u32::from(record.step == 1);
+        let begins_run = record.step == 1;
+        self.runs += u32::from(begins_run);
         if self.runs > 1 {
             return;
         }
@@ -212,7 +218,9 @@ impl TesterState {
         match &record.what {
             What::FrameSent { frame: Frame::ToBus(frame), connection } => {
                 let is_program = self.programs.contains(&record.node);
-                self.tested.uses_bus = self.tested.uses_bus.or(is_program.then_some(true));
+                if is_program {
+                    self.tested.uses_bus.get_or_insert(true);
+                }
                 // A hostile client also sends service names, so the host's name must match.
                 let is_own = |service: &ServiceName| {
                     self.routes.contains_key(service) && record.node.as_str().starts_with(service.as_str())
@@ -233,10 +241,13 @@ impl TesterState {
             }
             What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
                 let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
-                self.tested.inspected = self.tested.inspected.max((*operation >= INSPECTIONS_FROM).then_some(true));
+                let is_final_read = *operation >= INSPECTIONS_FROM;
+                if is_final_read {
+                    self.tested.inspected = Some(true);
+                }
                 let route = self.route(service, method, path);
                 self.counter.set_route(*operation, service, method, route, path);
-                if !self.tested.changed && *operation < INSPECTIONS_FROM {
+                if !self.tested.changed && !is_final_read {
                     let changes = !is_safe(method) && !is_exempt(&self.exempt, path);
                     self.open.insert(*operation, (format!("{method} {path}"), changes));
                 }
@@ -259,6 +270,7 @@ impl TesterState {
             What::OperationSkipped { operation: INSPECTIONS_FROM.., .. } => {
                 _ = self.tested.inspected.get_or_insert(false);
             }
+            // A program has this record only if it reports its folds.
             What::Forgotten { .. } => self.add_instance(&record.node, true),
             What::CommitDurable { commit } => {
                 commit.events.iter().for_each(|event| self.tested.seen_in_log.observe(event));
@@ -288,10 +300,12 @@ impl TesterState {
         }
     }
 
+    /// Returns the key into `services`. Only the services of a program need the connection to tell them apart.
     fn instance(&self, record: &Record, connection: u64) -> (NodeName, Option<u64>) {
         (record.node.clone(), self.programs.contains(&record.node).then_some(connection))
     }
 
+    /// Notes whether the program on `host` (`PROGRAM-N`) reports its folds. Once it has, that stands.
     fn add_instance(&mut self, host: &NodeName, reports_folds: bool) {
         if self.programs.contains(host) {
             let program = host.as_str().rsplit_once('-').map_or(host.as_str(), |(program, _)| program);
@@ -300,6 +314,7 @@ impl TesterState {
     }
 
     fn on_client_entry(&mut self, client: &NodeName, entry: &Entry) {
+        // `f` names what the client does.
         let changes = entry.f != "read";
         match entry.entry_type {
             EntryType::Invoke => {}

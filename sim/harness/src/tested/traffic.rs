@@ -277,6 +277,7 @@ fn add_counts(sum: &mut Counts, more: &Counts) {
 fn merge_routes(table: &BTreeMap<String, Counts>, known: &BTreeSet<String>) -> BTreeMap<String, Counts> {
     let mut table = table.clone();
     let depth = table.keys().map(|route| route.split('/').count()).max().unwrap_or(0);
+    // A label is `SERVICE METHOD /FIRST/SECOND/…`, so when it is split at `/`, the second segment has the index 2.
     for position in 2..depth {
         let starred = |route: &str| {
             let segments = route
@@ -291,8 +292,10 @@ fn merge_routes(table: &BTreeMap<String, Counts>, known: &BTreeSet<String>) -> B
             *siblings.entry(starred(route)).or_insert(0) += 1;
         }
         for (route, statuses) in std::mem::take(&mut table) {
-            let starred = Some(starred(&route)).filter(|it| siblings.get(it).is_some_and(|n| *n >= SIBLINGS_TO_MERGE));
-            add_counts(table.entry(starred.unwrap_or(route)).or_default(), &statuses);
+            let merged = starred(&route);
+            let has_enough_siblings = siblings.get(&merged).is_some_and(|n| *n >= SIBLINGS_TO_MERGE);
+            let label = if has_enough_siblings { merged } else { route };
+            add_counts(table.entry(label).or_default(), &statuses);
         }
     }
     table
@@ -374,6 +377,7 @@ impl Counter {
             }
             What::Program(InProgram::History(entry)) => self.observe_client_entry(&record.node, entry),
             What::Stopped { .. } => {
+                // The operations in flight of a client that has stopped count as `info`: they may or may not have taken effect.
                 let all = std::mem::take(&mut self.client_operations).into_iter();
                 let (open, others): (BTreeMap<_, _>, _) = all.partition(|((client, _), _)| *client == record.node);
                 self.client_operations = others;
@@ -413,7 +417,8 @@ impl Counter {
                 let name = client.as_str().rsplit_once('-').map_or(client.as_str(), |(name, _)| name);
                 self.routes.insert(operation, format!("{name} {}", clipped(&entry.f, 60)));
                 self.client_operations.insert(process, operation);
-                (self.traffic.requests, self.traffic.has_clients) = (self.traffic.requests + 1, true);
+                self.traffic.requests += 1;
+                self.traffic.has_clients = true;
                 return self.record_start(operation);
             }
             EntryType::Ok => "ok",

@@ -38,6 +38,7 @@ impl Waits {
     pub(super) fn observe(&mut self, awaited: &BTreeMap<u64, EventType>, what: &What) {
         let (operation, is_sent) = match what {
             What::OperationSent { operation, attempt: 1, .. } => (operation, true),
+            // An operation that is skipped because of itself has waited for an event that never came.
             What::OperationSkipped { operation, because } if operation == because => (operation, false),
             _ => return,
         };

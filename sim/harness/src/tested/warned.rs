@@ -48,7 +48,7 @@ impl WarningCounts {
     }
 
     pub(super) fn set_seed(&mut self, seed: u64) {
-        self.0.values_mut().flat_map(|it| &mut it.first).for_each(|instance| instance.0 = Some(seed));
+        self.0.values_mut().flat_map(|it| &mut it.first).for_each(|(example_seed, ..)| *example_seed = Some(seed));
     }
 
     pub(super) fn add(&mut self, other: &Self) {
@@ -73,7 +73,8 @@ impl WarningCounts {
                 format!("  {}{}", seed.map(|seed| format!("{noun} {seed}: ")).unwrap_or_default(), readable(sentence))
             });
             let heading = format!("{property} would fail in {}", count(*runs, "run", "runs"));
-            let advice = mock_advice(first.iter().map(|it| it.2.as_str())).filter(|_| property == "no_unknown_host");
+            let sentences = first.iter().map(|(.., sentence)| sentence.as_str());
+            let advice = mock_advice(sentences).filter(|_| property == "no_unknown_host");
             let text = [heading].into_iter().chain(lines).chain(advice).collect::<Vec<_>>().join("\n");
             Warning::new(property, needs_of(property), text)
         };
@@ -85,6 +86,7 @@ impl WarningCounts {
 fn mock_advice<'a>(sentences: impl Iterator<Item = &'a str>) -> Option<String> {
     let is_public =
         |name: &&str| name.contains('.') && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    // Such a sentence has the form `… looked up NAME, …`.
     let names = sentences.filter_map(|sentence| sentence.split_once(" looked up ")?.1.split(',').next());
     let names = Vec::from_iter(names.filter(is_public).collect::<std::collections::BTreeSet<_>>()).join(", ");
     (!names.is_empty()).then(|| {
@@ -99,6 +101,7 @@ impl Instances {
     fn add(&mut self, more: &[(Option<u64>, u64, String)]) {
         self.first.extend_from_slice(more);
         self.first.sort();
+        // Sentences that differ only in their digits have the same shape, and the first of them stays.
         let mut shapes = std::collections::BTreeSet::new();
         self.first.retain(|(.., sentence)| shapes.insert(sentence.replace(char::is_numeric, "")));
         self.first.truncate(EXAMPLES_MAX);

@@ -34,8 +34,11 @@ impl Field {
         let value = |record: &Record| serde_json::to_value(record).unwrap_or_default();
         let mut all = Vec::new();
         collect_differences(&value(one), &value(other), "", &mut all);
-        all.into_iter()
-            .min_by_key(|field| !field.name.contains(".data") && DERIVED.iter().any(|name| field.name.ends_with(name)))
+        // A field in an event's data is never derived, whatever its name.
+        let is_derived =
+            |field: &Self| !field.name.contains(".data") && DERIVED.iter().any(|name| field.name.ends_with(name));
+        // `false` sorts first, so this is the first field that is not derived, or else the first of all.
+        all.into_iter().min_by_key(is_derived)
     }
 }
 

@@ -42,7 +42,7 @@ pub struct WorkflowSummary {
 pub struct Origin {
     pub seed: u64,
     pub engine: Engine,
-    /// Only a strict campaign draws its plan.
+    /// Whether the run's plan is one that only a strict campaign draws.
     pub is_strict: bool,
 }
 
@@ -127,6 +127,7 @@ impl WorkflowSummary {
     /// The acceptances that have covered something, each with a sentence.
     pub fn accepted(&self) -> impl Iterator<Item = (&Acceptance, String)> {
         self.accepted.iter().map(|(it, times)| {
+            // The message is a pattern that ends in `; **`, so that it fits wherever the deviation shows.
             let (what, times) = (it.message.trim_end_matches("; **"), count(*times, "time", "times"));
             (it, format!("{PROPERTY}: {what}, {times}: {}", it.reason))
         })

@@ -66,10 +66,11 @@ impl Teller<'_> {
             let (seed, replay) = (origin.seed, bug_replay.unwrap_or_else(|| (self.replay_seed)(&origin)));
             declared.push(SimulatedPath { workflow, path, broken, count, seed, replay });
         }
-        let guessed = match self.variants(summary, seeds)? {
-            None if declared.is_empty() => return Ok(None),
-            guessed => guessed.unwrap_or_else(|| ReachedVariants::new(seeds, Vec::new())),
-        };
+        let guessed = self.variants(summary, seeds)?;
+        if guessed.is_none() && declared.is_empty() {
+            return Ok(None);
+        }
+        let guessed = guessed.unwrap_or_else(|| ReachedVariants::new(seeds, Vec::new()));
         Ok(Some(serde_json::to_string_pretty(&VariantsFile { guessed, declared })? + "\n"))
     }
 

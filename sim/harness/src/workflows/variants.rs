@@ -33,6 +33,7 @@ impl PassedRun {
             if let What::CommitDurable { commit } = &record.what {
                 log.extend(commit.events.iter().filter(|event| !is_from_simulator(event)));
             } else if let What::LogReplaced { position, .. } = record.what {
+                // A restore has cut the log back to `position`.
                 let kept = log.partition_point(|event| event.position <= position);
                 lost_keys.extend(log.drain(kept..).map(|event| event.key.clone()));
             }

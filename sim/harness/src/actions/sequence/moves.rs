@@ -23,14 +23,22 @@ const FURTHER_REQUESTS: [usize; 3] = [3, 6, 12];
 /// A tour goes back for up to this many actions in a row.
 const STRETCH_MAX: u64 = 3;
 
-/// Chances, in percent.
+// The chances below are in percent.
+/// That a walk repeats an earlier request exactly.
 const EXACT_REPEAT: u64 = 7;
+/// That a walk takes its last action again.
 const SAME_ACTION: u64 = 15;
+/// That a sequence which is no walk is a tour, and not a focus.
 const TOUR: u64 = 65;
+/// That a tour includes an action. Each tour draws one of these.
 const TOUR_SHARES: [u64; 2] = [60, 85];
+/// That a tour goes back after an action. Each tour draws one of these.
 const GOING_BACK: [u64; 2] = [0, 30];
+/// That the first pass of a focus includes an action which its targets do not need.
 const DETOUR: u64 = 30;
+/// That a further request of a focus is one of its targets.
 const ON_TARGET: u64 = 70;
+/// That a relaxed request makes no pause.
 const HURRIED_IF_RELAXED: u64 = 5;
 
 impl Sequence<'_> {
@@ -38,7 +46,8 @@ impl Sequence<'_> {
     pub(super) fn grow(&mut self, room: usize) -> Result<(), String> {
         // A tour that is always cut short would never reach the last actions.
         let is_cramped = room < self.action_count();
-        if is_cramped || self.draw.below(EVEN_AT_ACTIONS + self.action_count() as u64) < EVEN_AT_ACTIONS {
+        let is_walk = is_cramped || self.draw.below(EVEN_AT_ACTIONS + self.action_count() as u64) < EVEN_AT_ACTIONS;
+        if is_walk {
             let length = *self.draw.pick(&WALK_LENGTHS);
             return self.walk(length.min(room));
         }
@@ -66,6 +75,7 @@ impl Sequence<'_> {
                 self.repeat();
                 continue;
             }
+            // `None` stands for any action, which is then drawn by the weights.
             let next_in_order = match last {
                 Some(index) if self.draw.chance(SAME_ACTION) => Some(index),
                 _ if !self.draw.chance(self.rates.orderly) => None,
@@ -74,6 +84,7 @@ impl Sequence<'_> {
             };
             let index = next_in_order.unwrap_or_else(|| self.rates.any_action(self.draw));
             last = Some(index);
+            // An action that was not drawn by its weight is skipped the more often, the lower that weight is.
             if next_in_order.is_none() || self.draw.chance(self.rates.weights[index]) {
                 self.perform(index, false)?;
             }
@@ -81,6 +92,7 @@ impl Sequence<'_> {
         Ok(())
     }
 
+    /// Sends an earlier request again, often the last one, unless it only reads.
     fn repeat(&mut self) {
         let earlier =
             if self.draw.chance(50) { &self.steps[self.steps.len() - 1] } else { self.draw.pick(&self.steps) };
@@ -107,6 +119,7 @@ impl Sequence<'_> {
         for index in &chosen {
             self.perform_relaxed(*index)?;
         }
+        // From now on, it mostly keeps the ids of its last requests.
         self.rates.sticky = 90;
         let chosen = Vec::from_iter(chosen);
         for _ in 0..*self.draw.pick(&FURTHER_REQUESTS) {
@@ -130,6 +143,7 @@ impl Sequence<'_> {
         for _ in 0..self.draw.below(chosen.len() as u64 + 1) {
             self.postpone(&mut chosen);
         }
+        // It always keeps the ids of its last requests.
         self.rates.sticky = 100;
         // All that follows a timer waits for it, and a tour is long.
         self.rates.patient /= 4;
@@ -147,6 +161,7 @@ impl Sequence<'_> {
         let from = self.draw.below(order.len() as u64) as usize;
         let to = from + self.draw.below((order.len() - from) as u64) as usize;
         let postponed = order[from];
+        // The sort is stable, and puts those last that are, or need, the postponed action.
         order[from..=to].sort_by_cached_key(|index| {
             let mut needs = BTreeSet::new();
             self.collect_needs(*index, &mut needs);

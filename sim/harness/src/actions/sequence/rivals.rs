@@ -1,7 +1,8 @@
 //! Rivals make two workflows meet, such as two orders of one product.
 //!
 //! * The requests about one id, the *leader*, are sent again about another id of its pool, by other customers.
-//! * What was made for the leader is made anew. Its owner may change. All other ids stay, and are shared.
+//! * What was made for the leader is made anew. Its *owners*, the ids that it was made with, may change. All other ids stay,
+//!   and are shared.
 //! * Its bodies are drawn anew, since they may have values that are meant to be unique.
 //! * A rival races with the leader step by step, or follows it at a distance.
 //! * It keeps all rules of the list. A request that would break one is left out, with those that need it.
@@ -13,19 +14,24 @@ use super::{Bindings, Draft, PAUSES_US, RACE_GAPS_US, Sequence, Step};
 /// The number of a sequence's rivals is drawn from this list.
 const RIVALS: [u32; 4] = [0, 1, 2, 2];
 
-/// Chances, in percent.
+// The chances below are in percent.
+/// That a rival races with the leader, and does not follow it at a distance.
 const RACE: u64 = 60;
+/// That the leader is the youngest id of its request.
 const YOUNGEST_LEADS: u64 = 70;
+/// That a rival replaces an owner of the leader.
 const OTHER_OWNER: u64 = 60;
 
 /// How often a body is redrawn at most, since it may name other ids each time.
 const DRAFTS_MAX: usize = 6;
 
+/// The copy of the requests about one leader. Ids and steps are indices into those of the sequence.
 struct Rival {
     leader: usize,
     /// The rival's own ids and steps, keyed by the originals that they replace.
     ids: BTreeMap<usize, usize>,
     steps: BTreeMap<usize, usize>,
+    /// How long after its original each request is sent.
     lag_us: u64,
     /// The rival's number, from 1.
     number: u32,
@@ -57,7 +63,9 @@ impl Sequence<'_> {
             return None;
         }
         let count = meetings.len() as u64;
-        let ids = &meetings[self.draw.below(count).min(self.draw.below(count)) as usize];
+        // The smaller of two draws favours early requests.
+        let index = self.draw.below(count).min(self.draw.below(count)) as usize;
+        let ids = &meetings[index];
         Some(if self.draw.chance(YOUNGEST_LEADS) { ids[0] } else { *self.draw.pick(ids) })
     }
 
@@ -76,6 +84,7 @@ impl Sequence<'_> {
     fn substitutes(&mut self, leader: usize) -> BTreeMap<usize, usize> {
         let mut replaced: Vec<usize> = self.ids[leader].made_with.values().copied().collect();
         replaced.retain(|_| self.draw.chance(OTHER_OWNER));
+        // An owner stays if the request that has made the leader comes after one about that owner.
         for needed in self.ids[leader].made_by.iter().flat_map(|maker| &self.steps[*maker].after) {
             replaced.retain(|owner| !self.steps[*needed].is_about(*owner));
         }
@@ -92,9 +101,11 @@ impl Sequence<'_> {
         substitutes
     }
 
+    /// Adds the rival's copy of the step at `index`, unless that would break a rule of the list.
     fn copy_step(&mut self, index: usize, rival: &mut Rival) -> Result<(), String> {
         let Step { action, mut bindings, after, mut moment, .. } = self.steps[index].clone();
         let Some(draft) = self.draft_within(action, &bindings)? else { return Ok(()) };
+        // If the step makes an id, its copy makes a new one, for which the pool must have room.
         let made = self.id_made_by(index).map(|old| (old, self.ids[old].pool.clone()));
         if let Some((_, pool)) = &made {
             if self.catalogue.actions.pools.get(pool).is_some_and(|it| self.count_ids(pool) >= it.size()) {
@@ -102,6 +113,7 @@ impl Sequence<'_> {
             }
             bindings.remove(pool);
         }
+        // The copy uses the rival's own ids and steps where there are any.
         for id in bindings.values_mut() {
             *id = *rival.ids.get(id).unwrap_or(id);
         }

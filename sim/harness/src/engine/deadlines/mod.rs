@@ -189,6 +189,7 @@ impl Deadlines {
         };
         let lagging = Stage::Lags { until_us: context.now_us.saturating_add(active.lag_us) };
         match &active.stage {
+            // The timer has fired, or was cancelled or set again.
             Stage::AwaitsTimer(timer, due) if context.timers.due(timer) != Some(*due) => {
                 let key = timer.key.clone();
                 active.stage = lagging;
@@ -246,6 +247,7 @@ impl Deadlines {
                     return None;
                 }
                 let mut workflow = workflow.clone();
+                // A request that follows another may belong to a workflow whose id it does not name.
                 if self.followers.contains(operation) {
                     workflow = workflow.or_latest(&self.timed_keys, timers, bus_time);
                 }
@@ -264,6 +266,7 @@ impl Deadlines {
                     if self.aims_at_calls && aim::spares(fault, chance, &event.key, event.version) {
                         return None;
                     }
+                    // With several deadlines, time jumps beyond the lifetime of the call's key, if the limit allows that.
                     let (mut active, fails_first) = match key_forgotten_at(event) {
                         Some(deadline) if *deadlines > 1 && deadline <= context.limit => {
                             let call = Some(Call { deadline, outlives_key: true, ..call });
@@ -279,6 +282,7 @@ impl Deadlines {
                     }
                     return Some((HoldTarget::Outside(outside), active));
                 }
+                // Deliveries are held back only while some timer is set.
                 timers.iter().next()?;
                 let mut takers = self.types.iter().filter(|(_, types)| types.contains(&event.event_type));
                 let service = takers.find(|(service, _)| is_picked(service))?.0.clone();
@@ -287,14 +291,8 @@ impl Deadlines {
                 } else {
                     HoldTarget::Service(service)
                 };
-                Some((
-                    held,
-                    active(
-                        Workflow::of_event(event).or_latest(&self.timed_keys, timers, bus_time),
-                        *deadlines,
-                        *lag_us,
-                    ),
-                ))
+                let workflow = Workflow::of_event(event).or_latest(&self.timed_keys, timers, bus_time);
+                Some((held, active(workflow, *deadlines, *lag_us)))
             }
             _ => None,
         }

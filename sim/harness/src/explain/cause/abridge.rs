@@ -21,6 +21,7 @@ pub(super) fn abridged(text: &str, deciding: &BTreeSet<&str>, chars_max: usize) 
         is_inside && !decides(item) && !item.contains(") ") && !item.to_ascii_lowercase().contains(" where ")
     };
     let mut droppable: Vec<usize> = (1..items.len()).filter(can_drop).collect();
+    // Items are dropped from the end of this list, so those that have lost a time already go first.
     droppable.sort_by_key(|n| items[*n].contains(GAP));
     while let Some(n) = droppable.pop().filter(|_| joined(&items).chars().count() > chars_max) {
         GAP.clone_into(&mut items[n]);

@@ -17,7 +17,7 @@ const STEPS_MAX: usize = 12;
 const TRIAL_STEPS_MAX: usize = 8;
 const PATTERN_STEPS_MAX: usize = 4;
 
-/// A step's rank says how informative it is. A step of this rank is always shown.
+/// A step's rank says how informative it is. A step of this rank is always shown, and one of 0 or 1 only if all steps fit.
 const ESSENTIAL: u8 = 9;
 
 /// The steps that a story shows.
@@ -31,6 +31,7 @@ pub(super) struct Choice<'a> {
 }
 
 pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[u64]) -> Choice<'a> {
+    // The *trail* leads from the wrong item to the other requests that have used it.
     let trail = Trail::follow(facts, &focus.requests, named);
     let mut essential = exceptions(facts, focus);
     let mut all = candidates(facts, focus, &trail, &essential);
@@ -46,6 +47,7 @@ pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[
     all.sort_by_key(|it| it.id);
     all.dedup_by_key(|it| it.id);
 
+    // A trial knows which data is wrong, unless a power cut has lost a file.
     let is_about_data = facts.is_trial && !matches!(focus.why, Reason::Lost(_));
     let (ranks, limit) = match (is_about_data, &decision.pattern) {
         (false, _) => (ranks_by_kind(facts, &all, &focus.why), STEPS_MAX),
@@ -136,6 +138,7 @@ fn stale_read_ids(all: &[&Action]) -> BTreeSet<u64> {
     ids
 }
 
+/// Ranks steps by their relation to the wrong data. An effect above `Read` may change something.
 fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_>) -> Vec<u8> {
     let mut writes = accesses_of(all);
     writes.retain(|it| !it.is_read() && trail.is_wrong(*it));
@@ -165,6 +168,7 @@ fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_
     all.iter().map(rank).collect()
 }
 
+/// Ranks steps by their kinds, for a story that does not know which data is wrong.
 fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Reason<'_>) -> Vec<u8> {
     let is_race = matches!(why, Reason::Race(..));
     // Where only locks tell one file from another, they matter. Otherwise they have done their job.
@@ -194,6 +198,7 @@ fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Reason<'_>) -> Ve
 /// The steps of a request that are worth a line. A repeated call on an open file is included once.
 fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Reason<'_>) -> Vec<&'a Action> {
     let attempts = request.actions.iter().filter(|it| is_client_request(it)).count();
+    // `seen` holds (is an error, signature). Each attempt of the client shows its calls on files anew, but not its errors.
     let (mut steps, mut seen) = (Vec::new(), BTreeSet::new());
     for action in request.actions.iter().copied().filter(|it| !it.is_routine()) {
         if is_client_request(action) {
@@ -221,7 +226,7 @@ fn is_early(response: &Action, request: &Request<'_>) -> bool {
     request.actions.iter().any(|it| it.cause == response.cause && it.id > response.id && it.effect == Effect::Write)
 }
 
-/// The action by which something else has deleted or replaced a file between two locks on it.
+/// The action by which something else has deleted or replaced a file between two locks on it. Such an action has the inode 0.
 fn file_replacement<'a>(facts: &Facts<'a, '_>, own: &[&'a Action]) -> Option<&'a Action> {
     let locks = || own.iter().filter(|it| it.kind == Kind::Lock && it.effect == Effect::Write && !it.is_error);
     let is_same = |one: &Action, other: &Action| (&one.machine, &one.object) == (&other.machine, &other.object);

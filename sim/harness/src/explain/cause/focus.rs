@@ -1,4 +1,6 @@
 //! Chooses the requests whose steps a story shows.
+//!
+//! The effects of actions are ordered: `Session` (upkeep) < `Control` (of a transaction) < `Read` < `Unknown` < `Write`.
 
 use std::{
     cmp::Reverse,
@@ -34,6 +36,7 @@ pub(super) enum Reason<'a> {
     Cut,
     /// This record says that a power cut has changed a file that the request wrote.
     Lost(&'a Record),
+    /// Nothing more is known than that the violation names the requests, or their values.
     Named,
 }
 
@@ -156,6 +159,7 @@ fn overwritten<'a, 'f>(all: &[&'f Request<'a>], named: &[&'f Request<'a>]) -> Op
     Some(Focus { requests: vec![first, other], why: Reason::Named })
 }
 
+/// The latest requests that have used data, preferably those that write.
 fn fallback<'a, 'f>(named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let mut requests: Vec<_> = named.iter().copied().filter(|it| it.actions.iter().any(|it| is_access(it))).collect();
     requests.sort_by_key(|request| Reverse((writes(request), request.step)));
@@ -163,6 +167,7 @@ fn fallback<'a, 'f>(named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     (!requests.is_empty()).then_some(Focus { requests, why: Reason::Named })
 }
 
+/// A request whose host has stopped after its first use of data, preferably one that writes.
 fn interrupted<'a, 'f>(some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let is_cut =
         |request: &Request<'_>| request.actions.iter().skip_while(|it| !is_access(it)).any(|it| it.kind == Kind::Stop);
@@ -175,7 +180,7 @@ fn lost<'a, 'f>(facts: &Facts<'a, '_>, some: &[&'f Request<'a>]) -> Option<Focus
     facts.past.records.iter().rev().find_map(|record| {
         let What::Program(InProgram::Lost { file, .. }) = &record.what else { return None };
         let before = facts.past.detail.actions.iter().rev().skip_while(|it| it.step >= record.step);
-        // A change that was synced, or is in a folder that was, is not what the cut has undone.
+        // A change that was synced, or is in a folder that was, is not what the cut has undone. The search ends at the second sync.
         let (mut count, folder) = (0, file.rsplit_once('/').map_or("", |(folder, _)| folder));
         let mut changes = before.filter(|it| it.is_on(&record.node)).take_while(|it| {
             count += usize::from(it.kind == Kind::Sync && (it.object == *file || it.object == folder));
@@ -196,6 +201,7 @@ fn inherited<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[&'f Request<'a>]) -> Opt
     let mut calls = named.iter().rev().flat_map(|request| &request.actions).filter(|it| it.kind == Kind::Call);
     calls.find_map(|call| {
         let actions = &facts.past.detail.actions;
+        // The chain consists of the earlier calls on this connection whose replies were not awaited, the latest first.
         let earlier = actions[..actions.partition_point(|it| it.id < call.id)].iter().rev();
         let earlier = earlier.take_while(|it| it.kind != Kind::Connect || it.connection != call.connection);
         let earlier = earlier.filter(|it| it.kind == Kind::Call && it.connection == call.connection);
@@ -262,16 +268,19 @@ fn race<'a, 'f>(all: &[&'f Request<'a>], some: &[&'f Request<'a>]) -> Option<Foc
     let mut found = Vec::new();
     for (a, b) in (0..all.len()).flat_map(|a| (a + 1..all.len()).take(NEIGHBOURS_MAX).map(move |b| (a, b))) {
         let wanted = [a, b].into_iter().filter(|n| is_wanted(*n)).count();
+        let is_candidate = wanted > 0 && !is_cut[a] && !is_cut[b];
         for (object, one, other) in used[a].iter().filter_map(|(it, one)| Some((it.1, one, used[b].get(it)?))) {
+            // Each writer scores 2, and 3 if it has read first.
             let writers = [one, other].into_iter().filter(|it| !it.written.is_empty());
             let score = writers.map(|it| 2 + usize::from(it.reads_first)).sum::<usize>();
             let overlap = (one.meets_rows || other.meets_rows) && one.first < other.last && other.first < one.last;
-            if wanted > 0 && score > 0 && overlap && !is_cut[a] && !is_cut[b] {
-                found.push(((score, !one.written.is_disjoint(&other.written), wanted), Reverse((a, b)), object));
+            if is_candidate && score > 0 && overlap {
+                let write_same_rows = !one.written.is_disjoint(&other.written);
+                found.push(((score, write_same_rows, wanted), Reverse((a, b)), object));
             }
         }
     }
     let (best, Reverse((a, b)), object) = *found.iter().max()?;
-    let others = found.iter().filter(|it| (it.0, it.2) == (best, object)).count() - 1;
+    let others = found.iter().filter(|(rank, _, its_object)| (*rank, *its_object) == (best, object)).count() - 1;
     Some(Focus { requests: vec![all[a], all[b]], why: Reason::Race(object, others) })
 }

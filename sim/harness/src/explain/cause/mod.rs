@@ -140,6 +140,7 @@ fn named_row(call: &Action, reply: &Action, statement: &str, deciding: &BTreeSet
     if cells.len() < 2 || is_clear || reply.is_error || call.meaning.row_count > 1 {
         return None;
     }
+    // Cells with a time go last. Among the others, the deciding ones go first.
     cells.sort_by_key(|(column, value)| (without_times(value) != *value, !deciding.contains(column.as_str())));
     let cells: Vec<String> = cells.iter().map(|(column, value)| format!("{column} {}", without_times(value))).collect();
     Some(format!("({})", abridged(&cells.join(", "), deciding, REPLY_CHARS_MAX)))

@@ -22,9 +22,11 @@ pub(super) fn without_pattern<'a>(facts: &Facts<'a, '_>, choice: &Choice<'a>) ->
         (before_error(&choice.steps).filter(|_| verdict == Some(Verdict::NoErrorInRace)), Role::BeforeError),
         (writes.iter().copied().rfind(|step| changes(step)), Role::WrongWrite),
     ];
-    Vec::from_iter(candidates.into_iter().find_map(|(step, role)| Some((step?, role))))
+    let chosen = candidates.into_iter().find_map(|(step, role)| Some((step?, role)));
+    Vec::from_iter(chosen)
 }
 
+/// The last change before a host's stop, and the first that the stop left undone. Empty if no host has stopped.
 fn around_stop<'a>(Choice { steps, undone, .. }: &Choice<'a>) -> Vec<(&'a Action, Role)> {
     let Some(stop) = steps.iter().find(|step| step.kind == Kind::Stop) else { return Vec::new() };
     let done = steps.iter().rfind(|step| step.id < stop.id && changes(step));
@@ -34,7 +36,8 @@ fn around_stop<'a>(Choice { steps, undone, .. }: &Choice<'a>) -> Vec<(&'a Action
 
 fn is_failed_call(facts: &Facts<'_, '_>, step: &Action) -> bool {
     let is_crash = facts.past.finding.is_some_and(|finding| finding.kind == TrialKind::Strike);
-    let counts = accesses_of(&[step]).iter().any(|it| it.is_call() || is_crash && step.request.is_some());
+    // `is_call` means a call to a provider. In a crash trial, any access that serves a request counts.
+    let counts = accesses_of(&[step]).iter().any(|it| it.is_call() || (is_crash && step.request.is_some()));
     let is_unanswered = facts.reply(step).is_none_or(|reply| reply.read_at.is_none());
     step.kind == Kind::Call && counts && (is_unanswered || facts.has_failed(step))
 }

@@ -23,11 +23,14 @@ const HOSTS_MAX: usize = 5;
 const STEPS_MAX: usize = 3;
 /// A call is periodic if it was made in this many different seconds. It has stopped after this many times its longest pause.
 const PERIODIC_MIN: usize = 3;
+/// A request without an end counts as failed only if it began longer than this before the end of the run.
+const OVERDUE_US: u64 = 5_000_000;
 
 pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
     let mut cause = last_request(facts).unwrap_or_default();
     let started = facts.past.records.iter().filter(|record| matches!(record.what, What::Started { .. }));
     let starts: BTreeMap<&NodeName, u64> = started.map(|record| (&record.node, record.step)).collect();
+    // `Begun` marks the end of the hosts' start-up. Output from before then is ignored.
     let begun = facts.past.records.iter().find(|it| matches!(it.what, What::Program(InProgram::Begun { .. })));
     let mut hosts = Vec::new();
     for (host, since) in starts {
@@ -36,7 +39,8 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
         let is_client = facts.requests.values().any(|request| request.host == host.as_str());
         let is_database = own.iter().any(|it| it.is_of_database);
         let waits: Vec<&str> = own.iter().filter(|it| it.kind == Kind::Wait).map(|it| it.text.as_str()).collect();
-        if waits.is_empty() || (is_client && !facts.past.names(host.as_str())) {
+        let is_unmentioned_client = is_client && !facts.past.names(host.as_str());
+        if waits.is_empty() || is_unmentioned_client {
             continue;
         }
         let mut lines = vec![Heading.line(format!("{host} waits: {}", waits.join("; ")))];
@@ -58,15 +62,19 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
 fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
     let failed =
         facts.requests.values().filter(|it| !it.has_succeeded && it.actions.iter().any(|it| it.kind == Kind::Call));
-    // A request that has only just begun has had no time to fail.
     let end_us = facts.past.detail.actions.last()?.at.0;
-    let until_us = |it: &Request<'_>| it.end.map_or(if end_us - it.at.0 > 5_000_000 { end_us } else { 0 }, |it| it.1.0);
-    let request = failed.max_by_key(|it| (facts.past.names(&it.host), until_us(it)))?;
+    let failed_at_us = |request: &Request<'_>| {
+        let is_overdue = end_us - request.at.0 > OVERDUE_US;
+        request.end.map_or(if is_overdue { end_us } else { 0 }, |(_, at)| at.0)
+    };
+    // A request of a host that the violation's message names is preferred.
+    let request = failed.max_by_key(|it| (facts.past.names(&it.host), failed_at_us(it)))?;
     let is_step = |it: &&&Action| it.kind != Kind::Reply && !it.is_routine();
     let mut seen = BTreeSet::new();
     let last =
         request.actions.iter().rev().filter(is_step).filter(|it| seen.insert((it.kind == Kind::Stop, it.signature())));
     let last: Vec<&Action> = last.take(STEPS_MAX).copied().collect();
+    // The story calls this request A. A `?` marks a step that may belong to another request.
     let line = |it: &&Action| Step.line(format!("A{} {}", if it.is_guess { '?' } else { ' ' }, steps::line(facts, it)));
     let head = match last[..] {
         [] => return None,
@@ -98,6 +106,7 @@ fn describe_calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Reques
     };
     let calls: Vec<&Action> = own.iter().copied().filter(|it| it.kind == Kind::Call && it.peer != it.host).collect();
     let end_us = own.last().map_or(0, |it| it.at.0);
+    // Calls have the same shape if their verb and their object are the same, apart from numbers.
     let mut by_shape: BTreeMap<_, Vec<&Action>> = BTreeMap::new();
     for call in &calls {
         by_shape.entry(shape(call)).or_default().push(call);
@@ -109,6 +118,7 @@ fn describe_calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Reques
     // A host that closes a connection with an unread reply no longer wants that reply.
     let unanswered =
         calls.iter().filter(|call| facts.reply(call).is_none_or(|it| it.read_at.is_none() && closing(call).is_none()));
+    // Prefer a call that is no upkeep (`Session`), then one that was not repeated, then a related one, then the latest.
     let unanswered = unanswered.max_by_key(|it| (it.effect != Effect::Session, is_last(it), is_related(it), it.id));
     if let Some(call) = unanswered {
         let fate = match (closing(call), facts.reply(call)) {
@@ -122,12 +132,13 @@ fn describe_calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Reques
     let seconds = |all: &[&Action]| all.chunk_by(|one, next| one.at.0 / 1_000_000 == next.at.0 / 1_000_000).count();
     let has_stopped = |all: &&Vec<&Action>| {
         let pause_us = all.windows(2).map(|pair| pair[1].at.0 - pair[0].at.0).max().unwrap_or(0);
+        // From `Read` on, an effect is a use of data, as opposed to upkeep or the control of a transaction.
         let is_own_work = all.iter().any(|it| it.request.is_none()) && all[0].effect >= Effect::Read;
         let silence_us = end_us - all[all.len() - 1].at.0;
         seconds(all) >= PERIODIC_MIN && is_own_work && silence_us > PERIODIC_MIN as u64 * pause_us
     };
-    if let Some(all @ [.., last]) =
-        by_shape.values().filter(has_stopped).max_by_key(|it| (is_related(it[0]), seconds(it))).map(Vec::as_slice)
+    let stopped = by_shape.values().filter(has_stopped).max_by_key(|it| (is_related(it[0]), seconds(it)));
+    if let Some(all @ [.., last]) = stopped.map(Vec::as_slice)
         && unanswered.is_none_or(|call| shape(call) != shape(last))
     {
         lines.insert(0, format!("it no longer sends what it sent {} times, last {}", all.len(), shown(last)));
@@ -154,7 +165,8 @@ fn errors_without_calls(facts: &Facts<'_, '_>, own: &[&Action]) -> Option<String
     let last = own.iter().rfind(is_idle)?;
     let errors: Vec<_> = own.iter().filter(is_idle).filter(|it| it.meaning.content == last.meaning.content).collect();
     let first = errors.first().filter(|_| own.iter().any(|it| it.kind == Kind::Call))?;
-    let waited = dacapo_core::Timestamp(first.at.0 - facts.past.detail.action(first.cause?)?.read_at?.min(first.at).0);
+    let asked_at = facts.past.detail.action(first.cause?)?.read_at?;
+    let waited = dacapo_core::Timestamp(first.at.0 - asked_at.min(first.at).0);
     let (all, text) = (count(errors.len() as u64, "request", "requests"), first.brief(ERROR_CHARS_MAX));
     Some(format!(
         "it failed {all} before it had sent anything for them; the first at {}, after waiting {waited}: {text}",

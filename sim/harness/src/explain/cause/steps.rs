@@ -27,17 +27,21 @@ const UNDONE_MAX: usize = 3;
 /// How many last steps are shown of a host that has failed outside of a request.
 const LAST_STEPS_MAX: usize = 3;
 
+/// `named` are trace steps of the requests that the violation rests on. *Deciding* steps brought the violation about.
 pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &[u64]) -> Cause<'a> {
     let choice = choice::choose(facts, &focus, named);
     let Some(mut previous) = choice.steps.first() else { return Cause::default() };
+    // In a trial, name the object that the deciding steps competed for, and mention no other pairs of requests.
     if let (Some(object), Reason::Race(..), true) = (choice.decision.contested, &focus.why, facts.is_trial) {
         focus.why = Reason::Race(object, 0);
     }
-    let (mut lines, deciding) = (vec![Heading.line(heading(facts, &focus, &choice))], deciding_words(facts, &choice));
+    let mut lines = vec![Heading.line(heading(facts, &focus, &choice))];
+    let deciding = deciding_words(facts, &choice);
     let decides: BTreeSet<u64> = choice.decision.steps.iter().map(|it| it.id).collect();
     let roles = choice.decision.roles.clone();
     let annotate = |action: &Action, mut line: Line| {
-        (line.is_deciding, line.source) = (decides.contains(&action.id), action.source.clone());
+        line.is_deciding = decides.contains(&action.id);
+        line.source.clone_from(&action.source);
         line.role = roles.iter().find(|(step, _)| step.id == action.id).map(|(_, role)| *role);
         line
     };
@@ -57,6 +61,7 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, name
             previous = action;
         }
     }
+    // The story also says what a power cut has lost.
     if let Reason::Lost(record) = focus.why
         && let What::Program(lost) = &record.what
     {
@@ -66,6 +71,7 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, name
     if !undone.is_empty() {
         let more = (undone.len() > UNDONE_MAX).then(|| format!(" ({UNDONE_MAX} of {} steps)", undone.len()));
         lines.push(Heading.line(format!("Left undone because of the fault{}:", more.unwrap_or_default())));
+        // Keep deciding steps rather than others, then restore the order of the run.
         undone.sort_by_key(|it| !decides.contains(&it.id));
         undone.truncate(UNDONE_MAX);
         undone.sort_by_key(|it| it.id);
@@ -118,9 +124,9 @@ pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     let Some(end) = past.at(past.violation.step).filter(|record| has_failed(&record.what)) else { return };
     let start = past.records.iter().rfind(|it| it.node == end.node && matches!(it.what, What::Started { .. }));
     let since_start = past.detail.actions.iter().rev().take_while(|it| it.step >= start.map_or(0, |it| it.step));
-    let own = since_start.filter(|it| {
-        it.is_on(&end.node) && (matches!(it.kind, Kind::Call | Kind::Message) || it.is_on_file()) && !it.is_routine()
-    });
+    let is_telling =
+        |it: &Action| (matches!(it.kind, Kind::Call | Kind::Message) || it.is_on_file()) && !it.is_routine();
+    let own = since_start.filter(|it| it.is_on(&end.node) && is_telling(it));
     let last: Vec<&Action> = own.take(LAST_STEPS_MAX).collect();
     if last.first().is_some_and(|it| !cause.shown.contains(&it.id)) {
         cause.lines.push(Heading.line(format!("What {} did last:", end.node)));
@@ -187,6 +193,7 @@ fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Reason<'_>) -> String {
     let later = facts.past.detail.actions.iter().filter(|it| it.id > action.id && it.step < cut.step);
     let mut syncs = later.filter(|it| it.kind == Kind::Sync && it.host == action.host && !it.is_error);
     let is_write = did_file_op(action, Operation::Change);
+    // A sync without an object covers every file.
     let is_unsynced = is_write && !syncs.any(|it| it.inode == action.inode || it.object.is_empty());
     if is_unsynced { " (not synced)".to_owned() } else { String::new() }
 }

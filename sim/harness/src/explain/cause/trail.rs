@@ -137,6 +137,7 @@ impl<'a> Trail<'a> {
     }
 
     pub(super) fn is_wrong(&self, ActionAccess { access, .. }: ActionAccess<'_>) -> bool {
+        // An empty name stands for any object of the store.
         let changes_all = access.object.is_empty() && access.operation != Operation::Read;
         let fits = |object: &str| object == access.object || object.is_empty() || changes_all;
         self.wrong.iter().any(|(store, object)| *store == access.store && fits(object))
@@ -158,10 +159,10 @@ impl<'a> Trail<'a> {
             let Some(request) = differing.request.and_then(|step| facts.requests.get(&step)) else { continue };
             let mut reads = accesses_of(&request.actions);
             reads.retain(|touch| touch.is_read());
-            let has_value = |touch: &ActionAccess<'_>| {
-                values(&facts.reply(touch.action).unwrap_or(touch.action).meaning.content)
-                    .any(|it| it == differing.value)
-                    && own.iter().any(|it| !it.is_read() && it.overlaps(*touch))
+            let has_value = |read: &ActionAccess<'_>| {
+                let result = &facts.reply(read.action).unwrap_or(read.action).meaning.content;
+                let is_written_by_shown = || own.iter().any(|it| !it.is_read() && it.overlaps(*read));
+                values(result).any(|it| it == differing.value) && is_written_by_shown()
             };
             if reads.iter().any(has_value) {
                 reads.retain(has_value);
@@ -174,6 +175,7 @@ impl<'a> Trail<'a> {
     fn others_in_trial(&self, facts: &Facts<'a, '_>, shown: &[&Request<'a>]) -> Vec<&'a Action> {
         let (Some(first), Some(last)) = (shown.first(), shown.last()) else { return Vec::new() };
         let next_step = facts.requests.range(last.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
+        // A late difference may stem from a retry or a later request, so actions from `next_step` on can matter too.
         let is_late = facts.past.detail.differing.iter().any(|it| it.is_late);
         let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| accesses_of(&request.actions)).collect();
         let (mut others, mut seen) = (Vec::new(), BTreeSet::new());
@@ -212,7 +214,7 @@ impl<'a> Trail<'a> {
         let between = facts.past.detail.actions.iter().filter(|it| steps.contains(&it.step) && !belongs_to(shown, it));
         let mut writes = accesses_of(&between.collect::<Vec<_>>());
         writes.retain(|it| it.changes() && self.is_wrong(*it));
-        // The first word of a request is its method.
+        // The values that the requests contain and the violation's message mentions. A request's first word is its method.
         let asked = involved.iter().flat_map(|request| values(&request.asked).skip(1));
         let wanted: BTreeSet<&str> = asked.filter(|value| facts.past.names(value)).collect();
         let names_value = |it: &ActionAccess<'_>| {

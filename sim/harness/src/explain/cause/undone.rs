@@ -29,15 +29,18 @@ fn undone_actions(
     records: &[Record],
     baseline: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
 ) -> Option<Vec<Action>> {
+    // `is_told` means that the story mentions the action.
     let stop = detail.actions.iter().find(|it| it.kind == Kind::Stop && it.is_told)?;
     let requests = detail.requests(records);
     let request = requests.get(&stop.request?)?;
     let is_alike = |it: &&Request<'_>| (&it.host, &it.asked) == (&request.host, &request.asked);
+    // The same request is found in the baseline by its place among the requests that are alike.
     let nth = requests.values().filter(is_alike).position(|it| it.step == request.step)?;
     let (baseline_records, baseline) = baseline()?;
     let baseline_requests = baseline.requests(&baseline_records);
     let is_trial = !detail.differing.is_empty();
-    let whole = work_of(baseline_requests.values().filter(is_alike).nth(nth)?, &baseline, &baseline_requests, is_trial);
+    let uninterrupted = baseline_requests.values().filter(is_alike).nth(nth)?;
+    let whole = work_of(uninterrupted, &baseline, &baseline_requests, is_trial);
     let mut remaining = whole.iter().filter(|it| is_change(it));
     // A retry starts from the beginning, so only the attempt that was interrupted counts.
     let from = request.actions.iter().rfind(|it| it.id < stop.id && is_client_request(it)).map_or(0, |it| it.id);
@@ -45,9 +48,10 @@ fn undone_actions(
     for done in
         work_of(request, detail, &requests, is_trial).iter().filter(|it| (from..to).contains(&it.id) && is_change(it))
     {
+        // Skip the baseline's changes up to the one that matches. A shape is a verb, and an object without its numbers.
         match remaining.clone().position(|it| shape(it) == shape(done)) {
             Some(index) => drop(remaining.nth(index)),
-            // Temporary files have other names in each run.
+            // Temporary files have other names in each run, so for the very next change the same verb is enough.
             None if remaining.clone().next().is_some_and(|it| shape(it).0 == shape(done).0) => drop(remaining.next()),
             None => {}
         }
@@ -57,7 +61,10 @@ fn undone_actions(
         (action.host, action.peer, action.object) = (it.host.clone(), it.peer.clone(), it.object.clone());
         (action.machine, action.meaning) = (it.machine.clone(), it.meaning.clone());
         action.source.clone_from(&it.source);
-        (action.at, action.request, action.cause) = (stop.at, stop.request, Some(from).filter(|id| *id > 0));
+        action.at = stop.at;
+        action.request = stop.request;
+        // Ids begin at 1, so 0 means that no attempt was found.
+        action.cause = Some(from).filter(|id| *id > 0);
         action
     });
     Some(undone.collect())

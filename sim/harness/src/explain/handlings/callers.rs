@@ -18,6 +18,7 @@ use dacapo_core::{
 type Path = Vec<(String, u32)>;
 
 /// Reduces each stack to one `Source`, whose outermost `caller` is the chosen frame.
+/// Stacks begin with the innermost frame. A run's own `stack` is that of its handler's registration.
 pub(crate) fn choose(invocations: &mut [Invocation]) {
     let registrations: BTreeSet<Path> = invocations.iter().map(|run| path_of(&run.stack)).collect();
     for run in invocations {
@@ -45,6 +46,7 @@ fn setup_frames(own: &Path, all: &BTreeSet<Path>) -> usize {
     all.iter().map(in_common).filter(|lines| *lines < own.len()).max().unwrap_or(0)
 }
 
+/// Removes the frames outside the handler's own function, by the last three rules at the top of this file.
 fn cut_at_handler(stack: &mut Stack, registration: &[Source]) {
     let Some((registered, wrappers)) = registration.split_last() else { return };
     if let Some(handler) = stack.iter().rposition(|source| is_written_at(source, registered)) {
@@ -84,6 +86,7 @@ fn link(stack: &mut Stack) {
     stack.extend(innermost);
 }
 
+/// Whether this stands for frames that the language has dropped.
 const fn is_dropped(source: &Source) -> bool {
     source.line == 0
 }

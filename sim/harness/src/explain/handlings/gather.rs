@@ -1,4 +1,4 @@
-//! Builds the handlings of a run from its records and invocations.
+//! Builds the handlings of a run from its records and invocations. A *handling* is all that one service did for one event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,7 @@ use crate::explain::{Past, calls::is_call};
 impl<'a> Handlings<'a> {
     pub(super) fn of(past: &'a Past<'a>) -> Self {
         let (recorded, last_step) = (&past.detail.invocations, past.violation.step);
+        // A violation at step 0 was seen at the end of the run, so every invocation comes before it.
         let invocations = &recorded[..recorded.partition_point(|run| last_step == 0 || run.step < last_step)];
         let reporting = recorded.iter().filter(|run| run.kind != Kind::Fold).map(|run| run.service.as_str()).collect();
         let mut builder = HandlingsBuilder { reporting, ..HandlingsBuilder::default() };
@@ -23,6 +24,7 @@ impl<'a> Handlings<'a> {
         for record in past.records {
             builder.add_record(record);
             while let Some(run) = pending.next_if(|run| run.step <= record.step) {
+                // The other kinds are the work on a delivered event.
                 if !matches!(run.kind, Kind::Fold | Kind::Decision | Kind::Registration) {
                     builder.add_attempt(run.clone());
                 }
@@ -73,6 +75,7 @@ impl<'a> HandlingsBuilder<'a> {
     fn add_record(&mut self, record: &'a Record) {
         match &record.what {
             What::CommitDurable { commit } | What::Found { commit } => self.add_commit(record, commit),
+            // A restore: the log goes back to what it was at the step `as_of`, and ends at `position`.
             What::LogReplaced { as_of, position } => {
                 self.log.retain(|kept, _| kept <= position);
                 for handling in self.handlings.values_mut() {
@@ -99,7 +102,8 @@ impl<'a> HandlingsBuilder<'a> {
         }
         for completion in commit.completions.iter().filter(|completion| completion.ended != Ended::Skipped) {
             let Some(&(event, _)) = self.log.get(&completion.position) else { continue };
-            let key = (&event.id, completion.service.to_string(), false);
+            let is_read_model = false;
+            let key = (&event.id, completion.service.to_string(), is_read_model);
             let Some(handling) = self.handlings.get_mut(&key).filter(|it| it.completed.is_none()) else { continue };
             // An instance that was replaced may have run later. By default, the name of an instance begins with its host.
             let instance = completion.instance.as_ref().map_or("", |key| key.as_str());
@@ -126,6 +130,7 @@ impl<'a> HandlingsBuilder<'a> {
             }
             ToBus::Complete(complete) => {
                 run.position = complete.position;
+                // The keys that the handler has read are those of which its completion demands a version.
                 for event in &complete.events {
                     if let Expectation::Version(version) = event.expectation {
                         run.add_read(event.key.as_str(), Some(version), None, Stack::new());
@@ -138,9 +143,12 @@ impl<'a> HandlingsBuilder<'a> {
             }
             _ => return,
         };
-        (run.step, run.at, run.host, run.service) = (record.step, record.at, record.node.to_string(), service.into());
-        // A resent completion has the same token.
-        (run.kind, run.has_ended, run.id) = (Kind::Delivery, true, dacapo_core::digest::digest_of(0, &token));
+        (run.step, run.at) = (record.step, record.at);
+        (run.host, run.service) = (record.node.to_string(), service.into());
+        run.kind = Kind::Delivery;
+        run.has_ended = true;
+        // A resent completion has the same token, and so continues the same attempt.
+        run.id = dacapo_core::digest::digest_of(0, &token);
         self.add_attempt(run);
     }
 
@@ -154,6 +162,7 @@ impl<'a> HandlingsBuilder<'a> {
         let is_open = |it: &&mut Attempt| it.run.host == run.host && it.loss.is_none() && it.run.failure.is_none();
         match handling.attempts.iter_mut().rfind(is_open) {
             // A program reports the beginning, the end and the failure of one attempt separately.
+            // The first two share an id. The id 0 means that there is only one report.
             Some(begun) if run.id != 0 && run.id == begun.run.id => {
                 let began = begun.run.at;
                 (begun.run, begun.until) = (run, until);

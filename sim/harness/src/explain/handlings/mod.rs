@@ -144,6 +144,7 @@ impl<'a> Handlings<'a> {
         }
         let sending = self.past.writes.sending(event)?;
         self.invocations.iter().rfind(|run| {
+            // `Kind::Decision` is a run outside of a delivery, such as that of a route.
             let is_of_sender = run.kind == Kind::Decision && run.host == sending.node.as_str() && run.at <= sending.at;
             is_of_sender && !emit_lines(run, event).is_empty()
         })
@@ -151,6 +152,7 @@ impl<'a> Handlings<'a> {
 
     /// The line that has emitted an event.
     fn line_of(&self, event: &Event) -> Option<&Source> {
+        // A run may emit several events with one type and key. The nth of them belongs to the nth such line.
         let alike_before = self.past.writes.sending(event).map_or(0, |sending| sending.alike_before(event));
         *emit_lines(self.emitter_of(event)?, event).get(alike_before)?
     }

@@ -33,7 +33,9 @@ impl<'a> Handlings<'a> {
             // An event of the same type, or one caused by such an event, was merely ahead in the same queue.
             let is_in_line =
                 [Some(event), self.cause_of(event)].iter().flatten().any(|it| it.event_type == handled.event_type);
-            if (is_read || event.key == handled.key) && is_fact(event) && !is_in_same_write && !is_in_line {
+            let concerns_handler = is_read || event.key == handled.key;
+            // A *fact* is an event of the application's own, as opposed to bookkeeping and calls.
+            if concerns_handler && is_fact(event) && !is_in_same_write && !is_in_line {
                 overtakers.push(event);
             }
         }
@@ -48,9 +50,11 @@ impl<'a> Handlings<'a> {
         let (run, service) = (handling.deciding(), handling.service());
         self.events().find(|event| {
             let version_read = handling.read_of(event.key.as_str()).and_then(|read| read.version);
-            if version_read.is_none_or(|read| read >= event.version) || !is_fact(event) {
+            let is_newer_than_read = version_read.is_some_and(|read| read < event.version);
+            if !(is_newer_than_read && is_fact(event)) {
                 return false;
             }
+            // No service has an empty name, so the chain goes back to its request or timer.
             let origin = self.chain_of(event, "").last().and_then(|first| self.commit_of(first));
             let reads_again = |it: &Handling<'_>| {
                 it.event.id == event.id && it.service() == service && it.read_of(event.key.as_str()).is_some()
@@ -77,6 +81,7 @@ impl<'a> Handlings<'a> {
         self.events().any(|it| it.event_type == event.event_type && fields(it) == fields(event))
     }
 
+    /// Whether another release of the reader's program wrote the event, with fields that the reader's release never writes.
     fn has_other_form(&self, event: &Event, reader: &Invocation) -> bool {
         let Some(writer) = self.emitter_of(event) else { return false };
         if writer.service != reader.service || writer.release == reader.release || fields(event).is_empty() {

@@ -61,6 +61,7 @@ impl<'a> Handlings<'a> {
         let due = Change::of(set)?.due?.max(set.time);
         let late_us = event.time.0.checked_sub(due.0).filter(|late_us| *late_us >= LATE_US)?;
         let waited_us = self.commit_of(event)?.at.0.saturating_sub(self.commit_of(set)?.at.0);
+        // The lateness is measured on the bus's clock, and the wait in the time of the run, which never jumps.
         let why = if waited_us < late_us { "the clocks have jumped past it" } else { "the bus could not write" };
         Some(LineKind::Detail.line(format!("It was due {} earlier, but {why}.", time_jump::length(late_us))))
     }
@@ -86,6 +87,7 @@ impl<'a> Handlings<'a> {
     pub(super) fn late_services(&self, known: &Known, subject: &Subject<'a>) -> Vec<(u64, Line)> {
         let mut lines = Vec::new();
         for (service, log) in known.log().services() {
+            // The service subscribes to the event's type, but only from a later position on.
             let is_missed = |event: &&&Event| log.since(&event.event_type).is_some() && !log.takes(event);
             let missed: Vec<&Event> = subject.events.iter().filter(is_missed).copied().collect();
             let Some(first) = missed.first() else { continue };
@@ -125,6 +127,7 @@ impl<'a> Handlings<'a> {
             let results = match handling {
                 Some(handling) => format!("handles it: it {}", self.results(handling)),
                 None if !log.takes(event) => "takes its type, but first registered after it".to_owned(),
+                // The service has completed the event, but no handler has run: it only folds the event.
                 None if log.done(event.position).is_some() => {
                     folding.push(service.as_str());
                     continue;

@@ -45,6 +45,7 @@ impl<'a> Handlings<'a> {
 
     /// The story for a violated rule that has read no id with an event.
     pub(super) fn story_of_named_request(&self) -> Option<Vec<Line>> {
+        // There is no such story unless a rule is declared.
         self.past.scenario.declarations().rules().next()?;
         Some(self.request_lines(self.silent_requests().iter().rfind(|it| it.is_named)?))
     }
@@ -72,6 +73,7 @@ impl<'a> Handlings<'a> {
                 let runs = meanwhile.iter().take_while(|run| run.step < *step);
                 let last = runs.filter(|run| run.request.split_once(' ') == Some((method, path))).last();
                 if let Some(run) = last.filter(|run| run.emits.is_empty()) {
+                    // The message must not merely name a longer path that begins with this one.
                     let is_named = self.past.names(path) && !self.past.violation.message.contains(&format!("{path}/"));
                     requests.push(SilentRequest { run, method, status: *status, is_named });
                 }

@@ -36,12 +36,15 @@ use crate::{
     plan::{Plan, time_jump},
 };
 
-/// How many of the (first, last) scenes with events of the id are shown.
-const OWN_MAX: (usize, usize) = (4, 12);
-/// How many scenes of context are shown for (a small plan, any other plan).
-const CONTEXT_MAX: (usize, usize) = (18, 6);
-/// How many (last scenes of the id, scenes of context) a brief story shows.
-const BRIEF_MAX: (usize, usize) = (5, 3);
+/// How many of the first scenes with events of the id are shown, and how many of the last.
+const OWN_FIRST_MAX: usize = 4;
+const OWN_LAST_MAX: usize = 12;
+/// How many scenes of context are shown for a small plan, and for any other.
+const SMALL_PLAN_CONTEXT_MAX: usize = 18;
+const CONTEXT_MAX: usize = 6;
+/// How many last scenes of the id a brief story shows, and how many scenes of context.
+const BRIEF_OWN_MAX: usize = 5;
+const BRIEF_CONTEXT_MAX: usize = 3;
 /// The most screen rows that a brief story's scenes take, unless the needed ones and `BRIEF_OWN_MIN` of the id take more.
 const BRIEF_ROWS_MAX: usize = 24;
 const BRIEF_OWN_MIN: usize = 2;
@@ -100,8 +103,10 @@ impl<'h, 'a> Scenes<'h, 'a> {
         suspects: &'h [Suspect<'h, 'a>],
     ) -> Self {
         let request = handlings.suspect_request(subject);
+        // A request that the violation names replaces the suspected handlings, unless one shows the sign of a known mistake.
         let has_sign = suspects.iter().any(|suspect| suspect.sign != Sign::None);
-        let suspects = if request.as_ref().is_some_and(|it| it.is_named) && !has_sign { &[] } else { suspects };
+        let blames_request = request.as_ref().is_some_and(|it| it.is_named) && !has_sign;
+        let suspects = if blames_request { &[] } else { suspects };
         let mut keys = subject.keys();
         let deciding = suspects.iter().map(|it| it.handling.deciding()).chain(handlings.emitter_of(subject.last));
         keys.extend(deciding.flat_map(|run| &run.reads).map(|read| read.key.as_str()));
@@ -162,6 +167,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             let Some((event, record)) = event.zip(self.handlings.past.at(*step)).filter(|(_, it)| !is_prior(it)) else {
                 continue;
             };
+            // The lead of the bus's clock over the time of the run grows with each jump.
             let lead = event.time.0.saturating_sub(record.at.0);
             let jumped_us = lead.saturating_sub(last_lead.replace(lead).unwrap_or(lead));
             if jumped_us >= JUMP_MIN_US {
@@ -177,11 +183,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
     /// The indices of the scenes that even a long story leaves out.
     fn left_out(&self, scenes: &[Scene<'a>]) -> BTreeSet<usize> {
         let own: Vec<usize> = (0..scenes.len()).filter(|i| scenes[*i].weight == Weight::Own).collect();
-        let mut left_out: BTreeSet<usize> = own.into_iter().skip(OWN_MAX.0).rev().skip(OWN_MAX.1).collect();
+        let mut left_out: BTreeSet<usize> = own.into_iter().skip(OWN_FIRST_MAX).rev().skip(OWN_LAST_MAX).collect();
         let last_step = self.handlings.commit_of(self.subject.last).map_or(u64::MAX, |commit| commit.step);
         let middle = scenes.partition_point(|scene| scene.step < last_step);
         let mut nearest_first: Vec<usize> = (0..scenes.len()).collect();
         nearest_first.sort_by_key(|i| i.abs_diff(middle));
+        // Number the scenes of each kind from the nearest on. Sorting by that number gives every kind its turn.
         let (mut context, mut counts) = (Vec::new(), BTreeMap::new());
         for i in nearest_first {
             if let Weight::Context(kind) = &scenes[i].weight {
@@ -191,7 +198,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             }
         }
         context.sort_by_key(|(alike, _)| *alike);
-        let room = if self.is_small() { CONTEXT_MAX.0 } else { CONTEXT_MAX.1 };
+        let room = if self.is_small() { SMALL_PLAN_CONTEXT_MAX } else { CONTEXT_MAX };
         let kept = context.partition_point(|(alike, _)| *alike <= ALIKE_MAX).min(room);
         left_out.extend(context[kept..].iter().map(|(_, i)| i));
         left_out
@@ -239,6 +246,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             None => deciding(head, run.stack.first(), suspect.map(|_| Role::Handler)),
         }];
         let is_of_id = self.subject.has(event) || !matches!(weight, Weight::Context(_));
+        // A late read may explain a suspect that has no sign, or another handling of the id that has emitted something.
         let may_decide = suspect.map_or(is_of_id && !handling.is_silent(), |it| it.sign == Sign::None);
         let late_read = may_decide.then(|| self.handlings.change_read_late(handling)).flatten();
         let has_premise = late_read.is_some();
@@ -275,8 +283,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
             Some(_) => lines = lines.into_iter().map(|line| Rank::ReadOfIdle.given_to(line)).collect(),
             None => {}
         }
-        if suspect.wrong.is_some() && self.subject.ending == Ending::Violates || suspect.idle == Some(Rank::IdleAtRest)
-        {
+        let has_emitted_violation = suspect.wrong.is_some() && self.subject.ending == Ending::Violates;
+        if has_emitted_violation || suspect.idle == Some(Rank::IdleAtRest) {
             lines.extend(self.fold_line(run));
         }
         lines
@@ -290,7 +298,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
                 Some(Suspect { wrong: Some(wrong), .. }) if wrong.id == event.id => Some(Role::Emit),
                 _ => self.role_as_step_before(event),
             };
-            let room = if self.subject.has(event) { OWN_MAX.1 } else { RESULTS_MAX };
+            let room = if self.subject.has(event) { OWN_LAST_MAX } else { RESULTS_MAX };
             if role.is_some() || index < room {
                 let line = LineKind::Detail.line(format!("It {}.", self.handlings.emission(event, None)));
                 lines.push(self.with_source(line, event, role));
@@ -347,6 +355,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
     fn for_event(&self, commit: &Record, event: &'a Event) -> Option<Scene<'a>> {
         let (handlings, is_own) = (self.handlings, self.subject.has(event));
         let has_suspect = !self.suspects.is_empty() || self.request.as_ref().is_some_and(|it| it.is_named);
+        // Without a suspect, the blame falls on the id's last event or, if that is the outcome of a call, on its request.
         let is_wrong = !has_suspect && handlings.asked_for(self.subject.last).id == event.id;
         let is_given = self.suspects.iter().any(|it| it.handling.event.id == event.id);
         let weight = if is_wrong || is_given || self.role_as_step_before(event).is_some() {
@@ -364,20 +373,15 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let mut head = LineKind::Sentence.line(format!("{written}{}.", request.unwrap_or_default()));
         // If an earlier event of the same write already names the request, the brief story does not repeat it.
         let is_before = |other: &&Event| other.correlation == event.correlation && other.position < event.position;
-        if !is_own
-            && self
-                .subject
-                .events
-                .iter()
-                .filter(|it| handlings.commit_of(it).is_some_and(|own| own.step == commit.step))
-                .any(is_before)
-        {
+        let is_in_commit = |other: &&&Event| handlings.commit_of(other).is_some_and(|own| own.step == commit.step);
+        if !is_own && self.subject.events.iter().filter(is_in_commit).any(is_before) {
             head.brief = Some(format!("{written}."));
         }
         let role = if is_wrong { Some(Role::Emit) } else { self.role_as_step_before(event) };
         let mut lines = vec![self.with_source(head, asked, role)];
-        lines.extend(handlings.late_timer(event));
-        let has_premise = lines.len() > 1 && self.keys.contains(event.key.as_str());
+        let late_timer = handlings.late_timer(event);
+        let has_premise = late_timer.is_some() && self.keys.contains(event.key.as_str());
+        lines.extend(late_timer);
         if is_wrong && let Some(run) = handlings.emitter_of(event) {
             for read in run.reads.iter().take(RESULTS_MAX) {
                 lines.push(handlings.read_line(
@@ -403,6 +407,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             scenes.extend(self.for_event(commit, event));
         }
         let faults = past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
+        // `last_fault` has the time at which a fault began, and the index of its scene.
         let (mut last_call, mut last_words, mut last_fault) = (None, String::new(), None);
         for record @ Record { step, at, what, .. } in past.records {
             let mut weight = Weight::Needed;
@@ -411,6 +416,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
                     let planned = self.plan.faults.iter().find(|planned| planned.id == *fault);
                     planned.map(|planned| format!("a fault begins: {}", planned.what.describe()))
                 }
+                // A time jump is recorded as a remark. It is shown if it names one of the story's keys.
                 What::Said { .. } if at.0 < self.plan.settings.duration_us => time_jump::recorded(record)
                     .filter(|jump| jump.split([' ', ',']).any(|word| self.keys.contains(word)))
                     .map(|jump| format!("the simulator {jump}")),
@@ -469,7 +475,8 @@ fn in_brief(scenes: &[Scene<'_>]) -> BTreeSet<usize> {
         let lines = kept.iter().chain([&further]).flat_map(|i| &scenes[*i].lines);
         lines.map(brief::rows).sum::<usize>() <= BRIEF_ROWS_MAX
     };
-    for (later, i) in latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_MAX.0).enumerate() {
+    let last_own = latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_OWN_MAX);
+    for (later, i) in last_own.enumerate() {
         if later >= BRIEF_OWN_MIN && !has_room(&kept, i) {
             break;
         }
@@ -477,7 +484,7 @@ fn in_brief(scenes: &[Scene<'_>]) -> BTreeSet<usize> {
     }
     let first = kept.iter().copied().find(|it| scenes[*it].event.is_some()).unwrap_or(0);
     let is_context = |i: &usize| matches!(scenes[*i].weight, Weight::Context(_)) && *i > first;
-    for i in latest_first().filter(is_context).take(BRIEF_MAX.1) {
+    for i in latest_first().filter(is_context).take(BRIEF_CONTEXT_MAX) {
         if has_room(&kept, i) {
             kept.insert(i);
         }

@@ -36,15 +36,25 @@ const QUOTED_CHARS: usize = 40;
 /// A symptom of a known mistake in a handling. `Handlings::pattern` has the title and the remedy of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sign {
+    /// The handler has failed.
     Failed,
+    /// A second run or a rebuild does not do the same.
     Flawed,
+    /// It repeats a call under another idempotency key.
     CallRepeated,
+    /// It has emitted nothing, while an event that it would have read was still on its way.
     Early,
+    /// It has emitted nothing for the outcome of a failed call.
     FailureIgnored,
+    /// It has emitted nothing, after another event had overtaken its own.
     LateIgnored,
+    /// Its host stopped soon afterwards, and nothing followed what it had emitted.
     Abandoned,
+    /// Its side effects may have run twice.
     Repeated,
+    /// It was given an event in another release's format.
     OtherRelease,
+    /// It has emitted something, after another event had overtaken its own.
     Late,
     None,
 }
@@ -106,6 +116,7 @@ impl<'a> Handlings<'a> {
         }
         let wrong = self.asked_for(subject.last);
         let producer = self.producer_of(wrong).map(|it| Suspect { wrong: Some(wrong), ..plain(it) });
+        // `Precedes` means that the violation was seen only after the id's last event, so that event may be wrong too.
         if suspects.is_empty() || subject.ending == Ending::Precedes {
             suspects.extend(producer);
         }
@@ -331,6 +342,7 @@ pub(super) fn conclude(story: &mut Vec<Line>, (title, remedy): (String, Option<&
     }
 }
 
+/// Only the invocations that programs report have ids.
 fn is_by_program(handling: &Handling<'_>) -> bool {
     handling.deciding().id != 0
 }

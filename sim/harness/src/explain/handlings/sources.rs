@@ -25,6 +25,7 @@ pub(crate) fn complete(invocations: &mut [Invocation]) {
     let mut paths: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for run in &mut *invocations {
         let own = paths.entry(run.service.clone()).or_default();
+        // Line 0 stands for frames that the language has dropped.
         own.extend(run.stacks_mut().into_iter().flatten().filter(|it| it.line > 0).map(|source| source.path.clone()));
     }
     let mut methods = BTreeMap::new();
@@ -52,6 +53,7 @@ const fn method_of(kind: Kind) -> Option<&'static str> {
 
 /// The files that may implement a type, the most likely first. `known` are the files seen in the stacks of its service.
 fn files_of_type(rust_type: &str, known: &BTreeSet<String>) -> Vec<String> {
+    // A type's name looks like `shop::orders::Orders<T>`, whose module is `orders`.
     let module = rust_type.split('<').next().and_then(|path| path.rsplit("::").nth(1)).unwrap_or_default();
     let folders: BTreeSet<&Path> = known.iter().flat_map(|path| Path::new(path).ancestors().skip(1).take(2)).collect();
     let mut files = Vec::new();
@@ -86,6 +88,7 @@ impl Files {
         };
         let mut lines = (1..).zip(self.text(path).lines());
         let (_, head) = lines.find(|(_, line)| implements(line))?;
+        // The `impl` ends with a closing brace that is indented like its first line.
         let end = format!("{}}}", &head[..head.len() - head.trim_start().len()]);
         let signature = format!("fn {method}(");
         let (number, _) = lines.take_while(|(_, line)| *line != end).find(|(_, line)| line.contains(&signature))?;

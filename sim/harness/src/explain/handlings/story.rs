@@ -31,6 +31,7 @@ use crate::{
 };
 
 /// Builds the story. Returns `None` if the violation is about neither a handler nor an id in the log.
+/// `subject` is the failing id, with its events.
 pub(in crate::explain) fn of<'a>(
     past: &'a Past<'a>,
     plan: &'a Plan,
@@ -39,6 +40,7 @@ pub(in crate::explain) fn of<'a>(
     shown: &mut ShownEvents<'a>,
 ) -> Option<Vec<Line>> {
     let handlings = Handlings::of(past);
+    // Only the id of a declaration has a line of code.
     let is_declared = subject.is_some_and(|it| it.line.is_some());
     let is_at_event = subject.is_some_and(|it| it.ending == Ending::Violates);
     let dead_read_model = || handlings.dead_read_model().filter(|_| past.is_of_service() && !is_at_event);
@@ -50,9 +52,11 @@ pub(in crate::explain) fn of<'a>(
         return None;
     }
     let Some(subject) = subject else {
-        return unpublished::story(past, false).or_else(|| handlings.story_of_named_request());
+        let has_events = false;
+        return unpublished::story(past, has_events).or_else(|| handlings.story_of_named_request());
     };
     let suspects = handlings.suspects(subject, needs);
+    // If no event violates and no known mistake shows, an event that never reached the log may be the explanation.
     if !is_at_event
         && suspects.iter().all(|suspect| suspect.sign == Sign::None)
         && let Some(lost) = unpublished::story(past, true)
@@ -65,9 +69,9 @@ pub(in crate::explain) fn of<'a>(
     }
     // A handler that read nothing cannot have lost a race.
     let has_read = handlings.producer_of(subject.last).is_none_or(|it| !it.deciding().reads.is_empty());
-    let is_explained = !has_read && suspects.iter().any(|it| handlings.overtaker(it.handling).is_some());
+    let is_merely_late = !has_read && suspects.iter().any(|it| handlings.overtaker(it.handling).is_some());
     Some(match History::of(past) {
-        Some(history) if !is_declared && !is_explained && history.is_violating_race() => {
+        Some(history) if !is_declared && !is_merely_late && history.is_violating_race() => {
             shown.all = history.shown();
             handlings.race(plan, &history, subject.last)
         }
@@ -132,6 +136,7 @@ impl<'a> Handlings<'a> {
         let mut story = scenes.to_lines(&known, shown);
         let Subject { id, last, .. } = subject;
         let mut sentences = Vec::new();
+        // A race for the last event's key is mentioned, unless the writer is known not to have read that key.
         if let Some(race) = History::until(self.past, last).filter(History::is_race).and_then(|it| it.race())
             && self.emitter_of(last).is_none_or(|run| run.reads.iter().any(|read| read.key == last.key.as_str()))
         {
@@ -141,6 +146,7 @@ impl<'a> Handlings<'a> {
         sentences.extend(self.past.scenario.tell_state(&last.key, &of_key).map(|state| format!("Then {state}.")));
         story.extend(sentences.into_iter().map(|text| LineKind::Sentence.line(text)));
 
+        // The line of the failed declaration. A violated rule ends the story with lines of its own instead.
         let line = subject.line.as_ref().filter(|_| !subject.is_of_rule);
         let is_unsatisfied = line.is_some() && subject.ending == Ending::Precedes;
         if is_unsatisfied || matches!(subject.ending, Ending::Stuck(_)) {

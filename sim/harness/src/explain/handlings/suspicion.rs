@@ -84,9 +84,11 @@ impl<'a> Handlings<'a> {
             let reasons = self.reasons(handling, subject);
             let is_of_id = subject.has(handling.event) && reasons.is_not_timer;
             let is_candidate = match subject.ending {
+                // If the violation's message names the type of the last event, only that event's handlers are suspected.
                 _ if subject.is_last_named => reasons.has_last_event,
                 Ending::Violates => is_of_id && reasons.acts_elsewhere,
                 Ending::Stuck(_) => is_dead_end(handling, subject),
+                // The violation was seen only after the id's last event.
                 Ending::Precedes => {
                     let has_reason = reasons.acts_elsewhere || reasons.has_worked_for_id;
                     (is_of_id && has_reason) || (is_dead_end(handling, subject) && reasons.is_not_timer)

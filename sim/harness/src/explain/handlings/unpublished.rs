@@ -18,6 +18,7 @@ use crate::explain::{Past, timeline};
 const REMEDY: &str = "a publish outside of a handler may be lost. Publish again under the same id until it is confirmed, \
                       also when the request is repeated.";
 
+/// `has_events` says whether the log has any events of the failing id.
 pub(super) fn story(past: &Past<'_>, has_events: bool) -> Option<Vec<Line>> {
     let (lost, request) = (lost_publish(past), repeated_request(past));
     let write = write_before_repeat(past, &request);
@@ -44,6 +45,7 @@ fn lost_publish<'a>(past: &Past<'a>) -> Option<(&'a Invocation, &'a Emit)> {
         past.writes.log.values().any(|it| it.key.as_str() == emit.key && it.event_type.as_str() == emit.event_type)
     };
     for run in past.detail.invocations.iter().rev() {
+        // Only the invocations that programs report have ids.
         let is_publish = run.kind == Kind::Decision && run.id != 0 && run.reads.is_empty();
         if is_publish && let Some(emit) = run.emits.iter().find(|emit| past.names(&emit.key) && !is_in_log(emit)) {
             return Some((run, emit));
@@ -69,6 +71,7 @@ fn repeated_request<'a>(past: &Past<'a>) -> Vec<&'a Record> {
     [&records[..RECORDS_OF_ATTEMPT], &records[records.len() - RECORDS_OF_ATTEMPT..]].concat()
 }
 
+/// A write that the first attempt made before the repeat was sent. `request` is the result of `repeated_request`.
 fn write_before_repeat<'a>(past: &Past<'a>, request: &[&Record]) -> Option<&'a Action> {
     let [first, _, repeat, _] = request else { return None };
     let mut earlier = past.detail.actions.iter().filter(|it| it.request == Some(first.step) && it.step < repeat.step);

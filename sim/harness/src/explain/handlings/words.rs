@@ -140,6 +140,7 @@ impl<'a> Handlings<'a> {
         reads.sort_by_key(|read| Some(read.key.as_str()) != changed);
         for read in reads.into_iter().take(RESULTS_MAX) {
             let is_first = lines.iter().all(|line| line.role.is_none());
+            // The deciding read is that of the changed key. Without one, it is the first read of a handler that emitted nothing.
             let decides = Some(read.key.as_str()) == changed || (changed.is_none() && handling.is_silent() && is_first);
             lines.push(self.read_line(run, read, decides.then_some(Role::DecidingRead)));
         }

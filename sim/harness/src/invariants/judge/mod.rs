@@ -72,6 +72,7 @@ pub(crate) struct RunJudge {
     trails: BTreeMap<(usize, String), Vec<Position>>,
     paths: RunPaths,
     timers: RunTimers,
+    /// How many events of the current log have been folded.
     folded: usize,
     is_finished: bool,
     /// The end of the log that the store held when the run began.
@@ -85,6 +86,7 @@ pub(crate) struct RunJudge {
     requests: Requests,
     /// Requests are tracked only in a run with rules or with lies.
     follows_requests: bool,
+    /// Whether a person has been forgotten. From then on, no rule counts as violated.
     has_forgetting: bool,
     /// The requests of the current log, if lies will be tried on them.
     kept_requests: Option<Vec<OperationResponse>>,
@@ -147,6 +149,7 @@ impl RunJudge {
                 self.kept_requests.iter_mut().for_each(Vec::clear);
                 underway::repeating(|| self.fold(log, Arrival::Past))
             }
+            // Events that are *found* were in the store before the run or, after a restore, are brought back by an operator.
             What::Found { .. } if known.replacements() == 0 => {
                 self.initial_end = log.end();
                 self.fold(log, Arrival::Past)
@@ -179,6 +182,7 @@ impl RunJudge {
             };
             let pending = pending.get_or_insert_with(|| PendingWork::of(log));
             let mut events = self.trails[subject].iter().filter_map(|position| log.at(*position));
+            // An id is undecided if its last event precedes the run, or if work for it is pending.
             if entry.position <= self.initial_end || events.any(|it| pending.concerns(&it.event)) {
                 self.rows[subject.0].undecided += 1;
             } else {
@@ -187,6 +191,7 @@ impl RunJudge {
         }
         stuck.sort_by_key(|(position, ..)| *position);
         for (_, subject, unsatisfied) in stuck {
+            // Step 0 means the end of the run.
             self.accuse(log, subject, &unsatisfied.message, unsatisfied.line, 0);
         }
         Ok(())
@@ -219,6 +224,7 @@ impl RunJudge {
                         return self.mistake(declaration, &mistake, &describe(event));
                     }
                     (Some(it), Some(step)) => self.accuse(log, (declaration, id), &it.message, it.line, step),
+                    // There is no objection, or it is to a past event, which is never blamed.
                     _ => {}
                 }
             }
@@ -236,6 +242,7 @@ impl RunJudge {
         self.accuse_with(log, (self.trails[&whose].clone(), None), whose, (why, line), step);
     }
 
+    /// Like `accuse`, with the events behind the breach and, if a rule has objected, what a story shows of that rule.
     fn accuse_with(
         &mut self,
         log: &Log,
@@ -320,10 +327,12 @@ impl RunJudge {
 
         let is_stuck = |it: &&Breach| it.violation.step == 0 && declarations.list()[it.declaration].steps().is_some();
         let stuck = self.breaches.iter().filter(is_stuck).map(|it| (it.declaration, it.id.clone())).collect();
+        // Keep one breach of each kind: of one declaration, and with one pattern of message.
         let mut kinds = BTreeSet::new();
         self.breaches
             .retain(|it| kinds.insert((it.declaration, pattern::of(&it.violation.message.replace(&it.id, "")))));
         let mut breaches = self.breaches.into_iter().peekable();
+        // If the first breach becomes the run's violation, the violation that it displaces joins the others.
         let first = breaches.next_if(|it| violation.as_deref().is_none_or(|other| comes_first(&it.violation, other)));
         let displaced = first.as_ref().and_then(|first| violation.replace(Box::new(first.violation.clone())));
         let others = displaced.map(|it| *it).into_iter().chain(breaches.map(|it| it.violation)).collect();
@@ -339,6 +348,7 @@ fn comes_first(declared: &Violation, other: &Violation) -> bool {
     } else if declared.step == other.step {
         properties::named(other.property).is_none()
     } else {
+        // The breach did not end the run, so it came first, unless it was seen only at the end, which is step 0.
         declared.step > 0
     }
 }

@@ -68,6 +68,7 @@ impl RunJudge {
         let (What::OperationAnswered { operation, .. }, Some(first)) = (&record.what, options.first()) else {
             return Ok(());
         };
+        // A judge that keeps the requests for lies does not judge the true ones.
         if let Some(kept) = &mut self.kept_requests {
             kept.push(OperationResponse { operation: *operation, request: Arc::clone(first) });
             return Ok(());
@@ -102,6 +103,7 @@ impl RunJudge {
                     step,
                 );
             } else if self.violated.is_empty() {
+                // After a violation, an error in a rule may be its consequence. So only an earlier one is a mistake.
                 let argument = outcome.request.as_deref().map(in_words).or(event.map(describe)).unwrap_or_default();
                 return self.mistake(outcome.declaration, &objection, &argument);
             }

@@ -20,7 +20,8 @@ const FALSE_OFFSET: u64 = INSPECTIONS_FROM / 2;
 
 /// Returns the lies that a function notices. Those that certainly no function notices stay in `open`.
 pub(super) fn try_out<'a>(scenario: &dyn Scenario, records: &[Record], open: &mut Vec<Lie<'a>>) -> Vec<Lie<'a>> {
-    let (records, mut noticed, mut tries_left) = (of_present_log(records), Vec::new(), SPLITS_MAX);
+    let records = of_present_log(records);
+    let (mut noticed, mut tries_left) = (Vec::new(), SPLITS_MAX);
     for make in scenario.judges_of_responses() {
         let mut groups = vec![std::mem::take(open)];
         // The first try of each function is free.

@@ -124,6 +124,7 @@ fn try_out(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<L
     }
     let (requests, mut tally) = (judge.take_requests(), LieTally::default());
 
+    // Each judge gets only the lies that are still `open`: first the rules, then folds of records, then functions.
     let (mut noticed, mut open): (Vec<Lie<'_>>, Vec<Lie<'_>>) = lies_about(&requests, scenario)
         .into_iter()
         .partition(|lie| lie.requests.iter().take(REQUESTS_MAX).any(|it| judge.objects_to(lie.apply(&it.request))));
@@ -190,6 +191,7 @@ fn route_of(request: &AnsweredRequest, action_paths: &[String]) -> Option<String
 /// The status and body for a false refusal: a real one of the route if possible, preferably a refusal because of the state.
 fn usual_refusal(refused: &[&OperationResponse], is_read: bool) -> (u16, Value) {
     let usual = if is_read { 404 } else { 409 };
+    // Statuses below 404 refuse a malformed or unauthorised request, whatever the state is.
     let real =
         refused.iter().find(|it| it.request.status == usual).or(refused.iter().find(|it| it.request.status > 404));
     real.map_or((usual, json!({ "error": "refused" })), |it| (it.request.status, it.request.response.clone()))
@@ -226,6 +228,7 @@ fn noticed_in_records(declaration: Declarations, known: &Known, lies: &[Lie<'_>]
     for (index, lie) in lies.iter().enumerate() {
         for OperationResponse { request, .. } in &lie.requests {
             let record = lie.record_of(request).map(|record| (index, record));
+            // A request's window ends just before its own events, so its false record is folded before those.
             false_records.entry(request.window.last.next()).or_default().extend(record);
         }
     }

@@ -84,10 +84,12 @@ impl LieTally {
         for (done, &index) in order.iter().enumerate() {
             let (words, routes, _) = &kinds[index];
             let spare = chars_max.saturating_sub(parts.join("; ").chars().count());
+            // The width of the count that the names would replace: the part without its words and the space after them.
             let own = parts[index].chars().count() - words.len() - 1;
             // A list that has to be cut takes only its share of the spare room.
             let fits_whole = routes.join(", ").chars().count() <= own + spare;
             let named = within(own + if fits_whole { spare } else { spare / (order.len() - done) }, routes);
+            // Keep the count unless there is room for the whole name of the first route.
             if named.starts_with(routes[0]) {
                 parts[index] = format!("{words} {named}");
             }

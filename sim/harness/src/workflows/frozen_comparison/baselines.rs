@@ -2,6 +2,7 @@
 //!
 //! Faults delay requests and cause some to be refused. That alone changes how workflows end, and is not a bug. So a run's
 //! baselines send only the requests that took effect in the run, one at a time, in the order that they had there.
+//! A step is a *decision* if a service or a publisher chose it, rather than the clock or an external service.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,6 +92,7 @@ fn add_time_jumps(plan: &mut Plan) {
     plan.set_details(&details);
 }
 
+/// Makes a *control* of a baseline: the same requests, a little later and with other random numbers.
 fn into_control(mut baseline: Plan) -> Plan {
     baseline.seed = !baseline.seed;
     baseline.settings.commit_us = (2 * QUICK_US.0, 3 * QUICK_US.1);
@@ -118,21 +120,25 @@ pub(super) fn without_faults(plan: &Plan) -> Plan {
 
 /// Whether this step is a decision, and another request writes an event of the same type on the same key.
 pub(super) fn is_contested(run: &Run, step: &TracedStep) -> bool {
-    let is_request = step.kind == StepKind::Published && step.effects.iter().any(|it| run.steps[*it].key == step.key);
+    // A published step that leads to another on its own key only asks for the decision.
+    let only_asks = step.kind == StepKind::Published && step.effects.iter().any(|it| run.steps[*it].key == step.key);
     step.is_decision()
-        && !is_request
+        && !only_asks
         && run.on_key(&step.key).any(|it| it.event_type == step.event_type && it.request != step.request)
 }
 
 /// When the run decided on a request.
 struct Decision {
     at_us: u64,
+    /// The position of the deciding step in the log. It orders decisions of the same time.
     step: u64,
     /// How long the decision takes without faults.
     duration_us: u64,
 }
 
+/// Finds the decision on each request: its first contested step, or else its last step before any timer or response.
 fn decisions(run: &Run) -> BTreeMap<u64, Decision> {
+    // For each type, the shortest time from the first step of a correlation to a step of that type.
     let mut quickest_us = BTreeMap::new();
     for step in &run.steps {
         let least = quickest_us.entry(&step.event_type).or_insert(WAIT_MAX_US);
@@ -162,6 +168,7 @@ fn retimed_plan(plan: &Plan, run: &Run, decisions: &BTreeMap<u64, Decision>) -> 
         let Some(request) = run.requests.get(&id) else { continue };
         began_us = began_us.min(request.sent_us.saturating_sub(operation.at_us));
         let is_needed = request.is_confirmed_write() || (awaited.contains(&id) && request.status < 300);
+        // A request is placed by time, and then by log position. One that wrote nothing comes last among those of its time.
         let when = match (decisions.get(&id), first) {
             (Some(decision), _) => (decision.at_us, decision.step),
             (None, Some(first)) => (first.at_us.min(request.answered_us), first.position.0),
@@ -176,6 +183,7 @@ fn retimed_plan(plan: &Plan, run: &Run, decisions: &BTreeMap<u64, Decision>) -> 
         operation.at_us = at_us.saturating_sub(began_us).max(next_free_us);
         next_free_us = operation.at_us + GAP_US + decisions.get(&operation.id).map_or(0, |it| it.duration_us);
         let uses_response = operation.path.contains("${") || operation.body.contains("${");
+        // With decisions, their times alone order the requests, unless one needs an earlier response.
         if !decisions.is_empty() && !uses_response {
             operation.after.clear();
         }

@@ -1,4 +1,5 @@
 //! Compares the run of one seed with baselines during a campaign, and records the deviations.
+//! A *thorough* comparison also covers what no single workflow shows: keys that requests share, and the final reads.
 
 use std::collections::BTreeSet;
 
@@ -71,10 +72,13 @@ impl WorkflowJudge<'_> {
     /// The deviations that are not accepted, each with the plan that seeks it.
     fn deviations(&mut self, passed: PassedRun, thorough: bool, result: &mut SeedResult) -> Vec<(Deviation, Plan)> {
         let PassedRun { mut plan, records, had_faults } = passed;
-        let (mut run, tested, mut found) = (Run::of(&plan, &records), &mut result.tested, Vec::new());
+        let mut run = Run::of(&plan, &records);
+        let tested = &mut result.tested;
+        let mut found = Vec::new();
         if !had_faults || run.steps.is_empty() {
             return found;
         }
+        // A thorough comparison needs final reads. If the run has none, it is repeated with some, unless runs are costly.
         let lacks_reads = thorough && !plan.behaviour().costly_runs && run.is_complete() && run.final_reads.is_empty();
         if lacks_reads && let Some(with_reads) = with_final_reads(&plan) {
             tested.count_runs(Purpose::FinalReads, 1);
@@ -110,12 +114,14 @@ impl CommonBaselines {
         let mut comparison = Comparison::new(runner, plan, run);
         let (mut usual, mut seeds) = (UsualBehaviour::default(), 0);
         let judgement = loop {
-            if seeds == seeds_max || comparison.unusual(&usual).is_empty() {
+            let has_used_all = seeds == seeds_max;
+            if has_used_all || comparison.unusual(&usual).is_empty() {
                 let judgement = comparison.judge(&usual, is_thorough);
-                if seeds == seeds_max || judgement.deviations.is_empty() {
+                if has_used_all || judgement.deviations.is_empty() {
                     break judgement;
                 }
             }
+            // One more common baseline is needed. It is run only if no earlier seed has needed it.
             if self.usual.len() == seeds {
                 self.run_next(runner, draw, &mut tested.workflows);
                 tested.count_runs(Purpose::Baseline, 1);

@@ -1,5 +1,7 @@
 //! Chooses which baselines and rules apply to a run. A baseline is run only when a rule needs it.
 //! A workflow is *unusual* if no baseline has its *shape*, the digest of all that the rules check in it (`shape_of`).
+//! A step is *contested* if another request writes its type on its key, and the two steps are then *rivals*.
+//! A *suspect* is a workflow that is compared with its counterpart in a baseline.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,7 +45,7 @@ pub(super) struct Comparison<'a> {
 pub(super) fn run_baseline(runner: &dyn Runner, plan: &Plan) -> Option<Run> {
     let options = RunOptions { engine: Engine::Event, ..RunOptions::default() };
     let (outcome, records) = run_recording(&options, true, |options| runner.run(plan, options)).ok()?;
-    // A property that is checked at the end may depend on a request that the baseline leaves out.
+    // A property that is checked at the end (step 0) may depend on a request that the baseline leaves out.
     let fails_at_end = outcome.end == End::Violated && outcome.violation.as_ref().is_some_and(|it| it.step == 0);
     (outcome.passed() || fails_at_end).then(|| Run::of(plan, &records))
 }
@@ -77,7 +79,7 @@ impl<'a> Comparison<'a> {
         for (index, workflow) in run.workflows.iter().enumerate() {
             judgement.unjudged.extend(workflow.obstacle.map(|obstacle| (index, obstacle)));
         }
-        let is_whole = run.is_complete();
+        let is_complete = run.is_complete();
         let (mut suspects, mut key_findings) = (BTreeSet::new(), Vec::new());
         // Rivals within one workflow make it unusual, so they are judged even if the seed is not thorough.
         let has_rivals = |index: usize| {
@@ -85,10 +87,10 @@ impl<'a> Comparison<'a> {
             let mut contested = workflow.steps.iter().map(|it| &run.steps[*it]).filter(|it| is_contested(run, it));
             contested.any(|step| !seen.insert((&step.key, &step.event_type)))
         };
-        if is_whole && (is_thorough || self.unusual(usual).into_iter().any(has_rivals)) {
+        if is_complete && (is_thorough || self.unusual(usual).into_iter().any(has_rivals)) {
             (suspects, key_findings) = self.judge_shared_keys(usual);
         }
-        if is_whole && is_thorough {
+        if is_complete && is_thorough {
             judgement.deviations.extend(self.judge_direct_calls());
             key_findings.extend(self.judge_final_reads(&mut judgement));
         }
@@ -161,11 +163,14 @@ impl<'a> Comparison<'a> {
         (suspects.copied().collect(), deviations)
     }
 
+    /// Compares each final read with that of a baseline. A difference is checked against the baseline's *control*, which
+    /// has the same requests with other random numbers, and against the other baselines.
     fn judge_final_reads(&mut self, judgement: &mut Judgement) -> Vec<Deviation> {
         let (run, mut found) = (self.run, Vec::new());
         for read in &run.final_reads {
             let Some(decided) = self.baseline(Baseline::AsDecided) else { break };
             let read = FinalRead::new(run, read);
+            // The order of the run's decisions is used only if the workload allows it.
             let is_in_order = read.is_in_order(self.plan, &decided);
             let (kind, control) = if is_in_order {
                 (Baseline::AsDecided, Baseline::DecidedControl)
@@ -187,6 +192,7 @@ impl<'a> Comparison<'a> {
         found
     }
 
+    /// Compares the calls that programs have sent themselves, which the log does not have.
     fn judge_direct_calls(&mut self) -> Vec<Deviation> {
         let run = self.run;
         if !run.direct_calls.is_empty()

@@ -19,6 +19,7 @@ pub(super) struct Pair<'a> {
     /// The workflows of the run. There are several if the baseline shows that they belong together.
     pub(super) workflows: Vec<usize>,
     pub(super) obstacle: Option<Obstacle>,
+    /// Whether the baseline's workflows have all ended without an obstacle.
     pub(super) baseline_rests: bool,
     /// Each step of the run, with its match in the baseline.
     pub(super) own: BTreeMap<usize, Option<usize>>,
@@ -29,11 +30,13 @@ pub(super) struct Pair<'a> {
 impl<'a> Pair<'a> {
     /// Returns the pairs that contain one of the `wanted` workflows of the run. Workflows that share a request are in one pair.
     pub(super) fn all(run: &'a Run, baseline: &'a Run, wanted: &BTreeSet<usize>) -> Vec<Self> {
+        // The workflows are numbered through: first those of the run, then those of the baseline.
         let both = || run.workflows.iter().chain(&baseline.workflows).enumerate();
-        let (mut sets, mut firsts) = (Partition::new(both().count()), BTreeMap::new());
+        let mut sets = Partition::new(both().count());
+        let mut first_of_request = BTreeMap::new();
         for (index, workflow) in both() {
             for request in &workflow.requests {
-                sets.join(index, *firsts.entry(request).or_insert(index));
+                sets.join(index, *first_of_request.entry(request).or_insert(index));
             }
         }
         let mut pairs = BTreeMap::new();
@@ -54,7 +57,8 @@ impl<'a> Pair<'a> {
             } else {
                 pair.expected.extend(steps);
                 pair.baseline_rests &= workflow.obstacle.is_none();
-                pair.obstacle = pair.obstacle.or(workflow.obstacle.and(Some(NO_BASELINE)));
+                let baseline_obstacle = workflow.obstacle.map(|_| NO_BASELINE);
+                pair.obstacle = pair.obstacle.or(baseline_obstacle);
             }
         }
         pairs.into_values().map(Self::match_steps).collect()
@@ -107,8 +111,9 @@ impl<'a> Pair<'a> {
     /// Formats the run and the baseline side by side, each in log order. `+` and `-` mark steps that only one of them has.
     pub(super) fn table(&self) -> Vec<String> {
         let (left, right) = (column(self.run, &self.own, '+'), column(self.baseline, &self.expected, '-'));
-        let alike = self.own.values().zip(self.expected.keys()).take_while(|(own, other)| **own == Some(**other));
-        let (first, rows) = (alike.count().saturating_sub(ROWS_BEFORE_MAX), left.len().max(right.len()));
+        let equal_rows = self.own.values().zip(self.expected.keys()).take_while(|(own, other)| **own == Some(**other));
+        let first = equal_rows.count().saturating_sub(ROWS_BEFORE_MAX);
+        let rows = left.len().max(right.len());
         let mut cells = vec![("  this run", "  its baseline")];
         cells.extend((first > 0).then_some(("  …", "  …")));
         for row in (first..rows).take(ROWS_MAX) {
@@ -134,9 +139,14 @@ impl<'a> Pair<'a> {
                 let step = &self.baseline.steps[*index];
                 let Some(alike) = candidates.get_mut(&match_key(step)) else { continue };
                 // If a call was retried, its last response counts.
-                let is_retried = |own: &usize| matches!(self.run.steps[*own].kind, StepKind::Response(_) if self.run.steps[*own].kind != step.kind);
+                let is_retried = |candidate: &usize| {
+                    let kind = self.run.steps[*candidate].kind;
+                    matches!(kind, StepKind::Response(_)) && kind != step.kind
+                };
                 *own = if alike.first().is_some_and(is_retried) { alike.pop_last() } else { alike.pop_first() };
-                self.own.extend(own.map(|own| (own, Some(*index))));
+                if let Some(matched) = *own {
+                    self.own.insert(matched, Some(*index));
+                }
             }
         }
         self

@@ -74,12 +74,14 @@ impl<'a> Candidates<'a> {
             let weight: usize = tokens.intersection(words).map(|word| UNIQUE_WEIGHT / self.frequencies[word]).sum();
             let is_in_flight = at_us <= request.answered_us;
             let is_unserved = request.is_confirmed_write() && !served.contains(id);
+            // Being in flight and still lacking an event each double the weight. With both, a request counts even without a word.
             let score = match (is_in_flight, is_unserved) {
                 (true, true) => 4 * weight + 1,
                 _ if weight < WEIGHT_OF_CLOSED_MIN => continue,
                 (false, false) => weight,
                 _ => 2 * weight,
             };
+            // Among equal scores, the request that was answered first wins.
             best = best.max(Some((score, std::cmp::Reverse(request.answered_us), *id)));
         }
         best.map(|(.., id)| id)

@@ -158,6 +158,7 @@ impl Run {
             run.observe(record, &mut log);
         }
         let last_operation = plan.operations.iter().map(|it| it.id).max().unwrap_or_default();
+        // Final reads have higher ids than all operations of the plan.
         run.final_reads = run.requests.split_off(&last_operation.saturating_add(1)).into_values().collect();
         let steps = run.build_steps(&log);
         run.assign_requests(&log);
@@ -204,6 +205,7 @@ impl Run {
 
     /// Whether a restore may have removed everything that a request wrote.
     pub(super) fn has_lost(&self, request: u64) -> bool {
+        // `None`, which means no restore, is less than any time.
         !self.by_request.contains_key(&request) && self.restored_us >= Some(self.requests[&request].sent_us)
     }
 
@@ -255,11 +257,13 @@ impl Run {
     fn build_steps(&mut self, log: &[CommittedEvent<'_>]) -> Steps {
         let mut steps = Steps::default();
         let mut timers: BTreeMap<Key, BTreeSet<_>> = BTreeMap::new();
-        for commit in log.chunk_by(|one, next| one.1.step == next.1.step) {
+        for commit in log.chunk_by(|(_, one), (_, next)| one.step == next.step) {
             for Change { timer, due, .. } in commit.iter().filter_map(|(event, _)| Change::of(event)) {
                 let key_timers = timers.entry(timer.key.clone()).or_default();
                 key_timers.remove(&timer);
-                key_timers.extend(due.map(|_| timer));
+                if due.is_some() {
+                    key_timers.insert(timer);
+                }
             }
             for (event, record) in commit {
                 let Some(index) = steps.push(event) else { continue };
@@ -283,6 +287,7 @@ impl Run {
         steps
     }
 
+    /// Gives each step its request: that of its cause, else the one that is stored in the log, else a guess by its words.
     fn assign_requests(&mut self, log: &[CommittedEvent<'_>]) {
         // The request of each correlation whose response is stored in the log. It is `None` for a tick.
         let mut stored: BTreeMap<&CorrelationId, Option<u64>> = BTreeMap::new();
@@ -298,8 +303,9 @@ impl Run {
         for index in 0..self.steps.len() {
             let step = &self.steps[index];
             let origin = &self.steps[step.cause.unwrap_or(step.root)];
-            // Requests may share a correlation that their publisher has chosen.
-            let request = if step.cause.is_some() || (step.root != index && origin.record == step.record) {
+            // Requests may share a correlation that their publisher has chosen, so its first step counts only within one commit.
+            let is_committed_with_root = step.root != index && origin.record == step.record;
+            let request = if step.cause.is_some() || is_committed_with_root {
                 origin.request
             } else if let Some(request) = stored.get(&step.correlation) {
                 *request
@@ -318,6 +324,8 @@ impl Run {
         }
     }
 
+    /// Gives the response of a write that a mock has carried out to the step that asked for it. Without such a step, it is a
+    /// direct call. A repeat of an idempotency key in `used_keys` has no effect, and is ignored.
     fn record_call<'a>(&mut self, called: &'a Called, record: u64, used_keys: &mut BTreeSet<(String, &'a str)>) {
         let Called { outside, key, request, served: Served::Answered(200..300, response), .. } = called else { return };
         let (route, used_key) =
@@ -330,6 +338,7 @@ impl Run {
             let step = &self.steps[*index];
             let call = step.call.as_ref().filter(|it| it.route == route && it.path == request.path)?;
             let has_ended = step.effects.iter().any(|it| self.steps[*it].record < record);
+            // The lowest rank wins, and `false` sorts first.
             call.response.is_none().then_some((call.body != request.body, step.record > record, has_ended, *index))
         };
         let best = self.by_key.get(key).into_iter().flatten().filter_map(rank).min();
@@ -340,6 +349,7 @@ impl Run {
     }
 
     fn join_workflows(&self, plan: &Plan, log_workflows: &[Workflow]) -> Vec<TracedWorkflow> {
+        // The members of the partition are the log's workflows, and after them the requests.
         let member_of: BTreeMap<u64, usize> = self.requests.keys().copied().zip(log_workflows.len()..).collect();
         let mut sets = Partition::new(log_workflows.len() + member_of.len());
         for (index, workflow) in log_workflows.iter().enumerate() {
@@ -347,6 +357,7 @@ impl Run {
                 sets.join(index, member_of[&request]);
             }
         }
+        // Join each request with those that wait for it.
         let mut followers: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for operation in &plan.operations {
             for earlier in &operation.after {
@@ -358,6 +369,7 @@ impl Run {
                 sets.join(*one, *other);
             }
         }
+        // Each set becomes one workflow.
         let mut all: BTreeMap<usize, TracedWorkflow> = BTreeMap::new();
         for (index, workflow) in log_workflows.iter().enumerate() {
             let joined = all.entry(sets.find(index)).or_default();

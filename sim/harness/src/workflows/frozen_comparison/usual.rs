@@ -23,6 +23,7 @@ impl UsualBehaviour {
     /// Learns everything from a baseline except the shapes of its workflows.
     pub(super) fn learn_types(&mut self, baseline: &Run) {
         for workflow in &baseline.workflows {
+            // `together` has the types of each workflow, and `repeated` those that occur more than once on a key.
             self.together.insert(workflow.steps.iter().map(|step| baseline.steps[*step].event_type.clone()).collect());
         }
         let mut seen = BTreeSet::new();
@@ -34,6 +35,7 @@ impl UsualBehaviour {
                 self.refusals.insert(reaction_to(baseline, step));
             }
             let own = step.fields();
+            // Of each type, only the fields that all its steps have are kept.
             self.fields.entry(step.event_type.clone()).or_insert_with(|| own.clone()).retain(|it| own.contains(it));
         }
     }
@@ -81,6 +83,7 @@ pub(super) fn shape_of(run: &Run, workflow: &TracedWorkflow) -> String {
         by_request.entry(step.request).or_default().push((step.name(), step.fields(), step.effective_call().is_some()));
         by_key.entry(&step.key).or_default().push(step);
     }
+    // The seeds 0, 1 and 2 keep three kinds of part apart: a request without steps, a request's steps, and a key's ending.
     let mut parts = Vec::new();
     for id in workflow.requests.iter().filter(|id| !by_request.contains_key(&Some(**id))) {
         parts.push(digest_of(0, &without_ids(&run.requests[id].path)));
@@ -91,6 +94,7 @@ pub(super) fn shape_of(run: &Run, workflow: &TracedWorkflow) -> String {
     }
     for steps in by_key.values() {
         if let [earlier @ .., last] = &steps[..] {
+            // `root` is the index of the first step of a correlation, so a higher one has begun later.
             let was_overtaken = earlier.iter().any(|step| step.root > last.root);
             parts.push(digest_of(2, &(last.name(), was_overtaken)));
         }

@@ -62,6 +62,7 @@ impl Teller<'_> {
         };
         let diagnosis = result.diagnosis();
         let mut lines = Vec::from_iter(diagnosis.title.clone());
+        // The first two lines only identify the finding, as the heading does.
         lines.extend(violated.message.lines().skip(2).map(str::to_owned));
         lines.extend(violated.told.iter().cloned());
         lines.extend(diagnosis.suspects.iter().map(|suspect| format!("look at {suspect}")));

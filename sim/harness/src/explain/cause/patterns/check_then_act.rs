@@ -13,14 +13,17 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     if !evidence.facts.is_race {
         return None;
     }
+    // The violated property says that one of the two requests must be refused.
     let are_both_confirmed = evidence.facts.past.violation.property == Verdict::OneIsRefused.name();
     let surplus_call =
         |access| evidence.work_of(access).find(|it| it.is_call() && it.changes() && evidence.is_surplus(*it));
     let mut changes: Vec<_> =
         evidence.all().filter(|it| it.changes() && !it.is_call() && !evidence.is_bookkeeping(*it)).collect();
+    // Prefer a change that is the first to its data, and then one that is no insert.
     changes
         .sort_by_cached_key(|change| (comes_second(evidence, *change), change.access.operation == Operation::Insert));
     for change in changes {
+        // `check` is the read of the work that made the change. `reads` are those of other work that came before its commit.
         let Some((check, commit)) = evidence.read_before(change).zip(evidence.facts.commit_of(change.action)) else {
             continue;
         };
@@ -30,7 +33,8 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         let reads: Vec<_> = evidence.reads_of(change).filter(misses).collect();
         let Some(&read) = reads.last() else { continue };
         let calls = [surplus_call(read), surplus_call(change)];
-        if !are_both_confirmed && calls.iter().any(Option::is_none) {
+        let have_both_called = calls.iter().all(Option::is_some);
+        if !(are_both_confirmed || have_both_called) {
             continue;
         }
         let steps = [read, check, change].into_iter().chain(calls.into_iter().flatten());
@@ -53,10 +57,12 @@ fn comes_second<'a>(evidence: &Evidence<'a, '_>, change: ActionAccess<'a>) -> bo
 pub(super) fn find_before_insert<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let sets_same_mark = |StaleRead { read, missed, write }: StaleRead<'_>| {
         let mut common = write.access.written.iter().filter(|cell| missed.access.written.contains(cell));
+        let was_read_with_other_value =
+            common.any(|cell| read.action.meaning.row.iter().any(|old| old.0 == cell.0 && old != cell));
         write.access.operation == Operation::Overwrite
             && write.changes()
             && write.overlaps(missed)
-            && common.any(|cell| read.action.meaning.row.iter().any(|old| old.0 == cell.0 && old != cell))
+            && was_read_with_other_value
     };
     let stale = evidence.stale.iter().copied().find(|stale| sets_same_mark(*stale))?;
     let mut later = evidence.work_of(stale.write).filter(|it| stale.write.is_before(*it));

@@ -5,6 +5,7 @@ use dacapo_picture::detail::meaning::{Operation, Store};
 use super::{ActionAccess, Decision, Evidence, StaleRead};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    // One request has made `read` and then `write`. `missed` is the other's change, which that read did not see.
     for stale @ StaleRead { read, missed, write } in evidence.stale.iter().copied() {
         let both_insert = inserts_into(missed, read) && inserts_into(write, read);
         if !(both_insert && evidence.read_before(missed).is_some() && is_check(stale)) {

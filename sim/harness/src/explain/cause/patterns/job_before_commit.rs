@@ -12,6 +12,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         let commit = evidence.facts.commit_of(write.action);
         let committed_at = commit.map_or(u64::MAX, |commit| commit.id);
         for job in evidence.work_of(write) {
+            // Any change to a key of Redis that is no plain insert, overwrite or delete may queue a job.
             let may_queue = (job.access.store, job.access.operation) == (Store::Key, Operation::Change);
             if may_queue
                 && evidence.facts.done_at(job.action) < committed_at
@@ -36,6 +37,7 @@ fn early_read<'a>(
 ) -> Option<ActionAccess<'a>> {
     let facts = evidence.facts;
     let mut later = evidence.all().filter(|it| may_work_on(facts, it.action, job.action));
+    // The worker is the host that next gets data from the job's key. The search for its read continues from there.
     let worker = &later.find(|it| it.overlaps(job) && !it.action.meaning.is_empty)?.action.host;
     later.find(|it| it.action.host == *worker && facts.done_at(it.action) < committed_at && wants_row(*it, write))
 }
@@ -51,5 +53,6 @@ fn wants_row(read: ActionAccess<'_>, write: ActionAccess<'_>) -> bool {
     let is_missing = read.action.meaning.is_empty && write.access.operation == Operation::Insert;
     let reads_table = read.is_sqlite() && read.is_read() && !read.access.object.is_empty();
     let mut row = write.rows().iter().chain(&write.action.meaning.row);
+    // SQLite does not show a read's conditions, so there any read of the table counts.
     read.overlaps(write) && (is_missing || reads_table || row.any(|cell| read.access.conditions.contains(cell)))
 }

@@ -20,6 +20,7 @@ pub(super) fn find_of_copies<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision
 }
 
 fn from_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Option<Decision<'a>> {
+    // One request has made `read` and then `write`. `missed` is the other's change, which that read did not see.
     let StaleRead { read, missed, write } = stale;
     let (theirs, own) = (missed.access, write.access);
     let is_same_row = write.overlaps(missed) && theirs.conditions == own.conditions;
@@ -57,6 +58,7 @@ fn has_lost_value<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> bool
     stale.write.access.store != Store::Table || lost_column(evidence, stale).is_some()
 }
 
+/// The column in which `write` undoes the change that was missed.
 fn lost_column<'a>(evidence: &Evidence<'a, '_>, StaleRead { read, missed, write }: StaleRead<'a>) -> Option<&'a str> {
     let (differences, replaced) = (evidence.differences(write), &missed.access.replaced);
     for cell @ (column, _) in &write.access.written {
@@ -72,6 +74,7 @@ fn lost_column<'a>(evidence: &Evidence<'a, '_>, StaleRead { read, missed, write 
     None
 }
 
+/// `update` is the visible write of one copy. The other copy must have read the row earlier, and not written that column.
 fn from_copies<'a>(evidence: &Evidence<'a, '_>, update: ActionAccess<'a>) -> Option<Decision<'a>> {
     if !update.is_sqlite() || update.access.replaced.is_empty() {
         return None;
@@ -81,7 +84,8 @@ fn from_copies<'a>(evidence: &Evidence<'a, '_>, update: ActionAccess<'a>) -> Opt
     if evidence.work_of(read).any(|it| it.overlaps(update) && has_column(&it.access.written, column)) {
         return None;
     }
-    let (steps, table) = (vec![read.action, evidence.read_before(update)?.action, update.action], &update.access.label);
+    let steps = vec![read.action, evidence.read_before(update)?.action, update.action];
+    let table = &update.access.label;
     let column = mask_column(update, column);
     let name = format!("lost update of {table}.{column}, which two copies have read and only one has changed");
     let decision = Decision::new(steps).blaming(read.action, Role::StaleRead).blaming(update.action, Role::StaleWrite);

@@ -140,7 +140,7 @@ impl<'a> Evidence<'a, '_> {
         self.accesses.iter().copied()
     }
 
-    /// The accesses in the same unit of work as `access`.
+    /// The accesses in the same unit of work as `access`: by one host, for one request and one message.
     fn work_of(&self, access: ActionAccess<'a>) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
         self.all().filter(move |it| it.action.kind != Kind::Undone && is_same_work(it.action, access.action))
     }
@@ -165,9 +165,11 @@ impl<'a> Evidence<'a, '_> {
             }
         }
         let is_incidental = |it: &StaleRead<'_>| self.is_bookkeeping(it.missed) || self.is_bookkeeping(it.write);
-        if !self.facts.past.detail.differing.is_empty() && !all.iter().all(is_incidental) {
+        let has_differences = !self.facts.past.detail.differing.is_empty();
+        if has_differences && !all.iter().all(is_incidental) {
             all.retain(|it| !is_incidental(it));
         }
+        // Prefer a write to the data that was missed, then a write to wrong data, then a read whose object is known.
         all.sort_by_key(|it| {
             (!it.write.overlaps(it.missed), !self.trail.is_wrong(it.write), it.read.access.object.is_empty())
         });
@@ -209,7 +211,8 @@ impl<'a> Evidence<'a, '_> {
 
     /// Describes a stale read as a race, without naming a pattern. `fits` says which reads the pattern allows.
     fn race(&self, stale: StaleRead<'a>, fits: impl Fn(StaleRead<'a>) -> bool) -> Decision<'a> {
-        let (StaleRead { missed, write, .. }, reads) = (stale, self.feeding_reads(stale, fits));
+        let StaleRead { missed, write, .. } = stale;
+        let reads = self.feeding_reads(stale, fits);
         let mut steps = [&reads[..], &[missed.action, write.action]].concat();
         steps.extend(self.read_before(missed).map(|it| it.action));
         // Show the commit too. Otherwise it would seem that the read should have seen the change.

@@ -8,7 +8,9 @@ use dacapo_picture::detail::{
 use super::{ActionAccess, Decision, Evidence, Role, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
-    let (stop, mut kept, mut lost) = (evidence.stop?, Vec::new(), Vec::new());
+    let stop = evidence.stop?;
+    // The writes that were committed before the stop, and those that it left uncommitted or undone.
+    let (mut kept, mut lost) = (Vec::new(), Vec::new());
     for write in evidence.all().filter(|it| it.changes() && evidence.trail.is_wrong(*it) && is_atomic(*it)) {
         let is_before_stop = write.action.id < stop.id;
         match evidence.facts.commit_of(write.action) {

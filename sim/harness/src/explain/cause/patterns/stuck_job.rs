@@ -15,12 +15,14 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     };
     let mut updates = evidence.all().filter(|it| is_update(it) && is_saved(it) && it.action.id < stop.id);
     let claim = updates.rfind(|it| is_background(evidence, *it) && is_wrong_mark(evidence, *it))?;
-    if evidence.all().any(|it| claim.is_before(it) && is_update(&it) && is_saved(&it) && it.overlaps(claim)) {
+    let is_changed_again =
+        evidence.all().any(|it| claim.is_before(it) && is_update(&it) && is_saved(&it) && it.overlaps(claim));
+    if is_changed_again {
         return None;
     }
     let remedy = "Give a job that is taken a lease, and queue it again when that runs out";
-    let (decision, table) =
-        (Decision::new(vec![claim.action, stop]).blaming(claim.action, Role::Claim), &claim.access.label);
+    let decision = Decision::new(vec![claim.action, stop]).blaming(claim.action, Role::Claim);
+    let table = &claim.access.label;
     Some(decision.named(&format!("Stuck job of table {table}"), &format!("a stuck job in {table}"), remedy))
 }
 

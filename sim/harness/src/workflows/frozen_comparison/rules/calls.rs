@@ -34,17 +34,17 @@ fn doubled_call(pair: &Pair<'_>) -> Option<Deviation> {
     for second in pair.own_steps().rev() {
         let Some(call) = second.effective_call().filter(|call| !call.is_idempotent()) else { continue };
         let is_alike = |it: &TracedStep| it.effective_call().is_some_and(|other| is_same_request(call, other));
-        let is_first = |it: &&TracedStep| {
+        let is_repeated_by_second = |it: &&TracedStep| {
+            let Some(first) = it.effective_call() else { return false };
+            if it.position >= second.position || !is_alike(it) {
+                return false;
+            }
             let is_retried = it.request == second.request && it.record != second.record;
-            it.position < second.position
-                && is_alike(it)
-                && it.effective_call().is_some_and(|first| {
-                    let follows_failure =
-                        pair.run.cause_chain(second).any(|step| has_failed(step) && step.position > it.position);
-                    (is_retried || first.body == call.body) && !is_harmless(pair.run, first, call, follows_failure)
-                })
+            let follows_failure =
+                pair.run.cause_chain(second).any(|step| has_failed(step) && step.position > it.position);
+            (is_retried || first.body == call.body) && !is_harmless(pair.run, first, call, follows_failure)
         };
-        let Some(first) = pair.own_steps().find(is_first) else { continue };
+        let Some(first) = pair.own_steps().find(is_repeated_by_second) else { continue };
         // The baseline may have the call in another workflow, as when its batches differ.
         let expected = pair.baseline.on_key(&second.key).filter(|it| is_alike(it)).count();
         let expected = expected.max(pair.expected_steps().filter(|it| is_alike(it)).count());
@@ -73,6 +73,7 @@ fn is_same_request(one: &TracedCall, other: &TracedCall) -> bool {
         }
 }
 
+/// Whether the mock has recognised the repeat, or it is the retry of a failed call without an amount.
 fn is_harmless(run: &Run, first: &TracedCall, second: &TracedCall, follows_failure: bool) -> bool {
     if first.response != second.response {
         return false;
@@ -81,9 +82,11 @@ fn is_harmless(run: &Run, first: &TracedCall, second: &TracedCall, follows_failu
     let mut effects = run.steps.iter().filter_map(TracedStep::effective_call);
     let responses_vary = effects.any(|it| it.route == first.route && it.response != first.response);
     let sent = leaves_of(&first.body);
-    if !sent.iter().any(|(_, value)| value.is_number()) {
+    let has_amount = sent.iter().any(|(_, value)| value.is_number());
+    if !has_amount {
         return responses_vary || follows_failure;
     }
+    // With an amount, only an id that the mock has chosen itself, and has returned twice, shows that.
     let is_own_id =
         |value: &Value| value.to_string().contains(char::is_numeric) && sent.iter().all(|(_, it)| it != value);
     responses_vary && leaves_of(first.response.as_deref().unwrap_or_default()).iter().any(|(_, it)| is_own_id(it))
@@ -105,7 +108,8 @@ fn misread_failure(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
         let Some(call) = asked.call.as_ref().filter(|call| !call.is_safe()) else { continue };
         let is_later = |it: &&TracedStep| it.position > asked.position;
         let emits = |stems: &[&str]| response.effects.iter().any(|it| type_has_stem(&run.steps[*it], stems));
-        if emits(&HANDOVERS) || (has_stem(&call.route, &MESSAGE_STEMS) && !emits(&RECEIPT_STEMS)) {
+        let is_only_message = has_stem(&call.route, &MESSAGE_STEMS) && !emits(&RECEIPT_STEMS);
+        if emits(&HANDOVERS) || is_only_message {
             continue;
         }
         let reaction = reaction_to(run, response);
@@ -114,19 +118,18 @@ fn misread_failure(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
                 it.call.is_some()
                     && (it.key == asked.key || (it.request == asked.request && it.event_type == asked.event_type))
             };
-            if !usual.is_reaction_to_refusal(&reaction)
-                || reaction == reaction_to(pair.baseline, expected)
-                || pair.own_steps().filter(is_later).any(follows_up)
-            {
+            let reacts_as_to_refusal =
+                usual.is_reaction_to_refusal(&reaction) && reaction != reaction_to(pair.baseline, expected);
+            if !reacts_as_to_refusal || pair.own_steps().filter(is_later).any(follows_up) {
                 continue;
             }
             format!("{} takes effect, and its failure is taken for a refusal", call.route)
         } else {
             let is_repeat = |it: &TracedStep| it.effective_call().is_some_and(|other| is_same_request(call, other));
-            if !has_same_effects(pair, response, expected)
-                || pair.own_steps().any(is_repeat)
-                || pair.extra().any(|it| is_later(&it) && it.request == asked.request)
-            {
+            let is_made_up_for = || {
+                pair.own_steps().any(is_repeat) || pair.extra().any(|it| is_later(&it) && it.request == asked.request)
+            };
+            if !has_same_effects(pair, response, expected) || is_made_up_for() {
                 continue;
             }
             format!("{} takes no effect, and its failure is taken for a success", call.route)

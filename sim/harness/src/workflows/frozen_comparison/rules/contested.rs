@@ -2,6 +2,7 @@
 //!
 //! The baseline sends the requests in the order in which the run decided on them. A request that wins in the run must win there
 //! too, if it finds the same history on its keys. Only the first difference on a key is judged, as later ones prove nothing.
+//! A step is *contested* if a *rival*, a step of another request, has its type and its key.
 
 use std::collections::BTreeSet;
 
@@ -50,15 +51,18 @@ fn find_on_key(run: &Run, baseline: &Run, usual: &UsualBehaviour, key: &Key) -> 
                 earlier.push(step);
                 continue;
             }
+            // The baseline has the step with other amounts, so it may have missed the step before it.
             Some(expected) => {
                 let rival = *earlier.last().filter(|it| it.request != step.request)?;
                 let field = lost_update(step, expected, rival)?;
                 (rival, format!("{field} of {} misses the step before it", step.name()))
             }
+            // Only the run has the step, so its request may have won too.
             None => {
                 let rival = earlier.iter().copied().rfind(is_rival).or_else(|| run.on_key(key).find(is_rival))?;
                 let count = |run: &Run| run.on_key(key).filter(|it| it.event_type == step.event_type).count();
-                if count(baseline) == 0 || (rival.position > step.position && !usual.is_once_per_key(step)) {
+                let may_be_first_winner = rival.position > step.position && !usual.is_once_per_key(step);
+                if count(baseline) == 0 || may_be_first_winner {
                     return None;
                 }
                 (rival, format!("{} happens once too often on a key", step.name()))
@@ -83,6 +87,7 @@ fn identity(step: &TracedStep) -> (Option<u64>, &EventType) {
 fn has_no_other_extra(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
     let before_last = run.on_key(&step.key).rev().skip_while(|it| it.event_type != step.event_type);
     let mut others = before_last.filter(|it| it.event_type != step.event_type);
+    // Each must come before the first step of this type, or else the baseline must have its type for the step's request.
     others.all(|it| {
         let is_alike = |other: &TracedStep| other.event_type == it.event_type && other.request == step.request;
         let is_before_first =
@@ -108,6 +113,7 @@ fn finds_same_history(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
         let steps = run.on_key(key).filter(|it| it.request != step.request && is_before(it) && !only_asks(it));
         steps.map(|it| (it.request, it.event_type.clone())).collect::<BTreeSet<_>>()
     };
+    // The baseline must have the run's history both when it sends the request and when it decides on it.
     run.request_steps(id).filter(|own| own.record <= step.record).all(|own| {
         let found = history(run, &own.key, &|it| it.position < step.position);
         found == history(baseline, &own.key, &|it| it.at_us <= request.sent_us)
@@ -120,16 +126,18 @@ fn is_excused(pair: &Pair<'_>, step: &TracedStep) -> bool {
     let is_declined = |it: &TracedStep| matches!(it.kind, StepKind::Response(result) if result != CallResult::Done);
     let is_common = |it: &TracedStep| pair.common().any(|(own, _)| own.event_type == it.event_type);
     let mut timers = pair.run.cause_chain(step).filter(|it| it.kind == StepKind::Timer);
-    timers.any(|timer| pair.missing().next().is_none() || is_void_in_baseline(pair, timer))
-        || pair.own_steps().any(is_declined)
-        || pair.expected.keys().any(|it| is_declined(&pair.baseline.steps[*it]))
-        || pair.extra().any(|it| it.key == step.key && it.record > step.record && !is_common(it))
+    let is_won_by_timer = timers.any(|timer| pair.missing().next().is_none() || is_void_in_baseline(pair, timer));
+    let has_declined_call =
+        pair.own_steps().any(is_declined) || pair.expected.keys().any(|it| is_declined(&pair.baseline.steps[*it]));
+    let gives_back = |it: &TracedStep| it.key == step.key && it.record > step.record && !is_common(it);
+    is_won_by_timer || has_declined_call || pair.extra().any(gives_back)
 }
 
 /// Whether the baseline sets this timer too, and cancels or ignores it.
 fn is_void_in_baseline(pair: &Pair<'_>, timer: &TracedStep) -> bool {
     match pair.common().find(|(own, _)| own.position == timer.position) {
         Some((_, expected)) => expected.effects.is_empty(),
+        // It has not fired there. It counts as set unless an earlier step of its request is one that only the run has.
         None => !pair.extra().any(|it| it.request == timer.request && it.position < timer.position),
     }
 }

@@ -16,6 +16,7 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     if pair.extra().any(is_of_new_type) {
         return None;
     }
+    // `step` is a step that only the run has. `first` has its type, and matches the step `expected` of the baseline.
     for step in pair.extra().filter(|step| step.kind != StepKind::Call) {
         for (first, expected) in pair.common().filter(|(own, _)| own.event_type == step.event_type) {
             if first.cause == step.cause && first.record == step.record {
@@ -26,8 +27,10 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
                 continue;
             }
             let is_same = if first.request == step.request {
+                // A step on another key is a repeat too if it is of another correlation, or if the baseline lacks that key.
                 first.key == step.key || first.root != step.root || pair.baseline.on_key(&step.key).next().is_none()
             } else {
+                // Another request repeats it only on the same key, and only if nothing else explains that request's step.
                 first.key == step.key && !diverges && !follows_deadline(pair, step)
             };
             // Numbers may differ, as a new balance does. Other words make it another step, as in a change of status.

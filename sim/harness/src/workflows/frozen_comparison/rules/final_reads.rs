@@ -38,6 +38,7 @@ pub(in super::super) struct FinalRead<'a> {
 impl<'a> FinalRead<'a> {
     pub(in super::super) fn new(run: &'a Run, read: &'a Request) -> Self {
         let parts: Vec<&str> = read.path.split(['/', '?', '=', '&']).filter(|part| !part.is_empty()).collect();
+        // A key is named by a part that is all of it, or its end after a separator, as `7` names `order-7`.
         let is_named = |key: &&Key| {
             let mut prefixes = parts.iter().filter_map(|part| key.as_str().strip_suffix(part));
             prefixes.any(|prefix| !prefix.ends_with(char::is_alphanumeric))
@@ -77,6 +78,7 @@ impl<'a> FinalRead<'a> {
         let requests = self.requests(self.run);
         let sent_us = |id: u64| baseline.requests.get(&id).map(|request| request.sent_us);
         for operation in plan.operations.iter().filter(|it| requests.contains(&Some(it.id))) {
+            // Collect all that the operation waits for, also indirectly. One pass suffices, from the last operation to the first.
             let mut earlier: BTreeSet<u64> = operation.after.iter().copied().collect();
             for other in plan.operations.iter().rev() {
                 if earlier.contains(&other.id) {
@@ -102,8 +104,8 @@ impl<'a> FinalRead<'a> {
             let (Some(own), Some(expected)) = (own.get(path), expected.get(path)) else { return false };
             let are_amounts = path != STATUS_PATH && own.iter().chain(expected).all(|it| it.parse::<i64>().is_ok());
             let may_be_running_totals = interleaving.has_swap && own.len() > 1 && !self.keys.is_empty();
-            own.len() == expected.len()
-                && (has_race || (are_amounts && (interleaving.has_jump || may_be_running_totals)))
+            let may_amounts_differ = interleaving.has_jump || may_be_running_totals;
+            own.len() == expected.len() && (has_race || (are_amounts && may_amounts_differ))
         };
         let path = own.keys().chain(expected.keys()).find(|path| {
             own.get(*path) != expected.get(*path)
@@ -126,6 +128,7 @@ impl<'a> FinalRead<'a> {
     fn route(&self) -> String {
         let path = self.read.path.split('?').next().unwrap_or_default();
         let mut parts: Vec<&str> = path.split('/').collect();
+        // The empty part before the first `/`, and the first segment, stay as they are.
         for part in parts.iter_mut().skip(2) {
             if !part.is_empty() && self.keys.iter().any(|key| key.as_str().ends_with(*part)) {
                 *part = "*";

@@ -16,6 +16,7 @@ const DRIFT_MAX_US: u64 = 60_000_000;
 pub(super) struct Interleaving<'a> {
     /// Whether a step has swapped positions with another on its key.
     pub(super) has_swap: bool,
+    /// Whether time has jumped between two requests; see `DRIFT_MAX_US`.
     pub(super) has_jump: bool,
     /// The keys with a swap between steps that may come in any order.
     raced: BTreeSet<&'a Key>,
@@ -31,12 +32,14 @@ impl<'a> Interleaving<'a> {
             found.has_other_amounts |= step.values() != expected.values();
             if step.kind == StepKind::Published {
                 let drift_us = step.event.time.0.abs_diff(expected.event.time.0);
-                found.has_jump |= drift_us.abs_diff(*first_drift_us.get_or_insert(drift_us)) > DRIFT_MAX_US;
+                let first_us = *first_drift_us.get_or_insert(drift_us);
+                found.has_jump |= drift_us.abs_diff(first_us) > DRIFT_MAX_US;
             }
             for index in &run.by_key[&step.key] {
                 let other = &run.steps[*index];
-                let was_before = matches[*index].is_some_and(|it| it.position < expected.position);
-                if step.is_decision() && other.is_decision() && was_before != (other.position < step.position) {
+                let is_before_in_run = other.position < step.position;
+                let is_before_in_baseline = matches[*index].is_some_and(|it| it.position < expected.position);
+                if step.is_decision() && other.is_decision() && is_before_in_run != is_before_in_baseline {
                     found.has_swap = true;
                     if may_race(run, step, other) {
                         found.raced.insert(&step.key);
@@ -53,6 +56,7 @@ impl<'a> Interleaving<'a> {
     }
 }
 
+/// Matches the nth step of a request, type and key in the run with the nth in the baseline.
 fn find_match<'a>(run: &Run, baseline: &'a Run, step: &TracedStep) -> Option<&'a TracedStep> {
     let is_alike = |it: &&TracedStep| it.request == step.request && it.event_type == step.event_type;
     let earlier = run.on_key(&step.key).filter(is_alike).take_while(|it| it.position < step.position).count();

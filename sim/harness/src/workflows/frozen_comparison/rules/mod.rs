@@ -4,6 +4,7 @@
 //! type that no baseline has, such as a refund: the code handles that case. A step that follows from a deadline is no such
 //! proof. It shows that the code handles the deadline, but not that it handles what arrives too late. The exception is a step
 //! that hands the workflow to a person, which can be recognised only by its name.
+//! A step is *extra* if only the run has it, and *missing* if only the baseline has it.
 //!
 //! | rule | its finding |
 //! |---|---|
@@ -104,9 +105,9 @@ pub(super) fn judge(pair: &Pair<'_>, usual: &UsualBehaviour) -> Result<Option<De
 fn is_case_handled(pair: &Pair<'_>, usual: &UsualBehaviour) -> bool {
     // If a request succeeds that the baseline refuses, such as a late cancellation, that is the situation and not its remedy.
     let is_refused = |id: u64| pair.baseline.requests.get(&id).is_some_and(|it| !it.is_confirmed_write());
-    let is_the_case = |step: &TracedStep| step.cause.is_none() && step.request.is_some_and(is_refused);
+    let is_the_situation = |step: &TracedStep| step.cause.is_none() && step.request.is_some_and(is_refused);
     let only_gives_up = |step: &TracedStep| follows_deadline(pair, step) && !type_has_stem(step, &HANDOVERS);
-    pair.extra().any(|step| !usual.has_type(step) && !is_the_case(step) && !only_gives_up(step))
+    pair.extra().any(|step| !usual.has_type(step) && !is_the_situation(step) && !only_gives_up(step))
 }
 
 /// Whether steps of this type only prompt their own service to check its state, as `SyncWanted` does. No service folds them,
@@ -152,6 +153,7 @@ fn follows_deadline(pair: &Pair<'_>, step: &TracedStep) -> bool {
         }
         cause = pair.run.steps[index].cause;
     }
+    // The first of these steps has no cause. Without a request, it comes from a tick.
     step.request.is_none()
 }
 
@@ -166,7 +168,8 @@ fn never_rests(pair: &Pair<'_>) -> Option<Deviation> {
     let last_response = pair.own_steps().rfind(|it| matches!(it.kind, StepKind::Response(_)));
     let is_retry = last_response
         .is_some_and(|it| it.kind == StepKind::Response(CallResult::Failed) && it.position > timer.position);
-    if is_retry || !is_endless || !pair.baseline_rests || renewals.count() < RENEWALS_MIN || diverges {
+    let renews_for_ever = is_endless && renewals.count() >= RENEWALS_MIN;
+    if !renews_for_ever || !pair.baseline_rests || is_retry || diverges {
         return None;
     }
     let difference = format!("{} of {} falls due, and is set again", timer.name(), timer.source);
@@ -176,6 +179,7 @@ fn never_rests(pair: &Pair<'_>) -> Option<Deviation> {
 /// Finds an event that lacks a field which its type always has, and has no other field instead.
 fn lacks_field(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
     let diverges = pair.extra().chain(pair.missing()).next().is_some() || pair.common().any(|(a, b)| a.kind != b.kind);
+    // An event may also lack a field because a person was forgotten.
     if diverges || pair.own_steps().any(|step| step.event.attributes.get(FORGOTTEN).is_some()) {
         return None;
     }

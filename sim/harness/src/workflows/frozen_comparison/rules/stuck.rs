@@ -36,6 +36,7 @@ pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
         let (cause, absence) = match step.cause.map(|cause| pair.expected.get(&cause).copied().flatten()) {
             None => (None, judge_published(pair, step)),
             Some(Some(cause)) => (Some(cause), judge_caused(pair, step, cause)?),
+            // Its cause is missing too, and is judged in its place.
             Some(None) => continue,
         };
         // Another workflow may have taken the step, such as the one that crosses a threshold.
@@ -50,6 +51,7 @@ pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
     Ok(if diverges || has_left_out { None } else { unexplained.map(|(step, cause)| deviation(pair, step, cause)) })
 }
 
+/// Judges a missing step that has no cause, which a request or a tick publishes.
 fn judge_published(pair: &Pair<'_>, step: &TracedStep) -> Absence {
     // The run may have ended before the next tick.
     let Some(id) = step.request else { return Absence::Explained };
@@ -58,13 +60,11 @@ fn judge_published(pair: &Pair<'_>, step: &TracedStep) -> Absence {
     };
     let response_differs = own.status != expected.status || values_of(&own.response) != values_of(&expected.response);
     let precedes_response = step.at_us <= expected.answered_us;
-    if !own.is_confirmed_write() || (response_differs && precedes_response && own.attempts == 1) {
-        Absence::Explained
-    } else {
-        Absence::Unexplained
-    }
+    let was_told_otherwise = response_differs && precedes_response && own.attempts == 1;
+    if !own.is_confirmed_write() || was_told_otherwise { Absence::Explained } else { Absence::Unexplained }
 }
 
+/// Judges a missing step of the baseline, whose cause is the step `cause_index` of the run.
 fn judge_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<Absence, Obstacle> {
     let (run, cause) = (pair.run, &pair.run.steps[cause_index]);
     if !step.is_decision() {
@@ -92,12 +92,18 @@ fn judge_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Resul
     if ignores_call(pair, cause) || ignores_reply(pair, cause, step) {
         return Ok(Absence::Wrong);
     }
+    Ok(judge_timing(pair, step, cause, handled))
+}
+
+/// Judges by whether the handler of `cause` ran early or late. It completed in the record `handled` of the run.
+fn judge_timing(pair: &Pair<'_>, step: &TracedStep, cause: &TracedStep, handled: u64) -> Absence {
+    let run = pair.run;
     let (mut is_early, mut is_late) = (false, false);
     for (own, expected) in pair.common() {
         let is_related = own.key == cause.key || expected.key == step.key;
-        let (was_there, is_there) = (expected.record < step.record, own.record < handled);
-        is_early |= was_there && !is_there && is_related && own.is_decision();
-        is_late |= is_there && expected.record >= step.record && (is_related || own.request != cause.request);
+        let (seen_in_baseline, seen_in_run) = (expected.record < step.record, own.record < handled);
+        is_early |= seen_in_baseline && !seen_in_run && is_related && own.is_decision();
+        is_late |= seen_in_run && !seen_in_baseline && (is_related || own.request != cause.request);
     }
     // Other workflows may have overtaken it on a shared key.
     for own in run.on_key(&cause.key).chain(run.on_key(&step.key)) {
@@ -107,19 +113,21 @@ fn judge_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Resul
             && !before.any(|it| it.request == own.request && it.event_type == own.event_type);
     }
     // Another request may have taken the step for both, as when two refresh one total. After a signal, it may do so later.
-    let meanwhile = run.steps[cause.root].record..if is_signal(pair, cause) { u64::MAX } else { handled };
+    let until = if is_signal(pair, cause) { u64::MAX } else { handled };
+    let meanwhile = run.steps[cause.root].record..until;
     is_late |= run
         .on_key(&step.key)
         .any(|it| it.event_type == step.event_type && it.request != cause.request && meanwhile.contains(&it.record));
+    // It may also have seen a timer or an emitted step that only the run has.
     is_late |= pair.own.keys().any(|it| {
         let own = &run.steps[*it];
         pair.is_extra(*it) && own.record < handled && (own.kind == StepKind::Timer || own.kind == StepKind::Emitted)
     });
-    Ok(match (is_early, is_late) {
+    match (is_early, is_late) {
         (_, true) => Absence::Explained,
         (true, false) => Absence::Early,
         (false, false) => Absence::Unexplained,
-    })
+    }
 }
 
 /// Whether another request sets this timer too, and it fired once for both. Setting a timer replaces one that is pending.

@@ -20,6 +20,7 @@ pub(super) fn find(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
         return None;
     }
     for step in pair.extra().filter(|step| step.kind != StepKind::Call && !is_repeated(step)) {
+        // `step` is one ending, which only the run has. The other is a step that the baseline has too.
         let mut endings: Vec<(&TracedStep, &TracedStep)> = pair.common().collect();
         endings.retain(|(own, _)| {
             let caused_step = pair.run.cause_chain(step).any(|it| it.record == own.record);
@@ -29,14 +30,17 @@ pub(super) fn find(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
                 && !usual.occur_together(step, own)
                 && !is_signal(pair, own)
         });
+        // Prefer one on the same key, then one that has a cause, and then the baseline's latest.
         let rank = |(own, expected): &(&TracedStep, &TracedStep)| {
             (own.key == step.key, own.cause.is_some(), expected.position)
         };
         let Some((ending, _)) = endings.into_iter().max_by_key(rank) else { continue };
         let second = if ending.position > step.position { ending } else { step };
         let is_resolved = pair.extra().any(|it| {
+            // What merely follows from `step` resolves nothing if `step` is in the later commit of the two.
             let follows_step = pair.run.cause_chain(it).any(|cause| cause.record == step.record);
-            it.record >= second.record && !(follows_step && second.record == step.record)
+            let only_continues_step = follows_step && second.record == step.record;
+            it.record >= second.record && !only_continues_step
         });
         let asks_again = pair.extra().any(|it| it.record == step.record && is_repeated(it) && !it.effects.is_empty());
         if type_has_stem(step, &NOTICES) && step.position < ending.position {

@@ -39,10 +39,12 @@ fn was_overtaken(run: &Run, baseline: &Run, request: u64) -> bool {
     let Some(cause) = missing.cause.map(|cause| &baseline.steps[cause]) else { return false };
     let own_cause = run.by_request[&request].iter().rfind(|it| run.steps[**it].event_type == cause.event_type);
     let handled = own_cause.and_then(|it| run.completion(*it, missing.source.as_str()));
+    // A step of another request is new if the run's handler could see it, and the baseline's could not.
     let is_new_step = |own: &TracedStep| {
         let mut before = baseline.on_key(&own.key).filter(|it| it.record < missing.record);
+        let is_seen_in_run = !missing.is_decision() || handled.is_none_or(|record| own.record < record);
         own.request != Some(request)
-            && (!missing.is_decision() || handled.is_none_or(|record| own.record < record))
+            && is_seen_in_run
             && !before.any(|it| it.request == own.request && it.event_type == own.event_type)
     };
     run.on_key(&cause.key).chain(run.on_key(&missing.key)).any(is_new_step)
