@@ -11,7 +11,7 @@ use crate::{
 pub struct Named {
     /// The IPv4 address and the port.
     pub place: [u32; 2],
-    /// The address family: [`SHORT`] for IPv4, or [`LONG`] for IPv6.
+    /// The family in which the address is reached: [`SHORT`] for IPv4, IPv4-mapped addresses included, or [`LONG`] for IPv6.
     pub families: u32,
 }
 
@@ -33,14 +33,17 @@ pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
                 let place = [u32::from_be(v4.address), u32::from(u16::from_be(v4.port))];
                 Ok(Named { place, families: SHORT })
             }
+            // As in Linux, the last field may be missing: the 4 bytes of `scope`.
             abi::AF_INET6 if length >= size_of::<SockAddrIn6>() - 4 => {
                 let v6_octets = ((address + core::mem::offset_of!(SockAddrIn6, address)) as *const [u8; 16]).read();
                 // Both families have the port in the same place.
                 let port = u32::from(u16::from_be(v4.port));
                 let (address, families) = match v6_octets {
+                    // `::` is any address, like `0.0.0.0`, and `::1` is the loopback address.
                     [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, last @ (0 | 1)] => {
                         (if last == 0 { 0 } else { LOOPBACK }, LONG)
                     }
+                    // `::ffff:a.b.c.d` is an IPv4-mapped address.
                     [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, a, b, c, d] => (u32::from_be_bytes([a, b, c, d]), SHORT),
                     _ => return Err(failed(errno::ENETUNREACH)),
                 };
@@ -98,5 +101,6 @@ pub unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, t
 
 /// Whether an address is a multicast or broadcast address: `224.0.0.0` or above.
 pub const fn is_group(address: u32) -> bool {
+    // The first four bits of 224 are 14.
     address >> 28 >= 14
 }

@@ -48,7 +48,7 @@ pub struct Found {
     storage: SockAddrIn6,
 }
 
-/// The first fields of an `addrinfo`.
+/// The first fields of an `addrinfo`. A `family`, `kind` or `protocol` of 0 means any.
 #[derive(Clone, Copy)]
 #[repr(C)]
 struct Hints {
@@ -89,9 +89,16 @@ pub unsafe fn resolve(
 ) -> c_int {
     // SAFETY: the caller guarantees the C strings, the `addrinfo`, which begins with `Hints`, and `out`.
     unsafe {
+        // As in glibc, `*` means the same as no text.
         let text = |text: *const c_char| (!text.is_null()).then(|| CStr::from_ptr(text)).filter(|text| *text != c"*");
         let hints = hints.cast::<Hints>().as_ref().map_or(Hints::DEFAULT, |hints| *hints);
-        build_results(text(name), text(service), hints).map(|first| *out = first).err().unwrap_or(0)
+        match build_results(text(name), text(service), hints) {
+            Ok(first) => {
+                *out = first;
+                0
+            }
+            Err(error) => error,
+        }
     }
 }
 
@@ -113,17 +120,20 @@ pub unsafe fn release(mut found: *mut Found) {
     }
 }
 
+/// Makes a linked list with one entry for each address and socket type. The error is an `EAI_` code.
 fn build_results(name: Option<&CStr>, service: Option<&CStr>, hints: Hints) -> Result<*mut Found, c_int> {
     if name.is_none() && service.is_none() {
         return Err(EAI_NONAME);
     }
-    if hints.flags & !KNOWN_FLAGS != 0 || hints.has(AI_CANONNAME) && name.is_none() {
+    let has_unknown_flags = hints.flags & !KNOWN_FLAGS != 0;
+    if has_unknown_flags || (hints.has(AI_CANONNAME) && name.is_none()) {
         return Err(EAI_BADFLAGS);
     }
     if !matches!(hints.family, 0 | AF_INET | AF_INET6) {
         return Err(EAI_FAMILY);
     }
     let sockets = socket_types(service.filter(|service| !service.is_empty()), hints)?;
+    // The list is built from its end.
     let mut first: *mut Found = null_mut();
     for address in resolve_addresses(name, hints)?.into_iter().flatten().rev() {
         for (hints, port) in sockets.into_iter().flatten().rev() {
@@ -155,9 +165,12 @@ fn socket_types(service: Option<&CStr>, hints: Hints) -> Result<[Option<(Hints, 
     if hints.kind == SOCK_RAW {
         return if service.is_none() { Ok([Some((hints, 0)), None]) } else { Err(EAI_SERVICE) };
     }
+    // If nothing is found, the error says whether any socket type has matched the hints.
     let mut error = EAI_SOCKTYPE;
-    let sockets = [(SOCK_STREAM, 6, c"tcp"), (SOCK_DGRAM, 17, c"udp")].map(|(kind, protocol, name)| {
-        if ![0, kind].contains(&hints.kind) || ![0, protocol].contains(&hints.protocol) {
+    let candidates = [(SOCK_STREAM, crate::abi::IPPROTO_TCP, c"tcp"), (SOCK_DGRAM, crate::abi::IPPROTO_UDP, c"udp")];
+    let sockets = candidates.map(|(kind, protocol, name)| {
+        let is_requested = [0, kind].contains(&hints.kind) && [0, protocol].contains(&hints.protocol);
+        if !is_requested {
             return None;
         }
         error = EAI_SERVICE;
@@ -181,7 +194,10 @@ fn resolve_addresses(name: Option<&CStr>, mut hints: Hints) -> Result<[Option<Ip
     }
     // A host's only IPv6 address is `::1`, which does not count as configured.
     if hints.has(AI_ADDRCONFIG) {
-        hints.family = if hints.family == AF_INET6 { return Err(EAI_NONAME) } else { AF_INET };
+        if hints.family == AF_INET6 {
+            return Err(EAI_NONAME);
+        }
+        hints.family = AF_INET;
     }
     match name.map(CStr::to_bytes) {
         None => {

@@ -39,6 +39,7 @@ impl Life {
             self.await_run();
             return false;
         }
+        // Others could see nothing of this turn, and the supervisor need not hear of a mapped or synced file.
         let is_quiet = self.page.active.load(Relaxed) == 0 && !self.has_mapped.get() && !self.has_synced.get();
         let may_run_ahead = is_quiet && wake_ns < self.ahead.horizon_ns.get();
         if may_run_ahead {

@@ -93,7 +93,8 @@ impl Life {
     /// Whether one process of the command waits for input, and all others for their children.
     pub fn command_awaits_input(&self) -> bool {
         let has_child = |number| self.command_members().any(|child| child.parent.get() == number);
-        self.command_members().map(|it| it.number.get()).all(|it| it == self.attended.reader.get() || has_child(it))
+        let is_waiting = |pid| pid == self.attended.reader.get() || has_child(pid);
+        self.command_members().map(|member| member.number.get()).all(is_waiting)
     }
 
     /// Stops the host's own program for good.
@@ -105,11 +106,15 @@ impl Life {
         self.living().filter(|member| self.belongs_to_command(member))
     }
 
+    /// A process is *added* if it descends from one that the supervisor has started on the running host. Those of earlier
+    /// commands have lower ids than the latest command's first process.
     fn belongs_to_command(&self, member: &Member) -> bool {
-        member.is_added.get() && (1..=member.number.get()).contains(&self.attended.command_pid.get())
+        let first_pid = self.attended.command_pid.get();
+        member.is_added.get() && first_pid > 0 && member.number.get() >= first_pid
     }
 }
 
+/// Whether the host is attended.
 pub(crate) fn is_on() -> bool {
     life().attended.console.get() != 0
 }
@@ -175,7 +180,9 @@ pub(crate) unsafe fn serve_pdb(number: usize, [fd, base, length, ..]: Arguments)
         (nr::WRITE, fd @ (1 | 2)) if length > 0 => {
             // SAFETY: the caller guarantees the bytes.
             let bytes = unsafe { core::slice::from_raw_parts(base as *const u8, length) };
-            raw::write(fd, bytes.strip_suffix(PDB_PROMPT.as_bytes()).filter(|_| output::is_open_as(fd))?);
+            // Any other write is left to the caller.
+            let before_prompt = bytes.strip_suffix(PDB_PROMPT.as_bytes()).filter(|_| output::is_open_as(fd))?;
+            raw::write(fd, before_prompt);
             PENDING_PROMPTS.change(|prompts| prompts + 1);
             Some(length as isize)
         }
@@ -205,8 +212,9 @@ pub(crate) unsafe fn terminal_ioctl(fd: i32, command: u32, place: usize) -> isiz
     unsafe {
         let ioctl = |command: u32, place| raw::call(nr::IOCTL, [fd as usize, command as usize, place, 0, 0, 0]);
         match command {
-            // Settings in all their forms, draining, flow, flushing, and the size.
+            // `TCGETS` to `TCFLSH` (settings, draining, flow, flushing), `TIOCGWINSZ`, `TCGETS2`, and `TCSETS2` to `TCSETSF2`.
             GET_SETTINGS..=0x540b | 0x5413 | 0x802c_542a | 0x402c_542b..=0x402c_542d => return ioctl(command, place),
+            // Only a terminal has settings.
             _ if ioctl(GET_SETTINGS, &raw mut settings as usize) < 0 => return failed(errno::ENOTTY),
             GET_GROUP => (place as *mut i32).write_unaligned(life().attended.foreground.get()),
             SET_GROUP => life().attended.foreground.set((place as *const i32).read_unaligned()),

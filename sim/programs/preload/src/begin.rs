@@ -23,9 +23,15 @@ use crate::{
     trap,
 };
 
+/// The exit status of a process that cannot map the host's shared memory.
+const EXIT_NO_MEMORY: i32 = 72;
+/// The exit status of a process whose supervisor lays out the shared memory differently.
+const EXIT_OTHER_LAYOUT: i32 = 73;
+
 /// Makes this process simulated. The descriptors of the host's shared memory and of the control socket must be in place.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn dacapo_begin() {
+    // Despite its name, this only records what the processor can do.
     processor::has_abilities(libc::auxv_entry(loader::AT_HWCAP2));
     gate::open();
     layout::pin_for_function();
@@ -51,11 +57,12 @@ pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
     users::begin_program(&fork::name());
     // SAFETY: the caller guarantees that nulls end the arguments and the variables, and type 0 ends the auxiliary vector.
     let entry = unsafe {
+        // The variables follow `argc`, the arguments and a null. The auxiliary vector follows the variables and a null.
         let variables = stack.add(*stack + 2);
-        let auxv =
-            variables.add((0..usize::MAX).take_while(|n| *variables.add(*n) != 0).count() + 1).cast::<[usize; 2]>();
-        let count = (0..usize::MAX).take_while(|n| (*auxv.add(*n))[0] != 0).count();
-        loader::load(core::slice::from_raw_parts_mut(auxv, count + 1), variables)
+        let variable_count = (0..usize::MAX).take_while(|n| *variables.add(*n) != 0).count();
+        let auxv = variables.add(variable_count + 1).cast::<[usize; 2]>();
+        let auxv_count = (0..usize::MAX).take_while(|n| (*auxv.add(*n))[0] != 0).count();
+        loader::load(core::slice::from_raw_parts_mut(auxv, auxv_count + 1), variables)
     };
     match entry {
         // SAFETY: the program is mapped, and finds on the stack what the kernel would have given it.
@@ -69,6 +76,7 @@ pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
             for part in [b"cannot load ", &*own().program.get(), b": ", reason, b"\n"] {
                 raw::write(2, part);
             }
+            // A shell gives this status to a command that it cannot execute.
             process::exit(126)
         }
     }
@@ -81,10 +89,10 @@ fn begin() -> bool {
     // made the file as large as a `Life`, for which zeros are valid.
     let life = unsafe {
         let address = raw::call(nr::MMAP, arguments);
-        if address < 0 { raw::exit(72) } else { &*(address as *const Life) }
+        if address < 0 { raw::exit(EXIT_NO_MEMORY) } else { &*(address as *const Life) }
     };
     if life.page.layout.load(Relaxed) != LAYOUT {
-        raw::exit(73);
+        raw::exit(EXIT_OTHER_LAYOUT);
     }
     life::join(life);
     births::begin();
@@ -104,6 +112,7 @@ fn begin_host(life: &Life) {
     life.wake_supervisor();
     let news = own().await_turn();
     life.real_users.set(Users::real());
+    // A real program's clocks get a random skew below 1 ms. A forked test has no `program`. The 3 names this draw.
     if !own().program.is_empty() {
         life.skew_ns.set((threads::draw(life.page.seed.load(Relaxed), 3, 0) % 1_000_000) as i64);
     }
@@ -130,6 +139,7 @@ fn join_host(life: &Life) {
 
 /// As in a container, the working directory is entered before the process becomes its user.
 fn enter_disk() {
+    // User and group 0 are root.
     own().users.set(Users::of([0; 2]));
     files::machine::begin();
     own().users.set(Users::initial());
@@ -161,6 +171,7 @@ extern "C" fn join_core() {
                 (core.on_loaded)(loaded.address);
             }
         }
+        // Go on to the next loaded file.
         false
     });
 }
@@ -247,6 +258,7 @@ pub fn beginning() -> usize {
     let mut address = 0;
     symbols::each_loaded(|program| {
         address = program.address;
+        // Stop at the first loaded file, which is the executable.
         true
     });
     address

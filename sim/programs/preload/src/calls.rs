@@ -1,4 +1,7 @@
 //! Dispatches each system call of a program to the module that simulates it. `me` is always the calling thread's index.
+//!
+//! Hooks surround the calls: `variations` injects preemption and faults, `observed` reports calls to the supervisor, and
+//! `steps` lets a trial hold a thread at a call on a file.
 
 use core::sync::atomic::Ordering::Relaxed;
 
@@ -63,7 +66,8 @@ fn is_in_lock_loop() -> bool {
     const LOCKS_MAX: u32 = 100_003;
     // The host's count of calls at the last lock operation, and the lock operations since that count last changed.
     static SINCE_CALL: TurnCell<(u64, u32)> = TurnCell::new((0, 0));
-    let ((previous_calls, previous_locks), calls) = (SINCE_CALL.get(), life().calls.load(Relaxed));
+    let (previous_calls, previous_locks) = SINCE_CALL.get();
+    let calls = life().calls.load(Relaxed);
     let locks = if previous_calls == calls { previous_locks % LOCKS_MAX + 1 } else { 1 };
     SINCE_CALL.set((calls, locks));
     locks == LOCKS_MAX && threads::turns::has_peers()
@@ -76,6 +80,7 @@ unsafe fn call_via_trap(number: usize, arguments: Arguments) -> isize {
     unsafe { processor::call_through(processor::trapped_call as *const () as usize, number, arguments) }
 }
 
+/// Whether a signal can be delivered, or a wait with a temporary mask has left the usual mask to be restored.
 pub(crate) fn has_handlers_to_run() -> bool {
     signals::deliverable(threads::running()) != 0 || threads::running().usual_mask.get().is_some()
 }
@@ -146,6 +151,7 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
                 }
                 result
             }
+            // Only some mappings are harmless, and `files` tells them apart.
             Some((_, Treatment::Harmless)) if number == nr::MMAP => return files::answer(me, number, arguments),
             Some((_, Treatment::Harmless)) => return raw::call(number, arguments),
             _ if number == nr::CHROOT && files::facts::is_noop_chroot(files::text(arguments[0]).to_bytes()) => 0,
@@ -166,6 +172,7 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
 unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
     const CWD: usize = abi::AT_FDCWD as usize;
     if !is_quiet(number) {
+        // This marks the host as active: it does something that the supervisor must see.
         threads::is_active();
     }
     let [a, b, c, d, ..] = arguments;
@@ -177,7 +184,9 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
         }
         match number {
             nr::WRITE if a as i32 == MESSAGES_FD => message::write(Message::Hosted, b, c),
+            // A read yields one byte while a trial holds a step, and none otherwise.
             nr::READ if a as i32 == MESSAGES_FD => (c > 0 && steps::is_holding()).into(),
+            // `files` takes the host's own files and the random device. Any other descriptor may have to wait.
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
                 Some(result) => result,
                 None => waiting::transfer(me, number, arguments),
@@ -228,6 +237,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             }
             nr::POLL => waiting::poll_ms(me, arguments),
             nr::PPOLL => signals::with_mask(me, d, || waiting::ppoll(me, arguments)),
+            // The last argument of `waiting::select` is the unit of the timeout's fraction, in nanoseconds.
             nr::SELECT => waiting::select(me, arguments, 1_000),
             nr::PSELECT6 => {
                 let mask = (arguments[5] as *const usize).as_ref().map_or(0, |mask| *mask);

@@ -17,7 +17,11 @@ pub unsafe fn of_device(arguments: Arguments) -> isize {
     /// `TIOCOUTQ`, `FIONREAD`, `FIONCLEX`, `FIOCLEX`, `SIOCATMARK`
     const HARMLESS: [u32; 5] = [0x5411, 0x541b, 0x5450, 0x5451, 0x8905];
     const FIOASYNC: u32 = 0x5452;
+    const FICLONE: u32 = 0x4004_9409;
+    const FICLONERANGE: u32 = 0x4020_940d;
     let command = arguments[1] as u32;
+    // The second byte of a command is its group.
+    let is_for_terminal = (command >> 8) as u8 == b'T';
     if command as usize == abi::FIONBIO {
         waiting::forget_flags();
     }
@@ -29,11 +33,11 @@ pub unsafe fn of_device(arguments: Arguments) -> isize {
         },
         // Ignored, like `F_SETOWN`: no signal for I/O is ever sent.
         FIOASYNC => 0,
-        // `FICLONE` and `FICLONERANGE` are unsupported, as on ext4, so programs copy instead.
-        0x4004_9409 | 0x4020_940d => failed(errno::EOPNOTSUPP),
+        // These are unsupported, as on ext4, so programs copy instead.
+        FICLONE | FICLONERANGE => failed(errno::EOPNOTSUPP),
         _ if raw::flags(arguments[0] as i32) < 0 => failed(errno::EBADF),
         // SAFETY: the caller guarantees the structure of the command.
-        _ if (command >> 8) as u8 == b'T' => unsafe { output::tty_ioctl(arguments[0] as i32, command, arguments[2]) },
+        _ if is_for_terminal => unsafe { output::tty_ioctl(arguments[0] as i32, command, arguments[2]) },
         // SAFETY: the caller guarantees the structure of the command.
         _ => unsafe { interfaces::ask(command, arguments[2]) }
             .unwrap_or_else(|| process::refuses_number(b"ioctl", command.into(), errno::ENOTTY)),
@@ -62,6 +66,7 @@ pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
     match command {
         _ if descriptors::is_reserved(fd) => failed(errno::EBADF),
         abi::F_DUPFD | abi::F_DUPFD_CLOEXEC => descriptors::duplicated(fd, fcntl(command)),
+        // A file of the real machine is never locked, since real processes and other runs would see the lock.
         abi::F_SETLK | abi::F_OFD_SETLK | abi::F_SETLKW | abi::F_OFD_SETLKW if files::real::is_real(fd) => 0,
         abi::F_SETLK | abi::F_OFD_SETLK => fcntl(command),
         // Blocking in the kernel would keep the turn from the lock's holder, so this retries the non-blocking command.
@@ -84,6 +89,7 @@ pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
             // SAFETY: the caller guarantees a writable `struct flock`, whose seventh word is the holder's process.
             let holder = unsafe { &mut *(arguments[2] as *mut i32).add(6) };
             if result == 0 && *holder > 0 {
+                // The kernel has given a real process id, and the program needs the simulated one.
                 *holder = life().pid_of(*holder);
             }
             result
@@ -106,6 +112,7 @@ pub unsafe fn of_process(arguments: Arguments) -> isize {
     const GET_NAME: u32 = 16;
     const READ_BOUNDING_SET: u32 = 23;
     const LAST_CAPABILITY: usize = 40;
+    const LAST_SIGNAL: usize = 64;
     /// Reads the auxiliary vector. When it fails, libraries read the vector from `/proc` instead.
     const GET_AUXV: u32 = 0x4155_5856;
     #[rustfmt::skip]
@@ -119,7 +126,7 @@ pub unsafe fn of_process(arguments: Arguments) -> isize {
     const IGNORED: &[u32] = &[7, 24, 27, 28, 47, 36, 0x5961_6d61];
     let value = arguments[1];
     match arguments[0] as u32 {
-        SET_PDEATHSIG if value > 64 => failed(errno::EINVAL),
+        SET_PDEATHSIG if value > LAST_SIGNAL => failed(errno::EINVAL),
         command @ (SET_PDEATHSIG | GET_PDEATHSIG | SET_NAME | GET_NAME) => {
             // SAFETY: the caller guarantees a writable `int`, a C string, or 16 writable bytes, as the command says.
             unsafe {

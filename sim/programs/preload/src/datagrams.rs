@@ -44,6 +44,7 @@ pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, 
             Ok(named) => named,
             Err(error) => return error,
         };
+        // This sets the peer, and gives the socket an address and a port if it has none.
         socket.has_peer(peer);
         socket.set(State::Connected);
     }
@@ -83,6 +84,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
             return failed(errno::EDESTADDRREQ);
         }
         [stamp.address, stamp.port] = socket.peer.each_ref().map(|part| part.load(Relaxed));
+        // This is the family of the peer's address.
         stamp.families = socket.speaks();
     } else {
         // SAFETY: `name` is not null, so the caller guarantees `name_len` readable bytes there.
@@ -98,6 +100,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
     let is_known = addresses::is_loopback(stamp.address)
         || addresses::is_group(stamp.address)
         || threads::shared_page().is_some_and(|page| names::of(page, stamp.address).is_some());
+    // `has_port` gives the socket a port if it has none, and returns whether it did. Replies must reach the new port.
     if socket.has_port() {
         receives(me, fd, socket);
     }
@@ -114,10 +117,12 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
     let message = header_for(&mut parts, count);
     let flags = (abi::MSG_DONTWAIT | abi::MSG_NOSIGNAL) as usize;
     loop {
+        // This marks the host as active, so that the supervisor looks at what it has sent.
         threads::is_active();
         // SAFETY: the kernel only reads. `message`, `parts` and the `stamp` in the first part are locals that outlive
         // the loop; the caller guarantees that the other parts are readable.
         match unsafe { raw::call(nr::SENDMSG, [fd as usize, &raw const message as usize, flags, 0, 0, 0]) } {
+            // The socket pair is full, and the supervisor must empty it.
             WOULD_WAIT => threads::let_supervisor_work(me),
             sent if sent < 0 => return sent,
             _ => return length as isize,
@@ -155,6 +160,7 @@ pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr,
         if received <= 0 {
             return received;
         }
+        // Such a stamp has no payload. It brings the error that an earlier datagram has met.
         if stamp.error != 0 {
             return failed(stamp.error as i32);
         }

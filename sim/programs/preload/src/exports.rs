@@ -254,7 +254,7 @@ extern "C" fn random_device() -> u32 {
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn pthread_sigmask(how: usize, set: *const u64, old: usize) -> c_int {
     const UNBLOCK: i32 = 1;
-    /// glibc cancels threads and changes users with these, and lets no program block them.
+    /// Signals 32 and 33. glibc cancels threads and changes users with these, and lets no program block them.
     const OF_GLIBC: u64 = 0b11 << 31;
     // SAFETY: the caller guarantees a `sigset_t` or null at `set` and at `old`; only the first eight bytes are used.
     // The changed copy of `set` is a local that outlives the call.

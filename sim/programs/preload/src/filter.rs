@@ -25,10 +25,12 @@ struct Program {
     instructions: *const Instruction,
 }
 
+/// The operations of BPF. `EQUALS` and `HAS_BITS` test the word that was loaded last.
 const LOAD: u16 = 0x20;
 const EQUALS: u16 = 0x15;
 const HAS_BITS: u16 = 0x45;
 const RETURN: u16 = 0x06;
+/// The results of a filter. `ERROR` has the `errno` in its low bits, so by itself it skips the call and returns 0.
 const ALLOW: u32 = 0x7fff_0000;
 const TRAP: u32 = 0x0003_0000;
 const ERROR: u32 = 0x0005_0000;
@@ -54,6 +56,7 @@ const fn bpf(code: u16, if_true: u8, if_false: u8, value: u32) -> Instruction {
 pub fn install() -> bool {
     const SET_NO_NEW_PRIVILEGES: usize = 38;
     const SET_FILTER: usize = 22;
+    const MODE_FILTER: usize = 2;
     let mut all = [bpf(RETURN, 0, 0, TRAP); NUMBER_LIMIT];
     let length = all.iter_mut().zip(instructions(raw::place())).map(|(slot, instruction)| *slot = instruction).count();
     let program = Program { length: length as u16, instructions: all.as_ptr() };
@@ -61,7 +64,7 @@ pub fn install() -> bool {
     // `all`, and the kernel copies both.
     unsafe {
         raw::call(nr::PRCTL, [SET_NO_NEW_PRIVILEGES, 1, 0, 0, 0, 0]);
-        raw::call(nr::PRCTL, [SET_FILTER, 2, &raw const program as usize, 0, 0, 0]) == 0
+        raw::call(nr::PRCTL, [SET_FILTER, MODE_FILTER, &raw const program as usize, 0, 0, 0]) == 0
     }
 }
 
@@ -69,22 +72,24 @@ pub fn install() -> bool {
 fn instructions(own_ip: usize) -> impl Iterator<Item = Instruction> {
     let absent = ERROR | errno::ENOSYS as u32;
     let prologue = [
+        // Allows a call at `own_ip`, which is compared in two halves.
         bpf(LOAD, 0, 0, IP_AT),
         bpf(EQUALS, 0, 3, own_ip as u32),
         bpf(LOAD, 0, 0, IP_AT + 4),
         bpf(EQUALS, 0, 1, (own_ip as u64 >> 32) as u32),
         bpf(RETURN, 0, 0, ALLOW),
+        // Rejects a call in a foreign convention.
         bpf(LOAD, 0, 0, ARCH_AT),
         bpf(EQUALS, 1, 0, NATIVE_ARCH),
         bpf(RETURN, 0, 0, absent),
         bpf(LOAD, 0, 0, NUMBER_AT),
         // Traps shared mappings, which a power cut must know of, and large file mappings, which need a fixed address.
-        bpf(EQUALS, 0, 7, nr::MMAP as u32),
-        bpf(LOAD, 0, 0, FOURTH_ARGUMENT_AT),
-        bpf(HAS_BITS, 3, 0, abi::MAP_SHARED as u32),
-        bpf(HAS_BITS, 3, 0, (abi::MAP_ANONYMOUS | abi::MAP_FIXED) as u32),
-        bpf(LOAD, 0, 0, SECOND_ARGUMENT_AT),
-        bpf(HAS_BITS, 0, 1, !(crate::layout::HUGE_PAGE as u32 - 1)),
+        bpf(EQUALS, 0, 7, nr::MMAP as u32), // another call: skip the rest of the prologue
+        bpf(LOAD, 0, 0, FOURTH_ARGUMENT_AT), // the flags
+        bpf(HAS_BITS, 3, 0, abi::MAP_SHARED as u32), // trap
+        bpf(HAS_BITS, 3, 0, (abi::MAP_ANONYMOUS | abi::MAP_FIXED) as u32), // allow
+        bpf(LOAD, 0, 0, SECOND_ARGUMENT_AT), // the length
+        bpf(HAS_BITS, 0, 1, !(crate::layout::HUGE_PAGE as u32 - 1)), // a huge page or more: trap
         bpf(RETURN, 0, 0, TRAP),
         bpf(RETURN, 0, 0, ALLOW),
     ];

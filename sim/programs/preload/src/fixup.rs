@@ -17,8 +17,10 @@ pub(crate) unsafe fn or_efault<F: FnMut() -> isize>(mut work: F) -> isize {
         // SAFETY: the address is that of the local `work` below, which nothing else uses meanwhile.
         unsafe { (*(work as *mut F))() }
     }
+    // The thread's `fixup` is the stack pointer with which it resumes after a fault, or 0. `call_saved` sets it through `save`.
     let fixup = &threads::running().fixup;
-    let (outer, save) = (fixup.get(), core::ptr::from_ref(fixup).cast_mut().cast());
+    let outer = fixup.get();
+    let save = core::ptr::from_ref(fixup).cast_mut().cast();
     // SAFETY: `call` gets the address of an `F`. `TurnCell` is laid out as its value, and only this thread uses its `fixup`.
     let result = unsafe { processor::call_saved(&raw mut work as usize, call::<F>, save) };
     fixup.set(outer);
@@ -34,7 +36,8 @@ pub(crate) fn apply(signal: i32, frame: Frame) -> bool {
         return false;
     }
     // An export runs on the program's stack. Its overflow is a signal for the program, whose handler may never return.
-    if (frame.stack().saturating_sub(PAGE)..fixup.get()).contains(&frame.fault_address()) {
+    let is_stack_overflow = (frame.stack().saturating_sub(PAGE)..fixup.get()).contains(&frame.fault_address());
+    if is_stack_overflow {
         fixup.set(0);
         return false;
     }

@@ -17,6 +17,9 @@ use crate::{
 /// The gate's address. It is far from those that programs and runtimes ask for, and fits into 39 bits.
 const GATE: usize = 0x3f_dac0_0000;
 
+/// The gate holds three words: the code that makes a call, a pointer to the [`Core`], and a pointer to the threads' `LAYOUT`.
+const GATE_BYTES: usize = 24;
+
 /// The functions of the core that the exports call.
 pub(crate) struct Core {
     /// Handles a system call.
@@ -43,13 +46,13 @@ pub(crate) fn open() {
     // SAFETY: the mapping replaces none, and is never unmapped. It gets the eight bytes of `system_call`, which are
     // position-independent, and two pointers to statics.
     unsafe {
-        if raw::call(nr::MMAP, [GATE, 24, abi::READ_AND_WRITE, flags, usize::MAX, 0]) != GATE as isize {
+        if raw::call(nr::MMAP, [GATE, GATE_BYTES, abi::READ_AND_WRITE, flags, usize::MAX, 0]) != GATE as isize {
             raw::exit(72);
         }
         let code = (processor::system_call as *const usize).read_unaligned();
         (GATE as *mut [usize; 3]).write([code, &raw const OWN as usize, &raw const LAYOUT as usize]);
         processor::has_written_code(GATE);
-        raw::call(nr::MPROTECT, [GATE, 24, abi::READ_AND_EXECUTE, 0, 0, 0]);
+        raw::call(nr::MPROTECT, [GATE, GATE_BYTES, abi::READ_AND_EXECUTE, 0, 0, 0]);
     }
     raw::use_routine(GATE);
     CORE.set(Some(&OWN));
@@ -59,13 +62,14 @@ pub(crate) fn open() {
 pub(crate) fn find() -> Option<&'static Core> {
     // SAFETY: `msync` without flags only says whether something is mapped. If so, it is the gate that `open` has written.
     unsafe {
-        if raw::call(nr::MSYNC, [GATE, 24, 0, 0, 0, 0]) != raw::failed(errno::ENOMEM) {
+        if raw::call(nr::MSYNC, [GATE, GATE_BYTES, 0, 0, 0, 0]) != raw::failed(errno::ENOMEM) {
             CORE.set((GATE as *const Option<&Core>).add(1).read());
         }
     }
     core()
 }
 
+/// Whether an address is in the gate's code, which is its first word.
 pub(crate) fn contains(address: usize) -> bool {
     (GATE..GATE + 8).contains(&address)
 }

@@ -47,16 +47,14 @@ impl Header {
 
     /// Builds the header of a library whose table of segments follows directly.
     pub(crate) fn for_library(segment_count: u16) -> Self {
-        let (bytes, segment_bytes) = (size_of::<Self>() as u16, size_of::<Segment>() as u16);
-        let (kind, machine, table_offset) = (Self::ET_DYN, processor::MACHINE, size_of::<Self>());
         Self {
             identity: Self::IDENTITY,
-            kind,
-            machine,
+            kind: Self::ET_DYN,
+            machine: processor::MACHINE,
             version: 1,
-            phoff: table_offset,
-            bytes,
-            segment_bytes,
+            phoff: size_of::<Self>(),
+            bytes: size_of::<Self>() as u16,
+            segment_bytes: size_of::<Segment>() as u16,
             phnum: segment_count,
             ..Self::default()
         }
@@ -115,6 +113,7 @@ impl Image {
 /// The kernel has just mapped the library at `start`, and `dynamic` is its dynamic section.
 #[cfg(preload)]
 pub(crate) unsafe extern "C" fn relocate(start: usize, mut dynamic: *const [usize; 2]) {
+    // `DT_RELA` and `DT_RELASZ`: where the table of relocations is, and its size.
     const TABLE: usize = 7;
     const TABLE_BYTES: usize = 8;
     let (mut table, mut bytes) = (0, 0);
@@ -143,7 +142,9 @@ pub(crate) struct File(i32);
 
 impl File {
     pub(crate) fn open(path: &CStr) -> Result<Self, i32> {
+        // A copied file may still lack its content.
         crate::files::pending::fill(path);
+        // Only a file's owner may ask for `O_NOATIME`.
         done(system::open(path, abi::CLOEXEC | abi::O_NOATIME, 0))
             .or_else(|_| done(system::open(path, abi::CLOEXEC, 0)))
             .map(|fd| Self(fd as i32))
@@ -209,7 +210,10 @@ impl Program<'_> {
 
     /// Maps the program as the kernel would. Returns the load bias, which is added to each of its virtual addresses.
     pub(crate) fn map(&self, page: usize) -> Result<usize, i32> {
-        let (Range { start, end }, anonymous) = (extent(&self.segments), abi::MAP_PRIVATE | abi::MAP_ANONYMOUS);
+        const PROT_NONE: usize = 0;
+        const NO_FILE: i32 = -1;
+        let Range { start, end } = extent(&self.segments);
+        let anonymous = abi::MAP_PRIVATE | abi::MAP_ANONYMOUS;
         let loaded = || self.segments.iter().filter(|segment| segment.kind == PT_LOAD);
         let map = |address: usize, end: usize, prot, flags, fd: i32, offset| {
             // SAFETY: a fixed mapping lies within the range that the first mapping has reserved, which replaces nothing.
@@ -217,30 +221,36 @@ impl Program<'_> {
                 .map(|it| it as usize)
         };
         let start = start & !(page - 1);
+        // The whole range is reserved first. An `ET_EXEC` must be at its own addresses; others go where the kernel finds room.
         let bias = if self.header.kind == Header::ET_EXEC {
-            map(start, end, 0, anonymous | abi::MAP_FIXED_NOREPLACE, -1, 0)? - start
+            map(start, end, PROT_NONE, anonymous | abi::MAP_FIXED_NOREPLACE, NO_FILE, 0)? - start
         } else {
             let alignment = loaded().map(|segment| segment.alignment).fold(page, usize::max);
-            map(0, end - start + alignment - page, 0, anonymous, -1, 0)?.next_multiple_of(alignment) - start
+            let reserved = map(0, end - start + alignment - page, PROT_NONE, anonymous, NO_FILE, 0)?;
+            reserved.next_multiple_of(alignment) - start
         };
         for segment in loaded() {
             // ELF has the three bits in the opposite order.
             let prot = (segment.flags.reverse_bits() >> 29) as usize;
-            // The segment's first page, and where its zero-filled part (`.bss`) begins.
-            let (first, mut zeros) =
-                ((bias + segment.address) & !(page - 1), bias + segment.address + segment.file_bytes);
+            let first_page = (bias + segment.address) & !(page - 1);
+            // Where the segment's zero-filled part (`.bss`) begins.
+            let mut zeros = bias + segment.address + segment.file_bytes;
             if segment.file_bytes == 0 {
-                zeros = first;
+                zeros = first_page;
             } else {
-                map(first, zeros, prot, abi::MAP_PRIVATE | abi::MAP_FIXED, self.file.0, segment.offset & !(page - 1))?;
+                let offset = segment.offset & !(page - 1);
+                map(first_page, zeros, prot, abi::MAP_PRIVATE | abi::MAP_FIXED, self.file.0, offset)?;
             }
-            let (next, end) = (zeros.next_multiple_of(page), bias + segment.address + segment.memory_bytes);
-            if segment.memory_bytes > segment.file_bytes && prot & abi::PROT_WRITE as usize != 0 {
+            // The zeros fill the rest of the last page from the file, and then anonymous pages.
+            let next_page = zeros.next_multiple_of(page);
+            let segment_end = bias + segment.address + segment.memory_bytes;
+            let is_writable = prot & abi::PROT_WRITE as usize != 0;
+            if segment.memory_bytes > segment.file_bytes && is_writable {
                 // SAFETY: it is the rest of a page that was just mapped, writable and private.
-                unsafe { (zeros as *mut u8).write_bytes(0, next - zeros) };
+                unsafe { (zeros as *mut u8).write_bytes(0, next_page - zeros) };
             }
-            if end > next {
-                map(next, end, prot, anonymous | abi::MAP_FIXED, -1, 0)?;
+            if segment_end > next_page {
+                map(next_page, segment_end, prot, anonymous | abi::MAP_FIXED, NO_FILE, 0)?;
             }
         }
         Ok(bias)

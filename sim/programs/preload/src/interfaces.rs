@@ -65,10 +65,13 @@ impl Interface {
 
     /// Returns the hardware type (`ARPHRD_*`) and the MAC address.
     pub(crate) const fn hardware(&self) -> (u16, [u8; 6]) {
+        const ARPHRD_ETHER: u16 = 1;
+        const ARPHRD_LOOPBACK: u16 = 772;
         let [a, b, c, d] = self.address.to_be_bytes();
-        if self.is_loopback() { (772, [0; 6]) } else { (1, [2, 0, a, b, c, d]) }
+        if self.is_loopback() { (ARPHRD_LOOPBACK, [0; 6]) } else { (ARPHRD_ETHER, [2, 0, a, b, c, d]) }
     }
 
+    /// Both networks have the mask `255.0.0.0`.
     pub(crate) const fn broadcast(&self) -> u32 {
         self.address | 0x00ff_ffff
     }
@@ -81,6 +84,7 @@ impl Interface {
             FLAGS => put(0, &self.flags().to_ne_bytes()),
             MTU => put(0, &self.mtu().to_ne_bytes()),
             NAME | INDEX => put(0, &self.index.to_ne_bytes()),
+            // Their values are 0.
             METRIC | QUEUE_LENGTH | DEVICE_MAP => {}
             HARDWARE => {
                 let (kind, address) = self.hardware();
@@ -93,6 +97,7 @@ impl Interface {
                     BROADCAST => self.broadcast(),
                     _ => self.address,
                 };
+                // A `sockaddr_in` has the family at offset 0, and the address at offset 4.
                 put(0, &(abi::AF_INET as u16).to_ne_bytes());
                 put(4, &address.to_be_bytes());
             }
@@ -112,13 +117,19 @@ pub unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
             // SAFETY: the caller guarantees a `struct ifconf`.
             let list = unsafe { &mut *(argument as *mut List) };
             let capacity = (list.bytes.max(0) as usize / size_of::<Request>()).min(all.len());
-            for (n, interface) in all.iter().enumerate().take(capacity).filter(|_| !list.requests.is_null()) {
-                // SAFETY: the caller guarantees room for `list.bytes`, which holds more than `n` requests.
-                unsafe { list.requests.add(n).write(interface.answer(ADDRESS)) };
+            // Without a buffer, the program only asks how large one must be.
+            let has_buffer = !list.requests.is_null();
+            if has_buffer {
+                for (n, interface) in all.iter().enumerate().take(capacity) {
+                    // SAFETY: the caller guarantees room for `list.bytes`, which holds more than `n` requests.
+                    unsafe { list.requests.add(n).write(interface.answer(ADDRESS)) };
+                }
             }
-            list.bytes = (if list.requests.is_null() { all.len() } else { capacity } * size_of::<Request>()) as i32;
+            let count = if has_buffer { capacity } else { all.len() };
+            list.bytes = (count * size_of::<Request>()) as i32;
             Some(0)
         }
+        // These are answered only if the host has what a container runtime provides.
         PEER | METRIC | QUEUE_LENGTH | DEVICE_MAP if !runtime::is_on() => None,
         NAME | FLAGS | ADDRESS | PEER | BROADCAST | MASK | METRIC | MTU | HARDWARE | INDEX | QUEUE_LENGTH
         | DEVICE_MAP => {

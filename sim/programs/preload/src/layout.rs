@@ -48,7 +48,8 @@ pub(crate) unsafe fn pin_for_fork_server(count: usize, arguments: *const *mut c_
     unsafe {
         let variables = arguments.add(count + 1);
         let last = (0..usize::MAX).map(|n| *variables.add(n)).take_while(|text| !text.is_null()).last();
-        if let (Some(last), Some(0)) = (last, BREAK.address().cast::<usize>().as_ref()) {
+        let heap_end = BREAK.address().cast::<usize>().as_ref();
+        if let (Some(last), Some(0)) = (last, heap_end) {
             let end = last.addr() + CStr::from_ptr(last).count_bytes() + 1;
             inform_kernel(arguments.addr(), [(*arguments).addr(), (*variables).addr(), end]);
         }
@@ -68,7 +69,9 @@ pub(crate) fn pin_for_function() {
 pub(crate) unsafe fn pin_for_program(stack: *mut usize) -> *mut usize {
     let Some(ceiling) = reserve_above(PROGRAM_CEILING) else { return stack };
     // SAFETY: the caller guarantees the stack and the heap.
-    unsafe { move_stack_and_heap(stack) }.inspect(|_| HIDDEN_FROM.set(ceiling)).unwrap_or(stack)
+    let Some(moved) = (unsafe { move_stack_and_heap(stack) }) else { return stack };
+    HIDDEN_FROM.set(ceiling);
+    moved
 }
 
 /// Whether a line of `/proc/self/maps` describes a mapping that the kernel has placed, and that is not the program's.
@@ -85,9 +88,11 @@ pub(crate) fn hides(line: &[u8]) -> bool {
 pub(crate) unsafe fn map(mut arguments: Arguments) -> isize {
     let [hint, bytes, _, flags, ..] = arguments;
     let is_placed = hint != 0 || flags & (abi::MAP_ANONYMOUS | abi::MAP_FIXED | abi::MAP_FIXED_NOREPLACE) != 0;
+    // A large file gets an anonymous reservation first, whose address no file system has a say in, and then replaces it.
     let reserved = if is_placed || bytes < HUGE_PAGE { None } else { map_anonymous(0, bytes, 0, 0) };
     if let Some(start) = reserved {
-        [arguments[0], arguments[3]] = [start, flags | abi::MAP_FIXED];
+        arguments[0] = start;
+        arguments[3] = flags | abi::MAP_FIXED;
     }
     // SAFETY: the call replaces what the caller guarantees, or the reservation, which nothing uses.
     unsafe {
@@ -115,6 +120,7 @@ fn reserve_above(position: usize) -> Option<usize> {
     const MADV_DONTDUMP: usize = 16;
     /// Larger than any gap between the existing mappings.
     const LARGE: usize = 1 << 28;
+    // Two probes show how far down the kernel has got, and whether it places mappings downwards.
     let (first, lowest) = (map_anonymous(0, LARGE, 0, 0)?, map_anonymous(0, LARGE, 0, 0)?);
     let ceiling =
         [position, LOW_CEILING].map(address).into_iter().find(|ceiling| *ceiling < lowest && lowest < first)?;
@@ -136,6 +142,8 @@ fn reserve_above(position: usize) -> Option<usize> {
 /// As for [`pin_for_program`].
 unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
     const PLATFORM: usize = 15;
+    const RANDOM_BYTES: usize = 16;
+    const STACK_ALIGNMENT: usize = 16;
     const RLIMIT_STACK: usize = 3;
     // SAFETY: the caller guarantees a count, two lists of C strings that end with null, and pairs up to type 0. The new
     // stack has room for all of that: Linux takes arguments up to 128 KiB, or up to a quarter of the limit but at most 6 MiB.
@@ -148,6 +156,7 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
         map_anonymous(top - bytes, bytes, abi::READ_AND_WRITE, abi::MAP_FIXED_NOREPLACE | MAP_GROWSDOWN)?;
         let end = top - size_of::<usize>();
         let mut free = end;
+        // Copies what word `word` of the old stack points to, a C string unless `bytes` is given, and points the word to the copy.
         let mut push = |word: usize, bytes: Option<usize>| {
             let from = *old.add(word) as *const u8;
             let bytes = bytes.unwrap_or_else(|| CStr::from_ptr(from.cast()).count_bytes() + 1);
@@ -156,19 +165,24 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
             *old.add(word) = free;
             free
         };
-        let variables_end = (*old + 2..usize::MAX).find(|word| *old.add(*word) == 0)?;
-        // Programs that set their process title expect the strings to be contiguous.
-        let variables = (*old + 2..variables_end).rev().fold(end, |_, word| push(word, None));
-        let arguments = (1..=*old).rev().fold(variables, |_, word| push(word, None));
-        let mut words = variables_end + 1;
-        while *old.add(words) != 0 {
-            if let kind @ (PLATFORM | loader::AT_RANDOM) = *old.add(words) {
-                push(words + 1, (kind == loader::AT_RANDOM).then_some(16));
+        // The words of the old stack: `argc`, the arguments, null, the variables, null, and the auxiliary vector.
+        let argument_count = *old;
+        let variables_start = argument_count + 2;
+        let variables_end = (variables_start..usize::MAX).find(|word| *old.add(*word) == 0)?;
+        // Programs that set their process title expect the strings to be contiguous. Each fold yields its lowest string.
+        let variables = (variables_start..variables_end).rev().fold(end, |_, word| push(word, None));
+        let arguments = (1..=argument_count).rev().fold(variables, |_, word| push(word, None));
+        // Two entries of the auxiliary vector point to data on the stack.
+        let mut entry = variables_end + 1;
+        while *old.add(entry) != 0 {
+            if let kind @ (PLATFORM | loader::AT_RANDOM) = *old.add(entry) {
+                push(entry + 1, (kind == loader::AT_RANDOM).then_some(RANDOM_BYTES));
             }
-            words += 2;
+            entry += 2;
         }
-        let new = ((free - (words + 2) * size_of::<usize>()) & !15) as *mut usize;
-        new.copy_from_nonoverlapping(old, words + 2);
+        let word_count = entry + 2;
+        let new = ((free - word_count * size_of::<usize>()) & !(STACK_ALIGNMENT - 1)) as *mut usize;
+        new.copy_from_nonoverlapping(old, word_count);
         inform_kernel(new.addr(), [arguments, variables, end]);
         Some(new)
     }
@@ -182,6 +196,7 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
 unsafe fn inform_kernel(stack: usize, [arguments, variables, end]: [usize; 3]) {
     const SET_MM: usize = 35;
     const SET_MM_MAP: usize = 14;
+    // No new auxiliary vector (null, of length 0), and no new executable (descriptor -1).
     const SAME_VECTOR_AND_FILE: [usize; 2] = [0, 0xffff_ffff << 32];
     /// `struct prctl_mm_map`
     #[repr(C)]
@@ -195,6 +210,7 @@ unsafe fn inform_kernel(stack: usize, [arguments, variables, end]: [usize; 3]) {
         rest: [usize; 2],
     }
     let (heap, texts) = ([address(HEAP); 2], [arguments, variables, variables, end]);
+    // The kernel only demands that the code is not empty, and that the data does not end before it begins.
     let map = Map { code: [heap[0] - 1, heap[0]], data: heap, heap, stack, texts, rest: SAME_VECTOR_AND_FILE };
     // SAFETY: the kernel reads the local `map`, and the caller guarantees the rest.
     unsafe { raw::call(nr::PRCTL, [SET_MM, SET_MM_MAP, &raw const map as usize, size_of::<Map>(), 0, 0]) };

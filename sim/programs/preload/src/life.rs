@@ -91,8 +91,10 @@ pub(crate) struct Member {
     pub(crate) mount: TurnCell<usize>,
     pub(crate) limits: TurnCell<Limits>,
 
+    /// The bits of [`news`](mod@news) that it has got since its last turn, and those that it waits for.
     pub(crate) news: TurnCell<u32>,
     pub(crate) wanted_news: TurnCell<u32>,
+    /// When it wants to run again if it gets no other news.
     pub(crate) wake_ns: TurnCell<u64>,
     pub(crate) sleepers: crate::leap::Sleepers,
     /// The number of its threads that wait for a lock.
@@ -312,6 +314,7 @@ impl Life {
 
     /// Returns a free slot for a process, with its index. It stays free until it gets a `number`.
     pub(crate) fn free_member(&self) -> Option<(usize, &Member)> {
+        // A slot is not free while the parent of a `vfork` has yet to read the copy of its stack from there.
         let index = self.members.iter().position(|it| it.number.get() == 0 && !it.lent.is_awaited.get())?;
         self.used.change(|used| used.max(index + 1));
         self.members[index].reset();
@@ -334,7 +337,9 @@ impl Life {
 
     /// Gives the turn to a process that has news, and returns `true`. If none has, writes to the page what they all wait for.
     pub fn pass_turn(&self) -> bool {
-        self.choose_runner().map(Member::wake).is_some()
+        let Some(member) = self.choose_runner() else { return false };
+        member.wake();
+        true
     }
 
     /// Chooses the process that gets the turn, but does not wake it yet.
@@ -345,7 +350,8 @@ impl Life {
             self.page.locked.store(self.living().map(|member| member.locked.get()).sum(), Relaxed);
             return None;
         };
-        if member.rank.replace(rank) == 0 {
+        let is_newly_drawn = member.rank.replace(rank) == 0;
+        if is_newly_drawn {
             member.turns.change(|turns| turns + 1);
         }
         self.running.store(index, Relaxed);
@@ -397,6 +403,7 @@ impl Life {
         self.place.load(Relaxed)
     }
 
+    /// Returns the process that has the turn, or had it last.
     pub(crate) fn runner(&self) -> &Member {
         &self.members[self.running.load(Relaxed) % MEMBERS_MAX]
     }
@@ -426,9 +433,12 @@ impl Life {
 
     /// Gives the news to every process that waits for it, except `from`.
     pub(crate) fn broadcast(&self, news: u32, from: Option<&Member>) {
-        let others =
-            self.members[..self.used.get()].iter().filter(|it| from.is_none_or(|from| !core::ptr::eq(*it, from)));
-        others.filter(|member| member.wanted_news.get() & news != 0).for_each(|member| member.notify(news));
+        let is_sender = |member: &Member| from.is_some_and(|from| core::ptr::eq(member, from));
+        for member in &self.members[..self.used.get()] {
+            if !is_sender(member) && member.wanted_news.get() & news != 0 {
+                member.notify(news);
+            }
+        }
     }
 
     pub(crate) fn wake_supervisor(&self) {

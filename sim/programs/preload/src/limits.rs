@@ -68,7 +68,9 @@ pub fn reset() {
 /// # Safety
 /// `new` and `old` are each null or point to a `struct rlimit`; that at `old` is writable.
 pub(crate) unsafe fn exchange(resource: usize, new: usize, old: usize) -> isize {
-    let (resource, mut limits) = (resource as u32 as usize, own().limits.get());
+    // The kernel ignores the upper half of the argument.
+    let resource = resource as u32 as usize;
+    let mut limits = own().limits.get();
     let Some(&previous) = limits.0.get(resource) else { return failed(errno::EINVAL) };
     if new != 0 {
         // SAFETY: the caller guarantees a `struct rlimit`, which is two 64-bit numbers.
@@ -76,7 +78,10 @@ pub(crate) unsafe fn exchange(resource: usize, new: usize, old: usize) -> isize 
         if soft > hard {
             return failed(errno::EINVAL);
         }
-        if hard > previous[1] && own().users.get().user() != 0 || resource == NOFILE && hard > NR_OPEN {
+        let [_, previous_hard] = previous;
+        let lacks_privilege = hard > previous_hard && own().users.get().user() != 0;
+        let exceeds_nr_open = resource == NOFILE && hard > NR_OPEN;
+        if lacks_privilege || exceeds_nr_open {
             return failed(errno::EPERM);
         }
         limits.0[resource] = [soft, hard];

@@ -130,5 +130,6 @@ pub(crate) fn allows(id: u32) -> bool {
 /// Counts that a thread has reached a point. Returns whether the supervisor wants the turn here, to inject a fault.
 pub(crate) fn reach_point(point: Point) -> bool {
     let (reached, stop) = &life().linux.points[point as usize];
+    // `change` returns the count from before the change.
     stop.get() != 0 && reached.change(|times| times + 1) + 1 == stop.get()
 }

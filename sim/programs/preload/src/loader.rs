@@ -39,11 +39,14 @@ pub(crate) fn auxv() -> &'static [u8] {
 pub(crate) fn check(file: &File) -> Result<(), i32> {
     let mut buffer = [0; 256];
     let interpreter = file.read_program()?.interpreter(&mut buffer);
+    // Without a filter, the calls are caught by patching glibc, so only its programs can be simulated.
     if life().is_unfiltered.get() && !interpreter.is_some_and(is_glibc_loader) {
         message::refuse(Refusal::UnfilteredProgram, &[]);
         return Err(errno::EPERM);
     }
-    interpreter.map_or(Ok(()), |path| File::open(&executable(abi::AT_FDCWD, path)?.merged())?.read_program().map(drop))
+    let Some(path) = interpreter else { return Ok(()) };
+    let location = executable(abi::AT_FDCWD, path)?;
+    File::open(&location.merged())?.read_program().map(drop)
 }
 
 fn is_glibc_loader(interpreter: &[u8]) -> bool {
@@ -64,8 +67,10 @@ pub(crate) unsafe fn load(auxv: &'static mut AuxVector, variables: *mut usize) -
     own().program.set(location.name());
     let file = File::open(&location.merged())?;
     check(&file)?;
-    let (program, mut buffer) = (file.read_program()?, [0; 256]);
+    let program = file.read_program()?;
+    let mut buffer = [0; 256];
     let bias = program.map(page).inspect_err(|error| {
+        // The program is on the host's own disk, whose real file system does not allow executing.
         if *error == errno::EPERM && location.found == paths::Found::Own {
             message::Message::DiskFailed(errno::EPERM as u32).send();
         }
@@ -75,6 +80,7 @@ pub(crate) unsafe fn load(auxv: &'static mut AuxVector, variables: *mut usize) -
         Some(path) => load_interpreter(&executable(abi::AT_FDCWD, path)?.merged(), page)?,
         None => (0, bias + program.header.entry),
     };
+    // With glibc's loader, loading goes on until it has found the libraries (see `gate`).
     if !interpreter.is_some_and(is_glibc_loader) {
         paths::set_loading(false);
     }

@@ -127,7 +127,9 @@ impl<'a> Message<&'a [u8]> {
 
     /// Like `send_quietly`, but puts `head` before the message's text.
     pub(crate) fn send_with_prefix(self, head: &[u8]) {
-        let (mut header, text) = self.encode(system::status_of(SAID_FD).map_or(0, |output| output.size as u64));
+        let output_bytes = system::status_of(SAID_FD).map_or(0, |output| output.size as u64);
+        let (mut header, text) = self.encode(output_bytes);
+        // The text's length includes the prefix.
         header[1] = ((head.len() + text.len()) as u64).to_ne_bytes();
         let parts = [header.as_flattened(), head, text].map(|it| IoVec { base: it.as_ptr().cast_mut(), len: it.len() });
         let Some(life) = life::current() else { return };

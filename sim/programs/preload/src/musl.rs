@@ -8,6 +8,7 @@ use core::ffi::CStr;
 use crate::{files::system, linux, turn_cell::TurnCell};
 
 const NAME: &[u8] = b"LD_PRELOAD=";
+/// Descriptor 1003 is this library. The space separates it from the libraries that `LD_PRELOAD` already names.
 const LIBRARY: &[u8] = b"/proc/self/fd/1003 ";
 
 /// The address of the replaced pointer in the environment, and its original value.
@@ -25,13 +26,15 @@ pub(crate) unsafe fn preload(interpreter: &[u8], variables: *mut usize) {
     unsafe {
         let slots = (0..usize::MAX).map(|n| variables.add(n)).take_while(|slot| **slot != 0);
         let mut all = slots.map(|slot| (slot, CStr::from_ptr(*slot as *const _).to_bytes()));
+        // The slot is that of an existing `LD_PRELOAD`, whose libraries are kept, or else of a variable that the loader ignores.
         let existing = all.clone().find_map(|(slot, text)| Some((slot, text.strip_prefix(NAME)?)));
         let replaceable = || all.find(|(_, text)| !text.starts_with(b"LD_")).map(|(slot, _)| (slot, &[][..]));
         let Some((slot, others)) = existing.or_else(replaceable) else { return };
         let Some(text) = system::memory(NAME.len() + LIBRARY.len() + others.len() + 1) else { return };
         let library = if others.is_empty() { LIBRARY.trim_ascii_end() } else { LIBRARY };
         text.iter_mut().zip([NAME, library, others].into_iter().flatten()).for_each(|(to, from)| *to = *from);
-        REPLACED.set(Some((slot as usize, slot.replace(text.as_mut_ptr() as usize))));
+        let original = slot.replace(text.as_mut_ptr() as usize);
+        REPLACED.set(Some((slot as usize, original)));
     }
 }
 

@@ -36,7 +36,9 @@ fn match_length(name: &Name, wanted: &[u8]) -> Option<usize> {
     if letters(name).next() != Some(b'*') {
         return is_same(name, wanted).then_some(wanted.len());
     }
-    let end = wanted.get(wanted.len().checked_sub(letters(name).count())? + 1..)?;
+    // The star stands for at least one byte.
+    let starred_bytes = wanted.len().checked_sub(letters(name).count())? + 1;
+    let end = wanted.get(starred_bytes..)?;
     letters(name).skip(1).zip(end).all(|(own, other)| own.eq_ignore_ascii_case(other)).then_some(end.len())
 }
 
@@ -56,11 +58,12 @@ pub fn shortened(name: &[u8]) -> impl Iterator<Item = u8> + Clone {
             hash = (hash ^ u32::from(letter.to_ascii_lowercase())).wrapping_mul(0x0100_0193);
         }
     }
+    // Each of the letters `a` to `p` stands for four bits of the hash.
     let end = (0..digits).map(move |n: usize| b'a' + ((hash >> (4 * n)) & 15) as u8);
     name.iter().copied().take(NAME_BYTES_MAX - digits).chain(end)
 }
 
-/// Returns the names that a host finds without its name server.
+/// Returns the names that a host finds without its name server: its own, and the last `extra_hosts` of the table.
 fn local(page: &SharedPage) -> impl Iterator<Item = &Name> {
     let own = entries(page).find(|name| name.address.load(Relaxed) == page.address.load(Relaxed));
     own.into_iter().chain(entries(page).skip(entries(page).count().saturating_sub(linux::rules().extra_hosts)))
@@ -100,6 +103,7 @@ pub fn write(fd: i32) {
             if n > 0 {
                 put(b'.');
             }
+            // The decimal digits, without leading zeros.
             for unit in [100, 10, 1].into_iter().filter(|unit| part >= *unit || *unit == 1) {
                 put(b'0' + part / unit % 10);
             }
@@ -119,7 +123,7 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         found[0] = LOOPBACK;
         return Ok(1);
     }
-    // In the runs of older plans, the container's own `/etc/hosts` only adds names, each with one address.
+    // In the runs of older plans, which have no `runtime`, the container's own `/etc/hosts` only adds names, each with one address.
     let (reads_file, limit) = if runtime::is_on() {
         (container::has_custom_hosts(), found.len())
     } else {
@@ -128,6 +132,7 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
     if reads_file && let count @ 1.. = container::look_up(wanted, &mut found[..limit]) {
         return Ok(count);
     }
+    // The supervisor can make the name server slow, or fail.
     let needs_server = || !linux::rules().has_name_server || !local(page).any(|name| is_same(name, wanted));
     if let delay_ns @ 1.. = page.lookup_ns.load(Relaxed)
         && needs_server()
@@ -142,7 +147,7 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         Message::UnknownHost(wanted).send();
         return Err(EAI_NONAME);
     }
-    // Most programs use only the first address, so each look-up draws which one comes first.
+    // Most programs use only the first address, so each look-up draws which one comes first. The 2 names this draw.
     let first = threads::draw(page.seed.load(Relaxed), 2, life().counters.lookups.change(|count| count + 1)) as usize;
     found[..count].rotate_left(first % count);
     Ok(count)

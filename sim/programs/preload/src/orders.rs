@@ -63,7 +63,8 @@ impl Life {
 
     /// Makes the process in this slot carry out an order, between two turns. Returns the result, or a negated `errno`.
     pub fn order(&self, place: usize, order: Order, buffer: &mut [u8]) -> isize {
-        let (orders, member, mut padded) = (&self.orders, &self.members[place], [0; BUFFER_BYTES]);
+        let (orders, member) = (&self.orders, &self.members[place]);
+        let mut padded = [0; BUFFER_BYTES];
         padded[..buffer.len()].copy_from_slice(buffer);
         orders.buffer.set(padded);
         orders.order.set(order);
@@ -125,6 +126,7 @@ pub(crate) fn execute(member: &Member) {
             Err(error) => failed(error),
         },
         Order::Freeze => return stay_frozen(member),
+        // Only a frozen process forks, and it does so in `stay_frozen`.
         Order::Fork => failed(errno::EINVAL),
     });
 }
@@ -154,6 +156,7 @@ fn stay_frozen(member: &Member) {
         member.os_pid.store(copy.max(0) as u32, Relaxed);
         reply(copy);
     }
+    // The copy must die with its parent, which may have ended before this request.
     call(nr::PRCTL, SET_PDEATHSIG, abi::SIGKILL as usize);
     if call(nr::GETPPID, 0, 0) != parent {
         raw::exit(70);

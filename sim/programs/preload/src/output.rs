@@ -42,6 +42,7 @@ pub(crate) fn open(flags: i32) -> isize {
     }
 }
 
+/// Whether a file descriptor refers to the file of assertions.
 fn is_assertions(fd: i32) -> bool {
     matches!(descriptors::kind_of(fd), Some(Kind::Reports))
 }
@@ -67,7 +68,7 @@ pub(crate) unsafe fn report(number: usize, [_, base, count, ..]: Arguments) -> O
 
 /// Marks a status as a character device's if `fd` poses as a terminal. glibc does not even check a regular file for that.
 pub(crate) fn disguise(fd: i32, status: &mut Status) {
-    if is_assertions(fd) || linux::rules().has_terminal && is_output(status) {
+    if is_assertions(fd) || (linux::rules().has_terminal && is_output(status)) {
         status.set_kind(abi::S_IFCHR);
     }
 }
@@ -90,14 +91,14 @@ pub(crate) unsafe fn tty_ioctl(fd: i32, command: u32, place: usize) -> isize {
         // SAFETY: the caller guarantees the command's structure.
         return unsafe { terminal::control(command, place) };
     }
-    if !(is_assertions(fd) || linux::rules().has_terminal && is_open_as(fd)) {
+    let poses_as_terminal = is_assertions(fd) || (linux::rules().has_terminal && is_open_as(fd));
+    if !poses_as_terminal {
         return failed(errno::ENOTTY);
     }
     let answer: &[u32] = match command {
-        // `TCGETS`, `TCGETS2`, `TIOCGWINSZ`
-        0x5401 => &SETTINGS[..9],
-        0x802c_542a => &SETTINGS,
-        0x5413 => &SIZE,
+        0x5401 => &SETTINGS[..9], // `TCGETS`
+        0x802c_542a => &SETTINGS, // `TCGETS2`
+        0x5413 => &SIZE,          // `TIOCGWINSZ`
         // The forms of `TCSETS` and `TCSETS2`, and `TCSBRK` and `TCFLSH`, have no effect.
         0x5402..=0x5404 | 0x402c_542b..=0x402c_542d | 0x5409 | 0x540b => &[],
         _ => return failed(errno::ENOTTY),

@@ -15,6 +15,7 @@ pub(crate) fn lacks(user: u32) -> bool {
     let length = system::read(fd, &mut text).max(0) as usize;
     raw::close(fd);
     let uid_of = |line: &[u8]| core::str::from_utf8(line.split(|byte| *byte == b':').nth(2)?).ok()?.parse::<u32>().ok();
-    (1..BYTES_MAX).contains(&length)
-        && text[..length].split(|byte| *byte == b'\n').all(|line| uid_of(line) != Some(user))
+    // A file that fills the buffer may have more entries.
+    let is_read_whole = (1..BYTES_MAX).contains(&length);
+    is_read_whole && text[..length].split(|byte| *byte == b'\n').all(|line| uid_of(line) != Some(user))
 }

@@ -25,16 +25,23 @@ pub(crate) unsafe fn if_unfiltered(start: usize) {
     for segment in image.segments.iter().filter(|it| it.kind == PT_LOAD && it.flags & EXECUTABLE != 0) {
         let first = start + segment.address;
         let protect = |rights| {
-            // SAFETY: the code stays executable. The kernel refuses an address that does not begin one of its pages.
-            PAGE_SIZES.iter().any(|page| unsafe { raw::call(nr::MPROTECT, [first & !(page - 1), segment.memory_bytes + first % page, rights, 0, 0, 0]) } == 0)
+            PAGE_SIZES.iter().any(|page| {
+                let arguments = [first & !(page - 1), segment.memory_bytes + first % page, rights, 0, 0, 0];
+                // SAFETY: the code stays executable. The kernel refuses an address that does not begin one of its pages.
+                unsafe { raw::call(nr::MPROTECT, arguments) == 0 }
+            })
         };
         if protect(abi::READ_AND_EXECUTE | abi::READ_AND_WRITE) {
             // SAFETY: the segment is mapped and now writable, and none of its code runs meanwhile.
             let code = unsafe { core::slice::from_raw_parts_mut(first as *mut u8, segment.memory_bytes) };
-            let (length, mut starts) =
-                (code.len(), functions.clone().filter_map(|it| it.checked_sub(first)).peekable());
-            while let Some(start) = starts.next() {
-                code.get_mut(start..starts.peek().map_or(length, |next| length.min(*next))).map(patch);
+            let length = code.len();
+            // Each function reaches to the next one, or to the end of the segment.
+            let mut offsets = functions.clone().filter_map(|address| address.checked_sub(first)).peekable();
+            while let Some(offset) = offsets.next() {
+                let end = offsets.peek().map_or(length, |next| length.min(*next));
+                if let Some(function) = code.get_mut(offset..end) {
+                    patch(function);
+                }
             }
             protect(abi::READ_AND_EXECUTE);
         }
@@ -53,6 +60,7 @@ fn function_starts(image: &Image) -> impl Iterator<Item = usize> + Clone {
     // SAFETY: the segment is mapped, and its words are aligned.
     let words =
         table.map_or(&[][..], |(place, bytes)| unsafe { core::slice::from_raw_parts(place as *const i32, bytes / 4) });
+    // The format, the pointer and the count take three words. The first word of each pair is a function's start.
     let pairs = if words.len() > 3 && words[0] as u32 == USUAL_FORMAT { &words[3..] } else { &[] };
     pairs.iter().step_by(2).map(move |offset| (words.as_ptr() as usize).wrapping_add_signed(*offset as isize))
 }

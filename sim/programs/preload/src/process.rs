@@ -23,6 +23,7 @@ pub fn say(words: &[&[u8]]) {
 
 /// `exit_group`
 pub fn exit(code: i32) -> ! {
+    // A status of `wait` has the exit code in its second byte.
     ends::end((code & 0xff) << 8)
 }
 
@@ -45,6 +46,7 @@ pub const fn number() -> isize {
 /// # Safety
 /// `out` is null or points to a writable `struct tms`.
 pub(crate) unsafe fn times(me: usize, out: usize) -> isize {
+    // A tick is a hundredth of a second.
     let ticks = |clock| time::read(me, clock).ns() / 10_000_000;
     if out != 0 {
         // SAFETY: the caller guarantees these four numbers.
@@ -102,7 +104,8 @@ pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
 pub unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
     const GB: u64 = 1 << 30;
     let uptime_s = time::read(me, abi::CLOCK_MONOTONIC).seconds as u64;
-    // After the memory sizes come the number of processes and the unit of memory.
+    // The uptime; three loads; total, free, shared and buffer memory; total and free swap; the number of processes; total and
+    // free high memory; the unit of memory.
     let numbers = [uptime_s, 0, 0, 0, 8 * GB, 4 * GB, 0, 0, 0, 0, 1, 0, 0, 1];
     // SAFETY: the caller guarantees a `struct sysinfo` at `info`, which is as large as these 14 numbers.
     unsafe { (info as *mut [u64; 14]).write_unaligned(numbers) };

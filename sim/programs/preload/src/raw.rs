@@ -10,6 +10,10 @@ use crate::{
     turn_cell::TurnCell,
 };
 
+const F_GETFD: usize = 1;
+const F_SETFD: usize = 2;
+const FD_CLOEXEC: usize = 1;
+
 /// The copy of [`processor::system_call`] in the gate, once there is one.
 static ROUTINE: TurnCell<usize> = TurnCell::new(0);
 
@@ -45,6 +49,7 @@ pub unsafe fn call(number: usize, arguments: Arguments) -> isize {
             room::on_out_of_space(number, arguments[0]);
         }
         // Retries on `EINTR`: all real signals of a simulated process are the library's, and the program must not notice them.
+        // A process without a gate is not simulated.
         if result != failed(errno::EINTR) || ROUTINE.get() == 0 {
             return result;
         }
@@ -82,12 +87,12 @@ pub fn flags(fd: i32) -> isize {
 
 /// Whether a file descriptor is closed by `exec`.
 pub(crate) fn is_cloexec(fd: i32) -> bool {
-    checked(nr::FCNTL, [fd as usize, 1, 0, 0, 0, 0]) == 1
+    checked(nr::FCNTL, [fd as usize, F_GETFD, 0, 0, 0, 0]) == FD_CLOEXEC as isize
 }
 
 /// Marks a file descriptor to be closed by `exec`.
 pub(crate) fn set_cloexec(fd: i32) {
-    checked(nr::FCNTL, [fd as usize, 2, 1, 0, 0, 0]);
+    checked(nr::FCNTL, [fd as usize, F_SETFD, FD_CLOEXEC, 0, 0, 0]);
 }
 
 pub(crate) fn set_flags(fd: i32, flags: i32) {
@@ -141,6 +146,7 @@ pub fn write(fd: i32, bytes: &[u8]) -> isize {
 /// Sends bytes without waiting, and passes a file descriptor with them if one is given.
 pub fn send_with(fd: i32, bytes: &[u8], passed: Option<i32>) -> isize {
     let mut part = IoVec { base: bytes.as_ptr().cast_mut(), len: bytes.len() };
+    // The length is that of a `cmsghdr`, 16 bytes, and one descriptor.
     let mut control =
         abi::ControlFd { len: 20, level: abi::SOL_SOCKET, kind: abi::SCM_RIGHTS, fd: passed.unwrap_or(0), rest: 0 };
     let message = MsgHdr {

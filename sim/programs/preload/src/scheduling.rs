@@ -33,13 +33,19 @@ pub(crate) unsafe fn answer(number: usize, arguments @ [id, second, third, ..]: 
         match number {
             nr::SCHED_GETPARAM => return parameters(arguments),
             nr::SCHED_GETAFFINITY => return crate::process::processors(arguments),
-            nr::SCHED_SETAFFINITY => match if second == 0 { 0 } else { *(third as *const u8) & BOTH_CPUS } {
-                0 => return failed(errno::EINVAL),
+            nr::SCHED_SETAFFINITY => {
+                // The arguments are the mask's length and its address.
+                let wanted = if second == 0 { 0 } else { *(third as *const u8) & BOTH_CPUS };
+                if wanted == 0 {
+                    return failed(errno::EINVAL);
+                }
                 // Only a process with one thread changes the mask, so a thread that pins itself does not halve the others' count.
-                wanted if threads::all().count() == 1 && is_own(id) => AFFINITY.store(wanted, Relaxed),
-                _ => {}
-            },
+                if threads::all().count() == 1 && is_own(id) {
+                    AFFINITY.store(wanted, Relaxed);
+                }
+            }
             nr::SCHED_RR_GET_INTERVAL => *(second as *mut Timespec) = Timespec::of_ns(4_000_000),
+            // Setting a policy or its parameters has no effect, and the policy is always 0, `SCHED_OTHER`.
             _ => {}
         }
     }
@@ -94,16 +100,22 @@ pub unsafe fn capabilities([header, out, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees two 32-bit numbers or null at `header`.
     let Some([version, id]) = (unsafe { (header as *mut [u32; 2]).as_mut() }) else { return failed(errno::EFAULT) };
     let is_known = VERSIONS.contains(version);
+    // The kernel answers an unknown version with its newest one.
     if !is_known {
         *version = VERSIONS[2];
     }
     if out == 0 {
         return 0;
     }
-    if !is_known || !is_own(*id as usize) {
-        return failed(if is_known { errno::ESRCH } else { errno::EINVAL });
+    if !is_known {
+        return failed(errno::EINVAL);
     }
-    for half in 0..if *version == VERSIONS[0] { 1 } else { 2 } {
+    if !is_own(*id as usize) {
+        return failed(errno::ESRCH);
+    }
+    // The first version has only the lower 32 capabilities.
+    let halves = if *version == VERSIONS[0] { 1 } else { 2 };
+    for half in 0..halves {
         let set = (crate::life::own().users.get().capabilities() >> (32 * half)) as u32;
         // SAFETY: the caller guarantees the effective, permitted and inheritable set for each half that this version has.
         unsafe { (out as *mut [u32; 3]).add(half).write_unaligned([set, set, 0]) };

@@ -69,6 +69,7 @@ pub(crate) fn watch(frame: Frame) {
 /// Whether a `SIGTRAP` comes from single-stepping.
 pub(crate) fn is_step(frame: Frame) -> bool {
     const TRACE: i32 = 2;
+    // The third number of a `siginfo_t` is its code.
     frame.info()[2] == TRACE
 }
 
@@ -79,6 +80,7 @@ pub(crate) fn step(me: usize, frame: Frame) {
     if round == 0 && steps > 0 && state == STATES[0].get() {
         round = steps;
     }
+    // It is no loop if the first state has not recurred in time, or a later round differs from the first.
     let is_no_loop = if round == 0 { steps == ROUND_MAX } else { state != STATES[steps % round].get() };
     if is_no_loop || trap::is_in_library(frame.place()) {
         return frame.set_stepping(false);
@@ -92,6 +94,7 @@ pub(crate) fn step(me: usize, frame: Frame) {
         life().suspicion.is_proven.store(true, Relaxed);
         return frame.set_stepping(false);
     }
+    // It yields only at the round's lowest state.
     if is_proven && STATES[..round].iter().all(|other| state <= other.get()) {
         yield_in_loop(me, frame);
     }

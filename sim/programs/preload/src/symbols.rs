@@ -84,7 +84,9 @@ impl LoadedObject {
         let versions = self.table::<u16>(DT_VERSYM);
         // SAFETY: the indices come from the library's own hash table, so its other tables have them.
         self.candidates(name)?.find_map(|n| unsafe {
-            let (symbol, is_default) = (&*symbols.add(n), versions.is_none_or(|all| *all.add(n) & 0x8000 == 0));
+            let symbol = &*symbols.add(n);
+            // The highest bit of a version hides it. Section 0 means that the symbol is only imported.
+            let is_default = versions.is_none_or(|all| *all.add(n) & 0x8000 == 0);
             (symbol.section != 0 && is_default && CStr::from_ptr(names.add(symbol.name as usize)) == name)
                 .then(|| self.address.wrapping_add(symbol.value))
         })
@@ -103,6 +105,7 @@ impl LoadedObject {
             let hash =
                 name.to_bytes().iter().fold(5_381_u32, |sum, it| sum.wrapping_mul(33).wrapping_add((*it).into()));
             let buckets = table.add(4 + 2 * bloom_words);
+            // A bucket holds the index of its first symbol, or 0. The words of the hashed symbols follow the last bucket.
             let first = Some(*buckets.add((hash as usize).checked_rem(count)?) as usize).filter(|first| *first != 0)?;
             let end = (first..usize::MAX).find(|n| *buckets.add(count + n - unhashed) & 1 != 0)? + 1;
             Some(first..end)

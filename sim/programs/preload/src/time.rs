@@ -96,6 +96,7 @@ pub(crate) fn counter(me: usize) -> u64 {
 pub fn after(ns: i64) -> u64 {
     let Ok(ns @ 1..) = u64::try_from(ns) else { return threads::now_ns() };
     let lag_ns = match threads::shared_page().map_or(0, |page| page.clock_drift_ppb.load(Relaxed)) {
+        // A clock that loses `-ppb` nanoseconds in a second needs `ns * -ppb / (10^9 + ppb)` more.
         ppb @ -999_999_999..0 => (u128::from(ns) * -ppb as u128).div_ceil((1_000_000_000 + ppb) as u128),
         _ => 0,
     };
@@ -148,8 +149,10 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
     let operation = operation as i32;
     let command = operation & !(abi::FUTEX_PRIVATE_FLAG | abi::FUTEX_CLOCK_REALTIME);
     let has_bits = matches!(command, abi::FUTEX_WAIT_BITSET | abi::FUTEX_WAKE_BITSET);
-    let (expected, is_shared, value) = (bits as u32, operation & abi::FUTEX_PRIVATE_FLAG == 0, value as u32 as usize);
-    let bits = if has_bits { expected } else { u32::MAX };
+    let is_shared = operation & abi::FUTEX_PRIVATE_FLAG == 0;
+    // The last argument is a bit set, or the value that `FUTEX_CMP_REQUEUE` expects.
+    let (expected, value) = (bits as u32, value as u32 as usize);
+    let bits = if has_bits { bits as u32 } else { u32::MAX };
     match command {
         abi::FUTEX_WAIT | abi::FUTEX_WAIT_BITSET => {
             // SAFETY: this operation waits, so the caller guarantees an aligned `u32` at `word` that is changed only
@@ -186,7 +189,7 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
         }
         abi::FUTEX_REQUEUE | abi::FUTEX_CMP_REQUEUE => {
             // SAFETY: this operation requeues, so the caller guarantees an aligned `u32` at `word` that is changed only
-            // atomically. `other` and `time` are used as numbers only.
+            // atomically. `other` is used only as a number, and `time` is here the most waiters to move.
             let current = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
             if command == abi::FUTEX_CMP_REQUEUE && current != expected {
                 return failed(errno::EAGAIN);

@@ -54,6 +54,7 @@ impl Timer {
             *old = to_itimerspec(self.remaining());
         }
         let [interval, first] = new?;
+        // A due time of 0 would disarm the timer, hence `max(1)`.
         let due_ns = match first.ns() {
             0 => 0,
             at if flags as i32 & abi::TIMER_ABSTIME != 0 => time::time_of(self.clock, at).max(1),
@@ -96,9 +97,10 @@ pub fn expire(now_ns: u64) {
     };
     for (id, (timer, event)) in POSIX[..POSIX_USED.get()].iter().enumerate() {
         const SI_TIMER: i32 = -2;
-        let Some(Event { signal: signal @ 1.., thread, value }) = event.get().filter(|_| expires(timer)) else {
+        let Some(Event { signal, thread, value }) = event.get() else { continue };
+        if !expires(timer) || signal < 1 {
             continue;
-        };
+        }
         let origin = signals::Origin { code: SI_TIMER, process: id as i32, user: 0, value };
         match threads::known_as(thread as u64) {
             Some(thread) => signals::direct_from(threads::get(thread), signal, origin),
@@ -106,7 +108,8 @@ pub fn expire(now_ns: u64) {
         }
     }
     if expires(&own().alarm) {
-        signals::send(own(), abi::SIGALRM, signals::Origin { code: 0x80, ..Default::default() });
+        const SI_KERNEL: i32 = 0x80;
+        signals::send(own(), abi::SIGALRM, signals::Origin { code: SI_KERNEL, ..Default::default() });
     }
 }
 
@@ -126,6 +129,7 @@ const fn to_itimerspec([left, interval]: [u64; 2]) -> [Timespec; 2] {
 pub(crate) unsafe fn create_posix([clock, how, out, ..]: Arguments) -> isize {
     const SIGEV_NONE: i32 = 1;
     const SIGEV_THREAD_ID: i32 = 4;
+    // These clocks measure processor time; a negative one is that of a given process or thread.
     if matches!(clock as i32, ..0 | abi::CLOCK_PROCESS_CPUTIME_ID | abi::CLOCK_THREAD_CPUTIME_ID) {
         return crate::process::refuses(b"a timer of work", errno::EINVAL);
     }

@@ -112,13 +112,16 @@ extern "C" fn handle(signal: usize) -> i64 {
             processor::shortcut::was_trapped(frame);
             handle_call(frame);
         }
+        // A patched call site has trapped only so that signal handlers can run.
         #[cfg(target_arch = "x86_64")]
         abi::SIGILL if processor::shortcut::returns(frame) => {}
         // SAFETY: the processor has fetched an instruction there, and no illegal instruction is shorter.
         abi::SIGILL if unsafe { *(frame.place() as *const [u8; REFUSED_CALL.len()]) } == REFUSED_CALL => {
+            // Without a filter, `patch` has put this instruction in the place of a system call.
             frame.skip(REFUSED_CALL.len());
             handle_call(frame);
         }
+        // `asks_processor` has emulated an instruction such as `rdtsc`.
         abi::SIGSEGV if frame.asks_processor(|| time::counter(me)) => {}
         abi::SIGTRAP if is_step => spin::step(me, frame),
         signal => delivery::fault(frame, signal),
@@ -133,7 +136,8 @@ fn handle_call(frame: Frame) {
         // SAFETY: a handler of the program has returned, to the stack that it was given.
         return unsafe { delivery::leave_handler(frame) };
     }
-    if number == nr::MMAP && arguments[3] & abi::MAP_SHARED as usize == 0 && !life().is_unfiltered.get() {
+    let is_private_mapping = number == nr::MMAP && arguments[3] & abi::MAP_SHARED as usize == 0;
+    if is_private_mapping && !life().is_unfiltered.get() {
         // SAFETY: the program has asked for this mapping. It is trapped only to pin its address, and counts as no call.
         return frame.set_result(unsafe { crate::layout::map(arguments) });
     }

@@ -22,7 +22,7 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// Pseudo call numbers: a thread has taken a lock, or has released one.
+/// Pseudo call numbers, above all real ones: a thread has taken a lock, or has released one.
 pub(crate) const LOCK: usize = 510;
 pub(crate) const UNLOCK: usize = 511;
 
@@ -116,9 +116,11 @@ pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isiz
         let is_open_miss = is_miss && matches!(number, nr::OPEN | nr::OPENAT);
         let is_in_search = search.get() != Search::None && (is_open_miss || continues_search(number));
         // Ignores the misses of `execvp`, whose number depends on the `PATH`, and `fchown`, which SQLite calls only as root.
-        if is_in_search || is_miss && number == nr::EXECVE || number == nr::FCHOWN {
+        let is_ignored = (is_miss && number == nr::EXECVE) || number == nr::FCHOWN;
+        if is_in_search || is_ignored {
             return;
         }
+        // A search begins, and counts as one `stat`.
         if is_open_miss || is_lookup(number) {
             search.set(Search::Open);
             number = nr::NEWFSTATAT;
@@ -131,6 +133,7 @@ pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isiz
     threads::get(me).place.change(|place| if is_small { after_small_step(place) } else { shifted(place) });
     if !is_small {
         let point = disk_point(number, arguments, result);
+        // Every call reaches `Point::Call`, and one that changes the disk reaches its own point too. Both must be counted.
         let is_fault_due = point.filter(|point| *point != Point::Call).is_some_and(linux::reach_point);
         if linux::reach_point(Point::Call) || is_fault_due {
             threads::let_supervisor_work(me);
@@ -155,7 +158,7 @@ const fn is_lookup(number: usize) -> bool {
 
 /// Locks continue a search: interpreters take one around each call and each name of a listing, even with only one thread.
 fn continues_search(number: usize) -> bool {
-    is_lookup(number) || is_clock(number) || number == nr::FCHOWN || number >= LOCK && threads::all().nth(1).is_none()
+    is_lookup(number) || is_clock(number) || number == nr::FCHOWN || (number >= LOCK && threads::all().nth(1).is_none())
 }
 
 const fn is_clock(number: usize) -> bool {
@@ -205,11 +208,15 @@ fn may_switch(me: usize, number: usize, rules: Rules) {
         return;
     }
     let (name, tid) = (Name(number), threads::number(me));
-    if let Some(ns) = is_change_point.then(|| draw_delay(rules.switch_ns, drawn)).filter(|ns| charge_delay(*ns)) {
-        say(id, format_args!("thread {tid} lost the processor for {} µs after this {name}", GroupedNumber(ns / 1_000)));
-        return preempt(me, id, number, || turns::stall(me, ns));
-    }
     if is_change_point {
+        let ns = draw_delay(rules.switch_ns, drawn);
+        if charge_delay(ns) {
+            say(
+                id,
+                format_args!("thread {tid} lost the processor for {} µs after this {name}", GroupedNumber(ns / 1_000)),
+            );
+            return preempt(me, id, number, || turns::stall(me, ns));
+        }
         say(id, format_args!("thread {tid} got the lowest priority after this {name}"));
         turns::demote(me);
     }

@@ -47,6 +47,7 @@ pub(crate) fn build() -> Option<usize> {
         memory_bytes,
         alignment: 8,
     };
+    // Format 1 and flags; index and one name; hash; offsets of the `Elf64_Verdaux` and the next entry; the name; no next name.
     let version = |n: usize, flags: u32, index: u32, next| {
         [1 | flags << 16, index | 1 << 16, hash(texts[n]), 20, next, NAMES_AT[n] as u32, 0]
     };
@@ -57,19 +58,20 @@ pub(crate) fn build() -> Option<usize> {
             segment(PT_DYNAMIC, READABLE, offset_of!(Library, dynamic), 160),
         ],
         dynamic: [
-            [4, offset_of!(Library, hash)],
-            [5, offset_of!(Library, names)],
-            [6, offset_of!(Library, symbols)],
-            [10, names.len()],
-            [11, 24],
-            [14, NAMES_AT[0]],
-            [0x6fff_fff0, offset_of!(Library, version_of_symbol)],
-            [0x6fff_fffc, offset_of!(Library, versions)],
-            [0x6fff_fffd, 2],
-            [0, 0],
+            [4, offset_of!(Library, hash)],                        // `DT_HASH`
+            [5, offset_of!(Library, names)],                       // `DT_STRTAB`
+            [6, offset_of!(Library, symbols)],                     // `DT_SYMTAB`
+            [10, names.len()],                                     // `DT_STRSZ`
+            [11, 24],                                              // `DT_SYMENT`
+            [14, NAMES_AT[0]],                                     // `DT_SONAME`
+            [0x6fff_fff0, offset_of!(Library, version_of_symbol)], // `DT_VERSYM`
+            [0x6fff_fffc, offset_of!(Library, versions)],          // `DT_VERDEF`
+            [0x6fff_fffd, 2],                                      // `DT_VERDEFNUM`
+            [0, 0],                                                // `DT_NULL`
         ],
         // The function lies outside the library, but programs only add the symbol's value to the base address.
         symbols: [[0; 3], [FUNCTION | NAMES_AT[1], (clock as *const () as usize).wrapping_sub(start as usize), 1]],
+        // The library's own name as the base version, which takes 28 bytes, and then the symbol's version.
         versions: [version(0, 1, 1, 28), version(2, 0, 2, 0)],
         hash: [1, 2, 1, 0, 0],
         version_of_symbol: [0, 2],

@@ -73,8 +73,9 @@ pub fn forget_flags() {
 
 /// Whether a file descriptor is in blocking mode.
 pub fn blocks(fd: i32) -> bool {
-    // The lowest bit of the cache is the answer. The bits above are the count of flag changes at which it was valid.
-    let (cached, changes) = (descriptor(fd).map(|cached| &cached.blocks), life().counters.flag_changes.get() + 1);
+    // The lowest bit of the cache is the answer. Above it is the count of flag changes at which it was valid, plus one.
+    let cached = descriptor(fd).map(|cached| &cached.blocks);
+    let changes = life().counters.flag_changes.get() + 1;
     if let Some(cached) = cached.map(TurnCell::get).filter(|cached| cached >> 1 == changes) {
         return cached & 1 == 1;
     }
@@ -107,6 +108,7 @@ fn retry_io(me: usize, fd: i32, events: i16, may_wait: bool, mut call: impl FnMu
     loop {
         let result = call();
         if result != WOULD_WAIT {
+            // `ended` turns the end of a broken connection into its error.
             let result = sockets::ended(fd, result, events);
             // At the other end of a local socket there is now something to read, or room to write.
             if result >= 0 && sockets::socket(fd).is_none() {
@@ -162,9 +164,12 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize 
 /// # Safety
 /// As for [`transfer`].
 unsafe fn when_ready(me: usize, events: i16, number: usize, arguments: Arguments) -> isize {
+    const O_ACCMODE: i32 = 3;
+    const O_RDONLY: i32 = 0;
     let fd = arguments[0] as i32;
     // The wrong end of a pipe would never be ready.
-    let is_right_end = || raw::flags(fd) as i32 & 3 != if events == POLLIN { abi::O_WRONLY } else { 0 };
+    let wrong_mode = if events == POLLIN { abi::O_WRONLY } else { O_RDONLY };
+    let is_right_end = || raw::flags(fd) as i32 & O_ACCMODE != wrong_mode;
     if arguments[2] > 0
         && blocks(fd)
         && is_right_end()
@@ -217,6 +222,7 @@ pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
     // `u32` at `name_len` that make up the local message. That of `sendmsg` may be read-only, so it is copied.
     unsafe {
         if matches!(number, nr::SENDMSG | nr::RECVMSG) {
+            // These two calls have their flags in the place of `len`.
             return match base as *mut MsgHdr {
                 message if message.is_null() => raw::failed(abi::errno::EFAULT),
                 message if number == nr::SENDMSG => {
@@ -257,6 +263,7 @@ pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
 /// `message.iov` points to `iov_len` aligned `IoVec`s. Their buffers, and `name` and `control` unless null, have the
 /// stated lengths until this returns, and are writable if `events` is `POLLIN`.
 unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr, flags: i32) -> isize {
+    // This is `None` for a local socket, which is not one of the simulated network.
     let socket = sockets::socket(fd);
     if let Some(socket) = socket.filter(|socket| socket.has_datagrams()) {
         // SAFETY: the caller guarantees the name and the parts of `message`: writable for `POLLIN`, where they are
@@ -272,14 +279,16 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
     if let Some(error) = socket.and_then(|socket| sockets::unconnected(fd, socket, events)) {
         return if flags & abi::MSG_NOSIGNAL == 0 { signals::after_write(error) } else { error };
     }
-    if socket.is_some() && events == POLLOUT {
+    let sends_to_network = socket.is_some() && events == POLLOUT;
+    if sends_to_network {
         // A connected socket ignores the destination address.
         (message.name, message.name_len) = (core::ptr::null_mut(), 0);
     }
     let may_wait = flags & abi::MSG_DONTWAIT == 0;
     let mut cut = IoVec { base: core::ptr::null_mut(), len: 0 };
     let mut short = None;
-    if socket.is_some() && events == POLLOUT && linux::rules().short_permille > 0 && !(may_wait && blocks(fd)) {
+    // A non-blocking send may be cut short. The socket's buffer then counts as full.
+    if sends_to_network && linux::rules().short_permille > 0 && !(may_wait && blocks(fd)) {
         // SAFETY: the caller guarantees the parts.
         let parts = shortened(unsafe { parts(message.iov as usize, message.iov_len) }, &mut cut);
         short = parts.map(|parts| MsgHdr { iov: parts.as_ptr().cast_mut(), iov_len: parts.len(), ..*message });
@@ -296,7 +305,7 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             // SAFETY: `arguments` points to the borrowed `message`. It describes the memory that the caller guarantees,
             // or the rest of one of its parts.
             let result = unsafe { raw::call(number, arguments) };
-            if socket.is_some() && events == POLLOUT {
+            if sends_to_network {
                 sockets::sent(if fills_buffer { WOULD_WAIT } else { result });
             }
             result
@@ -313,6 +322,7 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         }
         if flags as i32 & abi::MSG_NOSIGNAL == 0 { signals::after_write(result) } else { result }
     };
+    // The address of a Unix socket is a path, which `files::local` translates: here a destination, and below a sender.
     let send_to = |address: &[u8]| {
         transfer_once(&mut MsgHdr { name: address.as_ptr().cast_mut(), name_len: address.len() as u32, ..*message })
     };
@@ -354,7 +364,7 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
     for part in parts {
         while done < part_start + part.len {
             let at = done - part_start;
-            // SAFETY: `before <= done < before + part.len`, so `at` is inside the buffer that the caller guarantees for
+            // SAFETY: `part_start <= done < part_start + part.len`, so `at` is inside the buffer that the caller guarantees for
             // this part.
             let mut rest = IoVec { base: unsafe { part.base.add(at) }, len: part.len - at };
             let more = transfer_once(&mut MsgHdr {
@@ -570,9 +580,11 @@ unsafe fn select_until(me: usize, [count, read, write, except, ..]: Arguments, d
                 return 0;
             }
             let what = if count == 0 { Wait::Time } else { Wait::Anything };
+            // The kernel has cleared the sets, so they are put back for the next attempt.
             for (copy, set) in saved.iter().zip(sets).filter(|(_, set)| *set != 0) {
                 core::ptr::copy_nonoverlapping(copy.as_ptr(), set as *mut u8, bytes);
             }
+            // Only descriptor 0, the standard input, can be in the sets.
             let is_for_input = count == 1 && due_ns.is_none();
             if let Woken::Interrupted { .. } = attended::mark_reader(is_for_input, || threads::wait(me, what, due_ns)) {
                 return INTERRUPTED;

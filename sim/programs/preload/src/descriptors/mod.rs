@@ -33,7 +33,7 @@ pub(crate) fn close(fd: i32) -> isize {
 }
 
 fn before_close(fd: i32) {
-    // Other processes may be waiting for a pipe or a local socket to be closed.
+    // Other processes may be waiting for a pipe or a local socket to be closed. `touch` makes only this one poll again.
     if matches!(kind_of(fd), Some(Kind::File | Kind::Socket(_))) {
         threads::touch();
     } else {

@@ -114,6 +114,7 @@ pub(crate) fn all() -> impl Iterator<Item = (i32, &'static Description)> {
 /// Returns the descriptors with a description that are backed by a real `eventfd`.
 pub(super) fn eventfds() -> impl Iterator<Item = (i32, &'static Description)> {
     let fds = EVENTFDS[..EVENTFD_WORDS.get()].iter().enumerate().flat_map(|(word, bits)| {
+        // Each step clears the lowest bit that is set.
         let remaining_bits = core::iter::successors(Some(bits.get()), |rest| Some(rest & rest.wrapping_sub(1)));
         remaining_bits.take_while(|rest| *rest != 0).map(move |rest| word as i32 * 64 + rest.trailing_zeros() as i32)
     });
@@ -143,7 +144,8 @@ pub(super) fn set(fd: i32, new: Option<&Description>) {
     new.inspect(|new| new.acquire());
     let (word, bit) = (fd as usize / 64, 1 << (fd % 64));
     let sockets = |description: &Description| usize::from(matches!(description.kind.get(), Kind::Socket(_)));
-    if let Some(old) = by_id(descriptor.description.replace(new.map_or(0, |new| new.id.get()))) {
+    let old_id = descriptor.description.replace(new.map_or(0, |new| new.id.get()));
+    if let Some(old) = by_id(old_id) {
         SOCKETS.change(|count| count - sockets(old));
         EVENTFDS[word].change(|bits| bits & !bit);
         old.release();
@@ -172,6 +174,7 @@ pub(super) fn restore() {
     let host = &life().descriptions;
     for [fd, id] in host.saved[..host.saved_count.replace(0)].iter().map(TurnCell::get) {
         set(fd as i32, by_id(id));
+        // `set` has added a reference, and the previous program has left one.
         by_id(id).inspect(|description| description.release());
     }
 }

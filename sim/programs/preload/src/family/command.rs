@@ -22,6 +22,7 @@ pub(crate) unsafe fn run(stack: *mut usize) -> ! {
         let mut all = strings(variables).unwrap_or_default().0.iter().map(|it| CStr::from_ptr(*it as *const _));
         (variables, all.find_map(|it| it.to_bytes().strip_prefix(b"PATH=")).unwrap_or(b"/bin:/usr/bin"))
     };
+    // A command with a slash is not searched for: an empty `PATH` has one empty folder.
     let path = if command.contains(&b'/') { &[] } else { path };
     let mut exists = false;
     for folder in path.split(|byte| *byte == b':') {

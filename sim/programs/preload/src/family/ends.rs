@@ -32,9 +32,9 @@ pub(crate) fn end(status: i32) -> ! {
         if status == 0 && life.living().filter(|it| !it.is_added.get()).count() > 1 {
             Message::LeftOrphans.send();
         }
-        life.page
-            .ended
-            .store(if status as u8 == 0 { ENDED | status as u32 >> 8 } else { ABORTED | status as u32 }, SeqCst);
+        let has_exited = status as u8 == 0;
+        let ended = if has_exited { ENDED | (status as u32 >> 8) } else { ABORTED | status as u32 };
+        life.page.ended.store(ended, SeqCst);
     } else {
         clean_up(member, status);
     }
@@ -44,6 +44,7 @@ pub(crate) fn end(status: i32) -> ! {
 }
 
 fn clean_up(member: &Member, status: i32) {
+    // Only a process that the supervisor has added has no parent.
     if member.parent.get() == 0 {
         Message::AddedEnded(status as u32).send();
     } else if attended::is_crash(status) && !member.is_added.get() {
@@ -59,6 +60,7 @@ fn clean_up(member: &Member, status: i32) {
         child.is_orphan.set(true);
         child.lent.is_awaited.set(false);
         match child.death_signal.get() {
+            // Setting the number to 0 frees the slot of a process: here that of a zombie.
             _ if !child.is_alive() => child.number.set(0),
             0 => {}
             signal => signals::post(child, signal, Origin::own(0)),
@@ -72,6 +74,7 @@ fn clean_up(member: &Member, status: i32) {
         Some(parent) if parent.ignored.get() & bit(abi::SIGCHLD) == 0 => {
             signals::post(parent, abi::SIGCHLD, origin(member));
         }
+        // Nobody will wait for this process, so it leaves no zombie.
         parent => {
             parent.inspect(|parent| parent.notify(news::OTHER));
             member.number.set(0);
@@ -92,9 +95,9 @@ pub(crate) fn stop(signal: i32) {
 fn origin(child: &Member) -> Origin {
     let status = child.wait_status.get() - 1;
     let (code, status) = match status & 0xff {
-        0 => (1, status >> 8),
-        STOPPED => (5, status >> 8),
-        signal => (2, signal),
+        0 => (1, status >> 8),       // `CLD_EXITED`
+        STOPPED => (5, status >> 8), // `CLD_STOPPED`
+        signal => (2, signal),       // `CLD_KILLED`
     };
     Origin { code, process: child.number.get(), user: child.users.get().user(), value: status as usize }
 }
@@ -110,7 +113,8 @@ fn wait(me: usize, target: i32, options: usize) -> Result<Option<(Origin, i32)>,
         1.. => child.number.get() == target,
     };
     let is_reported = |child: &&Member| {
-        child.wait_status.get() != 0 && options & if child.is_alive() { WSTOPPED } else { WEXITED } != 0
+        let needed_option = if child.is_alive() { WSTOPPED } else { WEXITED };
+        child.wait_status.get() != 0 && options & needed_option != 0
     };
     let mut woken = Woken::There;
     loop {
@@ -168,9 +172,9 @@ pub(crate) unsafe fn wait4(me: usize, [target, out, options, usage, ..]: Argumen
 /// `out` is null or points to a writable `siginfo_t`, and `usage` is null or points to a writable `struct rusage`.
 pub(crate) unsafe fn waitid(me: usize, [kind, id, out, options, usage, _]: Arguments) -> isize {
     let target = match (kind as u32, id as i32) {
-        (0, _) => -1,
-        (1, process @ 1..) => process,
-        (2, group @ 0..) => -group,
+        (0, _) => -1,                  // `P_ALL`
+        (1, process @ 1..) => process, // `P_PID`
+        (2, group @ 0..) => -group,    // `P_PGID`
         _ => return failed(errno::EINVAL),
     };
     let info = match wait(me, target, options) {

@@ -39,17 +39,18 @@ const TEXTS_BYTES_MAX: usize = (2 << 20) - PATH_MAX;
 /// `path` is a C string. `arguments` and `variables` are null, or arrays of C strings that end with null.
 pub(crate) unsafe fn exec(me: usize, [folder, path, arguments, variables, flags, _]: Arguments) -> Result<isize, i32> {
     // SAFETY: the caller guarantees all three.
-    let (path, argv, envp) = unsafe { (CStr::from_ptr(path as *const _), strings(arguments)?, strings(variables)?) };
-    if argv.1 + envp.1 > TEXTS_BYTES_MAX {
+    let (path, (argv, argv_bytes), (_, envp_bytes)) =
+        unsafe { (CStr::from_ptr(path as *const _), strings(arguments)?, strings(variables)?) };
+    if argv_bytes + envp_bytes > TEXTS_BYTES_MAX {
         return Err(errno::E2BIG);
     }
     let fd_path = paths::link_of(folder as i32);
     let path = if path.is_empty() && flags as i32 & abi::AT_EMPTY_PATH != 0 { fd_path.as_text() } else { path };
     // Each script puts two words before the arguments.
-    let mut memory = Mapping::new((2 * SCRIPTS_MAX + argv.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
+    let mut memory = Mapping::new((2 * SCRIPTS_MAX + argv.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
     // SAFETY: any bytes are a valid number, and `align_to_mut` sees to the alignment.
     let (_, list, _) = unsafe { memory.align_to_mut::<usize>() };
-    list[2 * SCRIPTS_MAX..][..argv.0.len()].copy_from_slice(argv.0);
+    list[2 * SCRIPTS_MAX..][..argv.len()].copy_from_slice(argv);
     let mut lines = [[0; LINE_BYTES]; SCRIPTS_MAX];
     let (place, first) = resolve_program(folder as i32, path, list, &mut lines)?;
     own().name.set(system::last_name(path.to_bytes()));
@@ -84,8 +85,9 @@ fn resolve_program(
     list: &mut [usize],
     lines: &mut [[u8; LINE_BYTES]],
 ) -> Result<(Place, usize), i32> {
-    let (mut place, mut name, mut first) =
-        (executable(folder, path.to_bytes())?, path.as_ptr() as usize, 2 * SCRIPTS_MAX);
+    let mut place = executable(folder, path.to_bytes())?;
+    let mut name = path.as_ptr() as usize;
+    let mut first = 2 * SCRIPTS_MAX;
     for line in lines {
         let file = File::open(&place.merged())?;
         file.read_at(&mut line[..LINE_BYTES - 1], 0);
@@ -94,6 +96,7 @@ fn resolve_program(
             return Ok((place, first));
         };
         place = executable(abi::AT_FDCWD, interpreter)?;
+        // The script's name replaces the first argument. The interpreter and its own argument go in front of it.
         list[first] = core::mem::replace(&mut name, interpreter.as_ptr() as usize);
         for word in [argument, interpreter].into_iter().filter(|word| !word.is_empty()) {
             first -= 1;
@@ -107,8 +110,9 @@ fn resolve_program(
 fn parse_shebang(line: &mut [u8; LINE_BYTES]) -> Option<(&[u8], &[u8])> {
     let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
     let text = line.strip_prefix(b"#!")?.split(|byte| matches!(byte, b'\n' | 0)).next()?;
-    let (start, end) =
-        (2 + text.iter().position(|byte| !is_blank(byte))?, 3 + text.iter().rposition(|byte| !is_blank(byte))?);
+    // These are indices in `line`, where the text begins behind the two bytes of `#!`.
+    let start = 2 + text.iter().position(|byte| !is_blank(byte))?;
+    let end = 2 + text.iter().rposition(|byte| !is_blank(byte))? + 1;
     let middle = line[start..end].iter().position(is_blank).map_or(end, |length| start + length);
     let argument = line[middle..end].iter().position(|byte| !is_blank(byte)).map_or(end, |blanks| middle + blanks);
     (line[middle], line[end]) = (0, 0);

@@ -72,7 +72,8 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
         return unsafe { births::create(arguments) };
     }
     let is_vfork = flags & abi::CLONE_VFORK != 0;
-    if flags & !(SIGNAL | WORDS | if is_vfork { abi::CLONE_VFORK | abi::CLONE_VM } else { 0 }) != 0 {
+    let supported_flags = SIGNAL | WORDS | if is_vfork { abi::CLONE_VFORK | abi::CLONE_VM } else { 0 };
+    if flags & !supported_flags != 0 {
         message::refuse(Refusal::CloneFlags, &[process::decimal(flags as u64, &mut [0; 20])]);
         return failed(errno::EINVAL);
     }
@@ -84,6 +85,7 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
     let pid = life().next_id();
     // SAFETY: without a stack this is a `fork`, of a process that has one thread in the kernel.
     let real = unsafe { raw::call(nr::CLONE, [abi::CLONE_PARENT | abi::SIGCHLD as usize, 0, 0, 0, 0, 0]) };
+    // Child and parent each write the new id to their own word, if their flag asks for that.
     let (flag, word) = match real {
         ..0 => return real,
         0 => (abi::CLONE_CHILD_SETTID, arguments[CLONE_WORD_AND_POINTER[0]]),
@@ -145,7 +147,8 @@ fn wait_for_vfork(me: usize, child: &Member, stack: usize) {
     lent.is_awaited.set(true);
     lent.place.set(stack);
     lent.capture();
-    let (before, mask) = (lent.bytes.get(), threads::running().mask.replace(!signals::bit(abi::SIGKILL)));
+    let before = lent.bytes.get();
+    let mask = threads::running().mask.replace(!signals::bit(abi::SIGKILL));
     while lent.place.get() != 0 {
         threads::wait(me, Wait::Anything, None);
     }

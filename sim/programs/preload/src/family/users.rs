@@ -128,7 +128,8 @@ pub(crate) fn begin_program(name: &[u8]) {
 /// Maps a file's real owner and group to those that a program sees. The caller gets the rights that the real user has.
 pub(crate) fn owner([user, group]: [u32; 2]) -> [u32; 2] {
     let (real, caller) = (life().real_users.get().user(), own().users.get());
-    if caller.user() != real && (real == 0 || real == user) { [caller.user(), caller.group()] } else { [user, group] }
+    let has_owners_rights = real == 0 || real == user;
+    if caller.user() != real && has_owners_rights { [caller.user(), caller.group()] } else { [user, group] }
 }
 
 /// `getgroups` and `setgroups`
@@ -145,6 +146,7 @@ pub(crate) unsafe fn get_or_set_groups(number: usize, [count, list, ..]: Argumen
         own().users.set(users);
         return 0;
     }
+    // The list is too short. With a count of 0, the program only asks how many groups there are.
     if (1..*stored).contains(&count) {
         return failed(errno::EINVAL);
     }
@@ -164,8 +166,8 @@ pub(crate) unsafe fn answer(number: usize, [a, b, c, ..]: Arguments) -> isize {
         number,
         nr::GETGID | nr::GETEGID | nr::GETRESGID | nr::SETGID | nr::SETREGID | nr::SETRESGID | nr::SETFSGID
     );
-    let (old, [first, second, third]) =
-        (if is_gid_call { users.gids } else { users.uids }, [a, b, c].map(|id| id as u32));
+    let old = if is_gid_call { users.gids } else { users.uids };
+    let [first, second, third] = [a, b, c].map(|id| id as u32);
     // Changing groups is always allowed, since tools that keep their capabilities set the groups last.
     let is_privileged = is_gid_call || users.is_first || users.user() == 0;
     let wanted = match number {
@@ -179,7 +181,7 @@ pub(crate) unsafe fn answer(number: usize, [a, b, c, ..]: Arguments) -> isize {
         nr::SETUID => [UNCHANGED, first, UNCHANGED],
         nr::SETREUID | nr::SETREGID => [first, second, if first == UNCHANGED { UNCHANGED } else { second }],
         nr::SETRESUID | nr::SETRESGID => [first, second, third],
-        _ => return old[1] as isize,
+        _ => return old[1] as isize, // `geteuid`, `getegid`, `setfsuid` and `setfsgid`
     };
     let new = [0, 1, 2].map(|n| if wanted[n] == UNCHANGED { old[n] } else { wanted[n] });
     if !is_privileged && new.iter().any(|id| !old.contains(id)) {
@@ -188,7 +190,8 @@ pub(crate) unsafe fn answer(number: usize, [a, b, c, ..]: Arguments) -> isize {
     if is_gid_call {
         users.gids = new;
     } else {
-        (users.uids, users.is_first) = (new, users.is_first && new.contains(&life().real_users.get().user()));
+        users.uids = new;
+        users.is_first = users.is_first && new.contains(&life().real_users.get().user());
     }
     own().users.set(users);
     // The new user may not be allowed into the folders that were cached for the old one.

@@ -51,6 +51,7 @@ fn adjust_path(name: &[u8], status: &mut Status) {
 }
 
 fn adjust_open(fd: i32, layer: Layer, status: &mut Status) {
+    // In the empty arms the device is right already: for the host's main disk, and for a pipe, a socket or a real device.
     match (layer, open::get(fd)) {
         (Layer::Own, Some(open)) if inodes::is_in_volume(open.number()) => status.device = VOLUME_DEVICE,
         (Layer::Own, Some(_)) => {}

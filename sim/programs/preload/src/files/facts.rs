@@ -66,9 +66,11 @@ fn adjust(status: &mut Status, subject: Subject<'_>, set_times: impl FnOnce(Opti
     let place = if let Subject::Path(place) = subject { Some(place) } else { None };
     let socket_inode = if status.is(abi::S_IFSOCK) { listing::listed_inode(status.number) } else { None };
     let (owner, inode) = (owners::of(status), socket_inode.or_else(|| owners::inode(status)));
+    // The process that a path in `/proc/PID` describes. The links in its `fd` folder lead to other files.
     let process = place.and_then(|place| processes::of(place.name())).filter(|(_, rest)| !rest.starts_with(b"/fd/"));
     status.set_mode(owner.mode);
     status.set_owner([owner.user, owner.group]);
+    // `marks` stores a simulated inode number and times in each of the host's own files, and `told` reads them.
     let layer = if place.is_some_and(|place| place.found == Found::Own) || marks::number(status).is_some() {
         marks::told(status, set_times);
         Layer::Own
@@ -187,8 +189,8 @@ fn fast_status(folder: i32, path: &[u8]) -> Option<(Place, Status)> {
     let place = paths::guess(folder, path)?;
     let status = place.status().ok()?;
     // A pending folder does not have its number of links yet.
-    let is_usable = !(status.is(abi::S_IFLNK) || status.is(abi::S_IFDIR) && pending::is_pending(&status));
-    is_usable.then_some((place, status))
+    let is_pending_folder = status.is(abi::S_IFDIR) && pending::is_pending(&status);
+    (!status.is(abi::S_IFLNK) && !is_pending_folder).then_some((place, status))
 }
 
 fn find_existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
@@ -199,7 +201,8 @@ fn find_existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
 
 /// `faccessat`. A host may write wherever it could in a container.
 pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
-    if what == 0 && fast_status(folder, path).is_some() || path == made_up::PRELOAD.as_bytes() {
+    let is_known_to_exist = what == 0 && fast_status(folder, path).is_some();
+    if is_known_to_exist || path == made_up::PRELOAD.as_bytes() {
         return Ok(0);
     }
     let place = find_existing(folder, path, 0)?;
@@ -339,6 +342,7 @@ pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, fl
     let Some(time) = resolve_time(changed) else { return Ok(0) };
     let changed = Some(marks::shifted(time));
     let Some(path) = path else {
+        // It is not one of the host's own files. If it is the image's, the change goes by its path, and so to a copy.
         if open::get(folder).is_none() {
             return match real::path_of(folder, &mut [0; PATH_MAX]).filter(|_| lower::is_image()) {
                 Some(path) => set_times(abi::AT_FDCWD, Some(path), Some(time), 0),
@@ -416,6 +420,7 @@ fn chown_result(result: isize) -> Result<isize, i32> {
 pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: i32) -> Result<isize, i32> {
     let mut place = find_existing(folder, path, flags)?;
     // Where links must not be followed, the C library uses an open file's path in `/proc`, so system paths get here too.
+    // Such a path needs more care unless it leads to one of the host's own files, which have a number.
     if !place.is_system() {
         permissions::check_writable(place.name())?;
         open::own(&mut place)?;
@@ -445,7 +450,8 @@ pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: 
     if number == nr::FCHMODAT && result == 0 {
         open::has_mode(&place, c as u32 & 0o7777);
     }
-    if number == nr::FCHOWNAT { chown_result(result) } else { done(result) }?;
+    let outcome = if number == nr::FCHOWNAT { chown_result(result) } else { done(result) };
+    outcome?;
     inodes::touch_file(&status);
     Ok(0)
 }

@@ -57,7 +57,7 @@ pub(super) fn is_in_memory(file: u32) -> bool {
 }
 
 pub(super) fn is_in_tmpfs(path: &[u8]) -> bool {
-    paths::is_in(path, TMPFS) && linux::rules().has_tmpfs || mounts::options_at(path).is_in_memory
+    (paths::is_in(path, TMPFS) && linux::rules().has_tmpfs) || mounts::options_at(path).is_in_memory
 }
 
 fn get(file: u32) -> Inode {

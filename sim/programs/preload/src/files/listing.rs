@@ -29,7 +29,7 @@ const NAMES_BYTES: usize = 256 << 20;
 /// The most names in one folder.
 const NAMES_MAX: usize = 4 << 20;
 
-/// The size of the header before each name in `Listing::bytes`.
+/// The header before each name in `Listing::bytes`: layer, type and name length in a byte each, the inode at 3, the hash at 11.
 const HEADER: usize = 15;
 
 /// The layer to which an entry belongs.
@@ -38,7 +38,7 @@ const LOWER: u8 = 1;
 
 /// `DT_LNK`
 const LINK: u8 = 10;
-/// The offset of the name in a `linux_dirent64`.
+/// The offset of the name in a `linux_dirent64`. The inode is at 0, the next position at 8, the length at 16, the type at 18.
 const NAME_AT: usize = 19;
 
 /// Where the reading of a folder has stopped.
@@ -68,7 +68,7 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     if !system::status_of(fd)?.is(abi::S_IFDIR) {
         return Err(errno::ENOTDIR);
     }
-    let position = system::seek(fd, 0, 1).max(0) as usize;
+    let position = system::seek(fd, 0, 1).max(0) as usize; // `SEEK_CUR`
     let (mut next_position, mut used, mut error) = (position, 0, None);
     let bookmark = &BOOKMARKS[fd as usize % BOOKMARKS.len()];
     let resumes = position > 0 && bookmark.at.get() == (fd, position);
@@ -189,6 +189,7 @@ impl Listing {
 
     /// Calls `work` with the type, name and inode number of each entry after the first `skipped`, until it returns `false`.
     fn each(&mut self, place: &mut Place, mut skipped: usize, mut work: impl FnMut(u8, &[u8], u64) -> bool) {
+        // An arbitrary name tells whether all real files in this folder are visible, so that each need not be checked.
         let shows_all = place.inside(b"-", Place::shows_real);
         if life().audit.reports_inputs.get() && shows_all && !lower::is_image() && !place.is_system() {
             Message::Input(&*Text::of(&[place.name(), b"/"])).send_quietly();
@@ -199,6 +200,7 @@ impl Listing {
         for next in self.rest.clone() {
             self.rest.start = next + 1;
             let (_, name, mut layer, mut kind) = entry(&self.bytes, index[next]);
+            // A name that both layers have comes twice, and the host's own entry comes first.
             if core::mem::replace(&mut last, name) == name {
                 continue;
             }
@@ -208,6 +210,7 @@ impl Listing {
             };
             if self.is_stale {
                 match status(own) {
+                    // The top four bits of a mode are the type, as a listing has it.
                     Ok(found) => (layer, kind) = (OWN, (found.mode() >> 12) as u8),
                     Err(_) if layer == OWN => continue,
                     Err(_) => {}
@@ -218,8 +221,11 @@ impl Listing {
                 (OWN, _) => true,
                 _ => shows_all || matches!(name, b"." | b"..") || place.inside(name, Place::shows_real),
             };
-            if !is_visible || skipped > 0 {
-                skipped -= usize::from(is_visible);
+            if !is_visible {
+                continue;
+            }
+            if skipped > 0 {
+                skipped -= 1;
                 continue;
             }
             let inode = if layer == OWN || lower::is_image() {

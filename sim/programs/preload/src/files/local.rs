@@ -83,7 +83,7 @@ pub unsafe fn name(number: usize, [fd, address, length, ..]: Arguments) -> Optio
 /// # Safety
 /// `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
 pub(crate) unsafe fn option(arguments @ [_, level, option, out, length, _]: Arguments) -> isize {
-    const PEER: i32 = 17;
+    const PEER: i32 = 17; // `SO_PEERCRED`, whose value is the 12 bytes of a process, a user and a group
     // SAFETY: the caller guarantees both, and the three numbers of the peer are used only if the kernel has written them.
     unsafe {
         let result = raw::call(nr::GETSOCKOPT, arguments);
@@ -109,6 +109,7 @@ pub unsafe fn with_address(
     work: impl FnOnce(&[u8]) -> isize,
 ) -> Option<isize> {
     let length = length as u32 as usize;
+    // An address has two bytes of family, and then a name, which only `bind` may leave out.
     let min_length = if number == nr::BIND { 2 } else { 3 };
     if paths::root().is_empty() || address == 0 || !(min_length..=PATH_MAX + 2).contains(&length) {
         return None;
@@ -126,6 +127,7 @@ pub unsafe fn with_address(
             let digits: [u8; 5] = core::array::from_fn(|n| b"0123456789abcdef"[(drawn >> (4 * n)) as usize % 16]);
             with_joined(&[&[0], &prefix(), &digits], work)
         }
+        // An abstract name begins with a zero.
         [] => with_joined(&[&[0], &prefix(), &name[1..]], work),
         // SAFETY: the search for the path's end has read all of it, so it does not fault.
         path => unsafe { threads::stack::on_library_stack(|| with_path(number, path, work)) }.flatten(),
@@ -164,6 +166,7 @@ pub(crate) unsafe fn with_socket_name(out: usize, length: usize, call: impl FnOn
     if result < 0 || out == 0 {
         return result;
     }
+    // The name begins at offset 2. An abstract one loses the prefix behind its zero; a path becomes the program's again.
     if address[2] == 0 && address[3..].starts_with(&prefix()) && !paths::root().is_empty() {
         address.copy_within(3 + PREFIX.., 3);
         used -= PREFIX as u32;

@@ -120,12 +120,15 @@ pub(super) fn has_no_links(folder: &[u8]) -> bool {
     };
     let (whole, hash) = slot(folder);
     let mut ends = (1..=folder.len()).filter(|end| matches!(folder.get(*end), None | Some(b'/')));
-    whole.get() == hash
-        || ends.all(|end| {
-            let (known, hash) = slot(&folder[..end]);
-            if known.get() != hash && system::read_link(&KernelPath::of(&[root(), &folder[..end]]), &mut [0]) < 0 {
-                known.set(hash);
-            }
-            known.get() == hash
-        })
+    if whole.get() == hash {
+        return true;
+    }
+    ends.all(|end| {
+        let (known, hash) = slot(&folder[..end]);
+        // `readlink` fails for anything but a link.
+        if known.get() != hash && system::read_link(&KernelPath::of(&[root(), &folder[..end]]), &mut [0]) < 0 {
+            known.set(hash);
+        }
+        known.get() == hash
+    })
 }

@@ -27,16 +27,18 @@ const F_UNLCK: u64 = 2;
 /// `flock` without blocking.
 pub(super) fn try_lock(fd: i32, operation: usize) -> isize {
     let status = lower::is_image().then(|| system::status_of(fd).ok()).flatten();
+    // Only a file of the image, or the host's copy of one, has an `origin`.
     let Some(status) = status.filter(|status| owners::stored(status).is_some_and(|owner| owner.origin != 0)) else {
         return if super::real::is_real(fd) { 0 } else { flock(fd, operation) };
     };
-    let (is_lower, kind) = (lower::entry(&status).is_some(), operation & (SHARED | EXCLUSIVE));
+    let is_lower = lower::entry(&status).is_some();
+    let kind = operation & (SHARED | EXCLUSIVE); // 0 to unlock
     if is_lower {
         mark(fd, abi::F_OFD_SETLK, F_UNLCK, 0..2);
     }
     // SAFETY: the closure follows no pointer of the program.
     let is_taken = || unsafe { on_library_stack(|| is_taken_in_other_layer(fd, is_lower, kind)) } == Ok(true);
-    if kind != 0 && (is_lower && is_marked(fd, kind) || is_taken()) {
+    if kind != 0 && ((is_lower && is_marked(fd, kind)) || is_taken()) {
         return raw::failed(errno::EAGAIN);
     }
     if !is_lower {
@@ -72,6 +74,7 @@ fn mark(fd: i32, command: i32, kind: u64, bytes: core::ops::Range<u64>) -> u64 {
     let mut request = [kind, host + bytes.start, bytes.end - bytes.start, 0];
     // SAFETY: the kernel reads and writes the local array, which is laid out as a `struct flock`.
     unsafe { raw::call(nr::FCNTL, [fd as usize, command as usize, &raw mut request as usize, 0, 0, 0]) };
+    // The lock type is the first 16 bits of a `struct flock`.
     request[0] & 0xffff
 }
 

@@ -190,6 +190,7 @@ fn mappings(fd: i32) {
     }
     raw::close(real);
     for line in text[..length].split_inclusive(|byte| *byte == b'\n').filter(|line| !crate::layout::hides(line)) {
+        // A line has the addresses, the permissions and the offset, which are kept, and then the device, the inode and a path.
         let prefix_length = line.split_inclusive(|byte| *byte == b' ').take(3).map(<[u8]>::len).sum();
         let path = &line[line.iter().position(|byte| matches!(byte, b'/' | b'[' | b'\n')).unwrap_or(0)..];
         let file = if path.starts_with(b"/") { b"08:01 1 " } else { b"00:00 0 " };
@@ -232,6 +233,7 @@ fn proc_stat(fd: i32) {
 fn uptime(fd: i32) {
     let hundredths = shown_ns(abi::CLOCK_MONOTONIC) / 10_000_000;
     let (whole, part) = (&mut [0; 20], &mut [0; 20]);
+    // Adding 100, and dropping its digit again, keeps the leading zero.
     write(fd, &[decimal(hundredths / 100, whole), b".", &decimal(100 + hundredths % 100, part)[1..], b" 0.00\n"]);
 }
 
@@ -255,7 +257,7 @@ pub(super) fn named_file(name: &CStr, write: impl FnOnce(i32)) -> isize {
 fn uuid(high: u64, low: u64, text: &mut [u8; 128]) -> &mut [u8] {
     let (mut at, mut bits) = (0, u128::from(high) << 64 | u128::from(low));
     // Sets the version and the variant of a random UUID.
-    bits = bits & !(0xf << 76) & !(0x3 << 62) | 0x4 << 76 | 0x2 << 62;
+    bits = (bits & !(0xf << 76) & !(0x3 << 62)) | (0x4 << 76) | (0x2 << 62);
     for digit in 0..32 {
         if matches!(digit, 8 | 12 | 16 | 20) {
             text[at] = b'-';

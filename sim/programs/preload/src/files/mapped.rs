@@ -68,6 +68,7 @@ pub(super) unsafe fn map(arguments @ [_, length, _, flags, fd, _]: Arguments) ->
 pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
     let is_written = protection as i32 & abi::PROT_WRITE != 0 && flags as i32 & abi::MAP_SHARED != 0;
     let Some(open) = open::get(fd as i32).filter(|open| is_written && open.is(OWN)) else { return };
+    // The flag `SAID` makes sure that an open file is dealt with only once.
     if !is_journaled() || open.flags.fetch_or(SAID, Relaxed) & SAID != 0 {
         return;
     }
@@ -79,6 +80,7 @@ pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
         return;
     }
     let file = open.file.load(Relaxed);
+    // A scratch file keeps its slot, or takes a free one.
     match life().unwatched.iter().find(|slot| [0, file].contains(&slot.get())) {
         Some(slot) if exceptions::is_scratch(path) => slot.set(file),
         _ => watch(file),

@@ -109,5 +109,6 @@ fn adjust_size(status: &mut Status) {
     if status.is(crate::abi::S_IFDIR) {
         status.size = 4_096;
     }
+    // `st_blocks` counts units of 512 bytes.
     status.blocks = (status.size + 4_095) / 4_096 * 8;
 }

@@ -75,19 +75,21 @@ const CWD: usize = abi::AT_FDCWD as usize;
 /// Every path among `arguments` is null or a C string. Every other pointer is valid and aligned for what system call
 /// `number` reads or writes through it, until this returns.
 pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
+    // The root is empty if the host has no disk of its own.
     if paths::root().is_empty() && !matches!(number, nr::OPEN | nr::OPENAT) {
         // SAFETY: the kernel gets the call unchanged, with the pointers that the caller guarantees for it.
         return unsafe { raw::call(number, arguments) };
     }
     // SAFETY: both functions get `number` and `arguments` unchanged, with the paths and buffers that the caller guarantees.
-    match unsafe {
+    let handled = unsafe {
         on_library_stack(|| path_call(number, arguments))
             .unwrap_or_else(|error| Some(Err(error)))
             .or_else(|| fd_call(me, number, arguments))
-    } {
+    };
+    match handled {
         Some(Ok(result)) => result,
         Some(Err(error)) if error != errno::ENOSYS || !paths::root().is_empty() => failed(error),
-        // A host without a disk of its own has the real machine's.
+        // The call is not about files, or the host has no disk of its own, and so has the real machine's.
         _ => {
             // SAFETY: the kernel gets the call unchanged, and the references that were made from the caller's pointers
             // above have ended.

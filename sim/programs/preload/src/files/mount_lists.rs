@@ -70,6 +70,7 @@ pub(super) fn write_mounts(fd: i32) {
 pub(super) fn write_mountinfo(fd: i32) {
     for (index, Entry { target, root, device, source, kind, access }) in entries().enumerate() {
         let enclosing = entries().take(index).zip(1..).filter(|(outer, _)| is_in(target, outer.target));
+        // The parent is the last earlier mount that encloses it, or else the root, whose own parent is 0.
         let parent = enclosing.last().map_or(index.min(1), |(_, id)| id);
         put!(fd, "{} {parent} {}:{}", index + 1, device >> 8, device & 0xff);
         write_path(fd, root);

@@ -152,6 +152,7 @@ pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i3
         let rest = if name == path { "" } else { "…" };
         message::refuse(Refusal::RealPath, &[name, rest.as_bytes()]);
     }
+    // `change` returns the previous count, so the message is sent only once: when the limit is reached.
     if opened == Err(errno::ENOENT)
         && path.ends_with(b".pyc")
         && life().uncompiled.change(|count| UNCOMPILED_MAX.min(count + 1)) + 1 == UNCOMPILED_MAX
@@ -163,6 +164,7 @@ pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i3
 
 fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
     if paths::root().is_empty() && !made_up::is_random(path) {
+        // The host has no disk of its own. This error makes the caller pass the call to the kernel.
         return Err(errno::ENOSYS);
     }
     let has = |flag: i32| flags & flag != 0;
@@ -183,7 +185,7 @@ fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize
         }
         return done(fd);
     }
-    let writes = flags & 3 != 0 || has(abi::O_TRUNC | abi::O_TMPFILE);
+    let writes = has(abi::O_WRONLY | abi::O_RDWR | abi::O_TRUNC | abi::O_TMPFILE);
     if place.is_system() {
         return open_system(&place, flags, mode, writes);
     }
@@ -199,6 +201,7 @@ fn open_visible(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize
         install(fd as i32, flags_of(flags), file)?;
         return Ok(fd);
     }
+    // `Real` is a file of the lower layer: the real machine or the image. It is copied before it is written to.
     match place.found {
         Found::Nothing if has(abi::O_CREAT) && path.ends_with(b"/") => return Err(errno::EISDIR),
         Found::Nothing if has(abi::O_CREAT) => return create(&mut place, flags, mode),
@@ -505,7 +508,8 @@ pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
         return super::facts::change(nr::FCHMODAT, abi::AT_FDCWD, path, [mode as usize, 0, 0], 0);
     }
     let status = system::status_of(fd)?;
-    if owners::are_simulated() && marks::number(&status).is_some() || owners::stored(&status).is_some() {
+    let is_own_and_simulated = owners::are_simulated() && marks::number(&status).is_some();
+    if is_own_and_simulated || owners::stored(&status).is_some() {
         permissions::check_fd_writable(fd)?;
         return owners::set_mode(paths::link_of(fd).as_text(), &status, mode);
     }

@@ -77,6 +77,7 @@ pub(crate) fn of(status: &Status) -> Owner {
     Owner { user: or(user, caller.user()), group: or(group, caller.group()), mode, origin }
 }
 
+/// Returns `id`, or `other` if it is [`ANYBODY`].
 const fn or(id: u32, other: u32) -> u32 {
     if id == ANYBODY { other } else { id }
 }
@@ -131,13 +132,14 @@ pub(super) fn set_mode(real: &CStr, status: &Status, mode: u32) -> Result<isize,
 /// `chown` of an own file.
 pub(super) fn set_owner(status: &Status, user: u32, group: u32) -> Result<isize, i32> {
     let (old, caller) = (of(status), own().users.get());
+    // Without privilege, the owner may only change the group, and only to one of its own.
     let is_allowed = old.user == caller.user()
         && or(user, old.user) == old.user
         && (or(group, old.group) == old.group || caller.is_in(group));
     if permissions::are_checked() && !is_allowed && [user, group] != [ANYBODY; 2] {
         return Err(errno::EPERM);
     }
-    // The set-id bits that `chown` clears, as in Linux.
+    // The set-id bits that `chown` clears, as in Linux: `SET_GROUP` only if the group may execute the file.
     let lost = if status.is(abi::S_IFDIR) { 0 } else { SET_USER | if old.mode & 0o010 == 0 { 0 } else { SET_GROUP } };
     change(status, |it| Owner { user: or(user, it.user), group: or(group, it.group), mode: it.mode & !lost, ..it });
     Ok(0)

@@ -246,6 +246,7 @@ impl Place {
     }
 
     /// Returns what exists at this path. For a link, also reads its target into `text`, and returns the target's length.
+    /// One `readlink` for each layer tells all that: it fails with `EINVAL` for a file that exists and is no link.
     fn inspect(&self, may_be_own: bool, text: &mut [u8]) -> Result<(Found, Option<usize>), i32> {
         let path = self.name();
         if may_be_own && !is_system(path) {
@@ -263,7 +264,7 @@ impl Place {
                 },
             }
         }
-        if hides_lower(path) || path == DOCKER_MARKER || path == TIME_ZONE_FILE && linux::rules().hides_time_zone {
+        if hides_lower(path) || path == DOCKER_MARKER || (path == TIME_ZONE_FILE && linux::rules().hides_time_zone) {
             return Ok((Found::Nothing, None));
         }
         match self.read_lower_link(text) {
@@ -364,11 +365,15 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
     if path[0] != b'/' {
         let at = rest.at;
         let here = folder_path(folder, &mut rest.bytes[..at])?;
+        // In the path of an open folder, the calling process has the id 0.
         let (process, here) = here.strip_prefix(b"/proc/0").map_or((&b""[..], here), |rest| (b"/proc/self", rest));
         place.path.push(process)?;
         place.path.push(here)?;
     }
-    let (mut may_be_own, mut links, mut is_missing, mut is_inspected) = (true, 0, false, false);
+    let mut may_be_own = true; // The upper layer has the folder of the next name.
+    let mut is_missing = false; // A folder on the way is yet to appear, so nothing below it exists.
+    let mut is_inspected = false; // `place.found` describes `place`.
+    let mut links = 0;
     // The length of the result if the path has no detours, such as `..` or doubled slashes. Only then is its folder cached.
     let direct_length = place.path.length + path.len() + usize::from(path[0] != b'/');
     if let Some(is_own) = place.enter_cached(path) {
@@ -402,12 +407,15 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         // The target of a system link, such as a pipe, may have no path.
         let has_path =
             !place.is_system() || matches!(processes::of(place.name()), Some((_, b"/exe" | b"/cwd" | b"/root")));
-        let keeps_link = ahead == Ahead::Nothing && (last == Last::Kept || !has_path) || place.name() == b"/proc/self";
+        let keeps_last_link = ahead == Ahead::Nothing && (last == Last::Kept || !has_path);
+        let keeps_link = keeps_last_link || place.name() == b"/proc/self";
+        // Any other name is only a folder on the way.
+        let is_input = link.is_some() || found == Found::Nothing || ahead != Ahead::Names;
         if life().audit.reports_inputs.get()
             && found != Found::Own
             && !lower::is_image()
             && !place.is_system()
-            && (link.is_some() || found == Found::Nothing || ahead != Ahead::Names)
+            && is_input
         {
             Message::Input(place.name()).send_quietly();
         }
@@ -416,6 +424,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
             if links > LINKS_MAX {
                 return Err(errno::ELOOP);
             }
+            // The link's target is at the start of the buffer. An absolute one leads on from the root.
             if rest.bytes[0] == b'/' && length > 0 {
                 place.path.truncate(place.root);
             } else {
@@ -557,6 +566,7 @@ fn leads_to_start(path: &[u8]) -> bool {
     !start.is_empty() && (is_in(path, start) || is_in(start, path))
 }
 
+/// Whether the host cannot see the lower file. In `OWN_ONLY` it still sees the run's folder and its own program.
 fn hides_lower(path: &[u8]) -> bool {
     let is_below = |folder: &&[u8]| path.strip_prefix(*folder).is_some_and(|rest| matches!(rest, [b'/', _, ..]));
     if is_system(path) {

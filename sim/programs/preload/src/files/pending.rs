@@ -70,6 +70,7 @@ fn is_set(file: u32) -> bool {
 
 #[inline(never)]
 fn fill_if(path: &CStr, applies: fn(&Status) -> bool) {
+    // Byte 0 tells whether any file has ever been pending, which saves the call.
     if !is_set(0) || !system::status(path, abi::AT_SYMLINK_NOFOLLOW).is_ok_and(|it| applies(&it) && is_pending(&it)) {
         return;
     }

@@ -32,6 +32,7 @@ pub(super) fn owner_at(name: &[u8]) -> Option<Owner> {
 
 fn allows(owner: Owner, wanted: u32) -> Result<(), i32> {
     let caller = own().users.get();
+    // The mode has three bits each for the owner (from bit 6), the group (from bit 3) and all others.
     let shift = if owner.user == caller.user() { 6 } else { 3 * u32::from(caller.is_in(owner.group)) };
     if wanted & !(owner.mode >> shift) == 0 { Ok(()) } else { Err(errno::EACCES) }
 }
@@ -42,6 +43,7 @@ pub(crate) fn check(place: &Place, wanted: u32) -> Result<(), i32> {
         return Ok(());
     }
     if wanted & WRITE != 0 {
+        // A named pipe can be written to even on a read-only mount.
         check_writable(place.name())
             .or_else(|error| if place.status()?.is(abi::S_IFIFO) { Ok(()) } else { Err(error) })?;
     }
@@ -55,6 +57,7 @@ pub(super) fn may_search(place: &Place) -> Result<(), i32> {
 
 /// Checks that an existing file may be opened with these flags.
 pub(super) fn may_open(place: &Place, flags: i32) -> Result<(), i32> {
+    // The index is the access mode: `O_RDONLY`, `O_WRONLY`, `O_RDWR`, or both bits.
     let wanted = [READ, WRITE, READ | WRITE, READ | WRITE][flags as usize & 3];
     let wanted = if flags & abi::O_TRUNC == 0 { wanted } else { wanted | WRITE };
     if flags & abi::O_PATH == 0 { check(place, wanted) } else { Ok(()) }
@@ -89,6 +92,7 @@ pub(super) fn check_writable(name: &[u8]) -> Result<(), i32> {
 /// Fails if an open file of the host is on a read-only mount.
 #[inline(never)]
 pub(super) fn check_fd_writable(fd: i32) -> Result<(), i32> {
+    // A file that is open for writing cannot be on such a mount.
     if mounts::all().iter().all(|mount| !mount.options.get().is_read_only) || crate::raw::flags(fd) & 3 != 0 {
         return Ok(());
     }

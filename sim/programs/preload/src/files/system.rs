@@ -41,7 +41,11 @@ pub struct Status {
     rest: [u64; if cfg!(target_arch = "x86_64") { 3 } else { 1 }],
 }
 
+// These are indices in `Status::middle`. The group follows the user.
+const MODE_AT: usize = if cfg!(target_arch = "x86_64") { 2 } else { 0 };
+const LINKS_AT: usize = if cfg!(target_arch = "x86_64") { 0 } else { 1 };
 const USER_AT: usize = if cfg!(target_arch = "x86_64") { 3 } else { 2 };
+const RDEV_AT: usize = if cfg!(target_arch = "x86_64") { 6 } else { 4 };
 
 impl Status {
     /// Builds a status from a size, an `atime` and an `mtime`.
@@ -51,21 +55,21 @@ impl Status {
 
     /// Type and permissions.
     pub const fn mode(&self) -> u32 {
-        self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }]
+        self.middle[MODE_AT]
     }
 
     /// Sets the type (`S_IF…`), and keeps the permissions.
     pub(crate) const fn set_kind(&mut self, kind: u32) {
-        self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }] = self.mode() & !abi::S_IFMT | kind;
+        self.middle[MODE_AT] = self.mode() & !abi::S_IFMT | kind;
     }
 
     /// Returns the count of hard links.
     pub(crate) const fn links(&self) -> u32 {
-        self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }]
+        self.middle[LINKS_AT]
     }
 
     pub(crate) const fn set_links(&mut self, links: u32) {
-        self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }] = links;
+        self.middle[LINKS_AT] = links;
     }
 
     /// Returns its user and its group.
@@ -78,16 +82,16 @@ impl Status {
     }
 
     pub(crate) const fn set_mode(&mut self, mode: u32) {
-        self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }] = mode;
+        self.middle[MODE_AT] = mode;
     }
 
     /// Returns `st_rdev`: which device the file is, if it is one.
     pub(crate) const fn rdev(&self) -> u32 {
-        self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }]
+        self.middle[RDEV_AT]
     }
 
     pub(crate) const fn set_rdev(&mut self, device: u32) {
-        self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }] = device;
+        self.middle[RDEV_AT] = device;
     }
 
     /// Whether it is of this type (`S_IF…`).

@@ -93,6 +93,7 @@ pub(crate) unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
 pub(crate) fn prefix_of<'a>(parts: &'a [IoVec], most: usize, cut: &'a mut IoVec) -> &'a [IoVec] {
     let parts = &parts[parts.iter().take_while(|part| part.len == 0).count()..];
     let mut left = most;
+    // This counts the parts that fit whole. Only if there is none is the first one cut.
     match parts.iter().take_while(|part| left.checked_sub(part.len).inspect(|rest| left = *rest).is_some()).count() {
         0 => {
             *cut = IoVec { len: most, ..parts[0] };
@@ -115,7 +116,8 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
     // SAFETY: the call takes a vector, so the caller guarantees `length` aligned `IoVec`s at `base`.
     let parts = if matches!(number, nr::WRITE | nr::PWRITE64) { &one } else { unsafe { parts(base, length) } };
     let (is_limited, is_journaled) = (disk.room_bytes.load(Relaxed) != u64::MAX, is_journaled());
-    let has_offset = !(matches!(number, nr::WRITE | nr::WRITEV) || number == nr::PWRITEV2 && offset == usize::MAX);
+    // To `pwritev2`, the offset -1 means the file's own position.
+    let has_offset = !(matches!(number, nr::WRITE | nr::WRITEV) || (number == nr::PWRITEV2 && offset == usize::MAX));
     // The offset of the write. It is only needed to count space or for the journal.
     let at = match () {
         () if !is_limited && !is_journaled => 0,
@@ -127,7 +129,8 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
     // A disk that fills up takes only as much as fits, which is a short write.
     let (mut arguments, mut first) = (arguments, one[0]);
     let limit = if is_limited { size(fd).saturating_add(disk.room_bytes.load(Relaxed)) } else { u64::MAX };
-    if (at + 1..end).contains(&limit) && linux::rules().is_on {
+    let fits_partly = (at + 1..end).contains(&limit);
+    if fits_partly && linux::rules().is_on {
         let short = prefix_of(parts, (limit - at) as usize, &mut first);
         end = at + short.iter().map(|part| part.len as u64).sum::<u64>();
         let is_single = matches!(number, nr::WRITE | nr::PWRITE64);
@@ -230,6 +233,7 @@ pub(super) fn sync_file(me: usize, file: u32) -> Result<isize, i32> {
     takes(me, disk.sync_ns.load(Relaxed) + stall.load(Relaxed));
     let fails = happens(Concern::SyncFails, call, &disk.syncs_fail_permille);
     let lies = happens(Concern::SyncLies, call, &disk.syncs_lie_permille);
+    // A sync that lies leaves no record, unless it also fails.
     if is_journaled() && (fails || !lies) && file != 0 {
         let what = if fails { What::SyncFailed } else { What::Sync };
         journal::note(Record::of(what, file, call), &[]);

@@ -58,7 +58,7 @@ impl KernelPath {
         }
     }
 
-    /// `/proc`, `/sys` and `/dev` are the kernel's under any root.
+    /// `/proc`, `/sys` and `/dev` are the kernel's under any root. The path stays empty if the lower layer does not show there.
     fn set_lower(&mut self, name: &[u8]) {
         let is_system = is_system(name);
         if is_system && provided::File::at(name).is_some() {
@@ -111,6 +111,7 @@ pub(crate) fn to_name(text: &mut [u8], length: usize) -> usize {
 pub(super) fn to_name_of(fd: i32, text: &mut [u8], length: usize) -> usize {
     let mount = super::open::get(fd).map_or(own().mount.get(), super::open::Open::mount);
     let digits = &mut [0; 20];
+    // The first `start` bytes and the last `rest` bytes stay, and `new` replaces what is between them.
     let (start, new, rest) = if let Some((real, rest)) = processes::split(&text[..length]) {
         let pid = Some(life().pid_of(real)).filter(|pid| *pid != own().number.get());
         ("/proc/".len(), decimal(pid.unwrap_or(0) as u64, digits), rest.len())

@@ -80,6 +80,7 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
 pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
     let mut place = find_removable(folder, path)?;
     permissions::may_change_name(&place)?;
+    // `Found::Real` and `has_real` mean the lower layer. `own` copies a file up from there, and `named` journals a name.
     let has_real = place.found == Found::Real || place.has_real();
     let status = place.status()?;
     let is_folder = status.is(abi::S_IFDIR);

@@ -45,7 +45,7 @@ pub(crate) fn attach([id, address, flags, ..]: Arguments) -> Result<isize, i32> 
     let segments = &life().segments;
     let index = index_of(&segments.objects, id)?;
     let free = ATTACHED.iter().find(|attached| attached.get().0 == 0).ok_or(errno::EMFILE)?;
-    let prot = if flags & SHM_RDONLY == 0 { abi::READ_AND_WRITE } else { 1 };
+    let prot = if flags & SHM_RDONLY == 0 { abi::READ_AND_WRITE } else { 1 }; // `PROT_READ`
     let how = abi::MAP_SHARED as usize | if address == 0 { 0 } else { abi::MAP_FIXED_NOREPLACE };
     let arguments = [address, segments.objects[index].size.get(), prot, how, SHARED_PAGE_FD as usize, offset(index)];
     // SAFETY: the mapping replaces none.
@@ -116,6 +116,7 @@ pub(crate) unsafe fn control([id, command, out, ..]: Arguments) -> Result<isize,
         }
         IPC_STAT => {
             let (mut status, size) = (object.status::<28>(), object.size.get());
+            // Words 12 and 13 are `shm_segsz`, and word 22 is `shm_nattch`.
             (status[12], status[13], status[22]) = (size as u32, (size >> 32) as u32, segments.attached[index].get());
             // SAFETY: the caller guarantees these 112 bytes.
             unsafe { (out as *mut [u32; 28]).write_unaligned(status) };

@@ -41,7 +41,7 @@ impl Object {
 
 /// Returns the index of the object with this key, and whether it was just created.
 fn find_or_create(objects: &[Object], key: u32, size: usize, flags: usize) -> Result<(usize, bool), i32> {
-    let (creates, is_exclusive) = (flags & 0o1_000 != 0, flags & 0o2_000 != 0);
+    let (creates, is_exclusive) = (flags & 0o1_000 != 0, flags & 0o2_000 != 0); // `IPC_CREAT`, `IPC_EXCL`
     match objects.iter().position(|object| key != 0 && object.key.get() == key) {
         Some(_) if creates && is_exclusive => return Err(errno::EEXIST),
         Some(index) if size > objects[index].size.get() => return Err(errno::EINVAL),

@@ -91,7 +91,8 @@ fn try_all(index: usize, operations: &[Operation]) -> Result<Option<Operation>, 
         let value =
             values[..all.objects[index].size.get()].get_mut(usize::from(operation.semaphore)).ok_or(errno::EFBIG)?;
         match i32::from(*value) + i32::from(operation.change) {
-            new if new < 0 || operation.change == 0 && new != 0 => return Ok(Some(*operation)),
+            // A change of 0 waits for the value to become 0.
+            new if new < 0 || (operation.change == 0 && new != 0) => return Ok(Some(*operation)),
             new @ ..=VALUE_MAX => *value = new as u16,
             _ => return Err(errno::ERANGE),
         }
@@ -110,7 +111,7 @@ pub(crate) unsafe fn control([id, semaphore, command, argument, ..]: Arguments) 
     const GET_ALL: u32 = 13;
     const SET_ONE: u32 = 16;
     const SET_ALL: u32 = 17;
-    /// The words of a `struct semid_ds`, whose count of semaphores is the sixth from the end.
+    /// The words of a `struct semid_ds`. Word 12 is `sem_otime`, and the count of semaphores is the sixth from the end.
     const WORDS: usize = if cfg!(target_arch = "x86_64") { 26 } else { 22 };
     let all = &life().semaphores;
     let index = index_of(&all.objects, id)?;

@@ -64,6 +64,7 @@ pub(super) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
             // `LOCK_SH` is 1, `LOCK_EX` is 2, and `LOCK_UN` has neither bit.
             nr::FLOCK => report_fd([Verb::Unlock, Verb::LockShared, Verb::Lock, Verb::Lock][b & 3], a, result),
             nr::FCNTL if matches!(b as i32, abi::F_SETLK | abi::F_SETLKW | abi::F_OFD_SETLK | abi::F_OFD_SETLKW) => {
+                // A `struct flock` begins with its kind: `F_RDLCK` is 0, `F_WRLCK` is 1, and `F_UNLCK` is 2.
                 let kind = open::get(a as i32).map_or(0, |_| (c as *const u16).read_unaligned());
                 report_fd([Verb::LockShared, Verb::Lock, Verb::Unlock][usize::from(kind.min(2))], a, result);
             }

@@ -137,6 +137,7 @@ pub(crate) fn before(number: usize, [first, second, ..]: Arguments) {
         (nr::CONNECT, Some(socket)) => {
             report_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[]);
         }
+        // Any mode but 0, `SHUT_RD`, closes the sending side.
         (nr::SHUTDOWN, Some(socket)) if second as i32 != 0 => report(Verb::Hangup, socket, 0, &[], &[]),
         (nr::WRITE | nr::WRITEV, None) if matches!(first as i32, 1 | 2) => report(Verb::Print, 0, 0, &[], &[]),
         (nr::CLOSE, None) => files::on_close(first as i32),
@@ -175,6 +176,7 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     }
     // SAFETY: the caller guarantees the pointers.
     unsafe { files::after(number, arguments, result) };
+    // The socket is the first argument, unless it is the destination of a `splice`.
     let fd = arguments[if number == nr::SPLICE && stream_socket(arguments[2] as i32).is_some() { 2 } else { 0 }];
     let Some(socket) = stream_socket(fd as i32).filter(|_| -result as i32 != errno::EAGAIN) else { return };
     let verb = match number {
@@ -192,6 +194,7 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     }
     // SAFETY: the call has just sent these bytes.
     for part in unsafe { parts(number, arguments, result) } {
+        // This adds the part to a sum, and returns whether the sum is still within its limit.
         let fits = |sum: &TurnCell<usize>, most: usize| sum.change(|sum| sum + part.len()) + part.len() <= most;
         let is_reported =
             fits(&socket.sent_bytes, SOCKET_BYTES_MAX) && fits(&life().observed.sent_bytes, HOST_BYTES_MAX);

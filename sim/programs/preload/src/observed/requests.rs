@@ -17,6 +17,7 @@ const METHOD_BYTES_MAX: usize = 10;
 /// If these bytes begin a request, returns its *mark*: a hash of its method and of the last segment of its path. A proxy may
 /// change the other segments.
 pub fn mark_of(bytes: &[u8]) -> Option<u32> {
+    // These are the `BEGIN_REQUEST` record of `FastCGI`, and a header of uwsgi with the name of its first variable.
     if matches!(bytes, [1, 1, _, _, 0, 8, ..] | [0, _, _, 0, _, 0, b'A'..=b'Z', b'A'..=b'Z', ..]) {
         return Some(GATEWAY);
     }
@@ -24,9 +25,11 @@ pub fn mark_of(bytes: &[u8]) -> Option<u32> {
     let (method, rest) = bytes.split_at(letters);
     let path = rest.strip_prefix(b" /").filter(|_| letters > 0)?.split(|byte| matches!(byte, b' ' | b'?')).next()?;
     let segment = path.rsplit(|byte| *byte == b'/').find(|segment| !segment.is_empty()).unwrap_or_default();
+    // The lowest bit keeps the mark from being `GATEWAY`.
     Some(method.iter().chain(segment).fold(0, |digest, byte| mix(digest ^ u64::from(*byte))) as u32 | 1)
 }
 
+/// Whether the bytes begin an HTTP/1 response with a status from 200 on, or a `STDOUT` record of `FastCGI`.
 const fn is_final_response(bytes: &[u8]) -> bool {
     matches!(bytes, [b'H', b'T', b'T', b'P', b'/', _, _, _, b' ', b'2'..=b'5', ..] | [1, 6, _, _, _, _, _, 0, ..])
 }

@@ -325,6 +325,7 @@ fn count_towards_hold(kind: StepKind, path: impl FnOnce() -> Text) -> bool {
 /// # Safety
 /// As for [`before`].
 unsafe fn kind_of(number: usize, [fd, second, third, ..]: Arguments) -> Option<StepKind> {
+    // `FUTEX_WAIT` and `FUTEX_WAIT_BITSET`. The low seven bits of an operation are its command.
     const FUTEX_WAITS: [usize; 2] = [0, 9];
     static LAST_READ: TurnCell<(u32, u64)> = TurnCell::new((0, 0));
     let file = |fd: usize| open::get(fd as i32).filter(|open| open.is(open::OWN));
@@ -369,6 +370,7 @@ const fn kind_of_open(flags: i32) -> Option<StepKind> {
     }
 }
 
+/// Recognises the locks with which SQLite begins and ends a transaction: on the database, or as a reader of its `-shm` file.
 fn kind_of_lock([lock_type, start, length]: [i64; 3]) -> Option<StepKind> {
     const SHARED: i16 = 0;
     const UNLOCKED: i16 = 2;
@@ -380,6 +382,7 @@ fn kind_of_lock([lock_type, start, length]: [i64; 3]) -> Option<StepKind> {
             SHARED_BYTES.change(|bits| bits | bit);
             Some(StepKind::Lock)
         }
+        // Either the whole file is unlocked, or a reader byte that was locked as shared, whose bit this clears.
         UNLOCKED if length == 0 || SHARED_BYTES.change(|bits| bits & !bit) & bit != 0 => Some(StepKind::Unlock),
         _ => None,
     }

@@ -108,7 +108,7 @@ impl Frame {
     /// Sets the real signal mask and signal stack that apply once the thread resumes.
     pub(crate) fn set_signals(self, mask: u64, stack: SignalStack) {
         self.write(MASK_AT, mask);
-        self.write(16, stack);
+        self.write(16, stack); // `uc_stack`
     }
 
     /// Returns the top of a free stack below the frame.

@@ -56,6 +56,7 @@ pub(crate) fn use_stack(top: usize) {
 /// Called when the filter has trapped a call. Now and then patches its site.
 pub(crate) fn was_trapped(frame: Frame) {
     let (number, _) = frame.call();
+    // A stub can be reached only from the first 2 GiB, since jumps and addresses have 32 bits.
     let is_near = (STUBS + STUBS_BYTES..1 << 31).contains(&frame.place());
     if is_near
         && CALLS.contains(&number)
@@ -86,6 +87,7 @@ fn patch_site(number: usize, call_end: usize) {
     }
     let Some(stub) = new_stub() else { return };
     let entry = (enter as *const () as usize).to_le_bytes();
+    // The stub is `mov eax, NUMBER; mov ecx, CALL_END; jmp enter`.
     let mut bytes = load.into_iter().chain(with_word(MOVE_TO_ECX, call_end)).chain(JUMP_THROUGH_NEXT_WORD).chain(entry);
     let code: [u8; STUB_BYTES] = core::array::from_fn(|_| bytes.next().unwrap_or(0));
     // Writing through `/proc/self/mem` keeps the pages' protection, and does not change a mapped file.
@@ -102,6 +104,7 @@ fn new_stub() -> Option<usize> {
     // SAFETY: the mapping replaces none.
     let map = || unsafe { raw::call(nr::MMAP, [STUBS, STUBS_BYTES, abi::READ_AND_EXECUTE, flags, usize::MAX, 0]) };
     if USED_BYTES.get() == 0 && map() != STUBS as isize {
+        // The address is taken, so no stub will ever be made.
         USED_BYTES.set(STUBS_BYTES);
     }
     (USED_BYTES.get() < STUBS_BYTES).then(|| STUBS + USED_BYTES.change(|bytes| bytes + STUB_BYTES))

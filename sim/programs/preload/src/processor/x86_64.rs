@@ -230,9 +230,9 @@ fn emulate_cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
 
 const fn make_deterministic(leaf: u32, subleaf: u32, [eax, ebx, ecx, edx]: [u32; 4]) -> [u32; 4] {
     match (leaf, subleaf) {
-        (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !(1 << 30), edx],
-        (7, 0) => [eax, ebx & !(1 << 18), ecx, edx],
-        (0xb | 0x1f, _) => [eax, ebx, ecx, 0],
+        (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !(1 << 30), edx], // the core's number; `RDRAND`
+        (7, 0) => [eax, ebx & !(1 << 18), ecx, edx],               // `RDSEED`
+        (0xb | 0x1f, _) => [eax, ebx, ecx, 0],                     // the core's number
         _ => [eax, ebx, ecx, edx],
     }
 }
@@ -243,6 +243,7 @@ impl Frame {
         Some(self.vector_bytes()).filter(|bytes| *bytes > 512).map(|bytes| (Self(self.get(VECTORS)).read(472), bytes))
     }
 
+    /// The `fxsave` area has 512 bytes. If `xsave` has extended it, a magic number is at 464, the size at 468, the mask at 472.
     fn vector_bytes(self) -> usize {
         const IS_EXTENDED: u32 = 0x4650_5853;
         match Self(self.get(VECTORS)) {
@@ -313,6 +314,7 @@ impl Frame {
 
     /// Returns all registers in which a loop could count.
     pub(crate) fn registers(self) -> impl Iterator<Item = usize> {
+        // The sixteen XMM registers begin at offset 160.
         let vectors = (0..32).map(move |n| Self(self.get(VECTORS)).read(160 + 8 * n));
         (0..FLAGS).map(move |register| self.get(register)).chain([self.get(FLAGS) & !RESUME_FLAG]).chain(vectors)
     }
@@ -325,6 +327,7 @@ impl Frame {
         if self.info()[2] != PROTECTION || self.place() >> 47 != 0 || code.read::<u8>(0) != 0x0f {
             return false;
         }
+        // All three begin with 0x0f. Then 0xa2 is `cpuid`, 0x31 is `rdtsc`, and 0x01 0xf9 is `rdtscp`.
         match code.read::<u8>(1) {
             0xa2 => {
                 let answer = emulate_cpuid(self.get(RAX) as u32, self.get(RCX) as u32);
@@ -354,8 +357,10 @@ pub(crate) fn instruction_length(code: &[u8]) -> Option<usize> {
     let is_prefix =
         |byte: &&u8| matches!(byte, 0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf0 | 0xf2 | 0xf3);
     let (prefixes, rest) = code.split_at(code.iter().take_while(is_prefix).count());
+    // `REX.W` makes the operand 64 bits wide, and the prefix 0x66 makes it 16. `word` is the size of an immediate for it.
     let is_wide = matches!(prefixes.last(), Some(0x48..=0x4f));
     let word = if prefixes.contains(&0x66) && !is_wide { 2 } else { 4 };
+    // The opcode map, and the opcode's index behind the escape bytes, or the VEX (0xc4, 0xc5) or EVEX (0x62) prefix.
     let (map, at) = match *rest {
         [0x0f, 0x38, ..] => (2, 2),
         [0x0f, 0x3a, ..] => (3, 2),
@@ -365,6 +370,7 @@ pub(crate) fn instruction_length(code: &[u8]) -> Option<usize> {
         [0x62, more, ..] => (more & 7, 4),
         _ => (0, 0),
     };
+    // By Intel's opcode tables: whether a ModR/M byte follows the opcode, and how many bytes its immediate has.
     let (has_modrm, immediate_bytes) = match (map, *rest.get(at)?) {
         (0, operation @ ..=0x3f) => [(true, 0), (true, 0), (false, [1, word][usize::from(operation & 1)]), (false, 0)]
             [usize::from(operation & 7) / 2],
@@ -393,6 +399,7 @@ fn operand_length(code: &[u8]) -> Option<usize> {
     let (mode, register) = (code.first()? >> 6, code[0] & 7);
     let has_index = mode != 3 && register == 4;
     let base = if has_index { code.get(1)? & 7 } else { register };
+    // The displacement's size follows from the mode. In mode 0, only the base 5 has one.
     Some(1 + usize::from(has_index) + [if base == 5 { 4 } else { 0 }, 1, 4, 0][usize::from(mode)])
 }
 

@@ -11,7 +11,7 @@ use crate::{
     turn_cell::TurnCell,
 };
 
-/// A `sigaction`, as the kernel has it.
+/// A `sigaction`, as the kernel has it. The handler 0 is `SIG_DFL`, and 1 is `SIG_IGN`.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub(crate) struct Action {
@@ -85,7 +85,7 @@ pub(crate) fn inherit() {
 /// for the signal. The third is null or points to a writable one.
 pub unsafe fn action([signal, new, old, ..]: Arguments) -> isize {
     let signal = signal as i32;
-    if !(1..=64).contains(&signal) || new != 0 && bit(signal) & UNBLOCKABLE != 0 {
+    if !(1..=64).contains(&signal) || (new != 0 && bit(signal) & UNBLOCKABLE != 0) {
         return failed(errno::EINVAL);
     }
     let previous = ACTIONS[signal as usize - 1].get();
@@ -116,6 +116,7 @@ pub(crate) unsafe fn mask([how, new, old, ..]: Arguments) -> isize {
     unsafe {
         if new != 0 {
             let new = (new as *const u64).read_unaligned();
+            // `how` is the index: `SIG_BLOCK`, `SIG_UNBLOCK` or `SIG_SETMASK`.
             let Some(mask) = [previous | new, previous & !new, new].get(how as u32 as usize).copied() else {
                 return failed(errno::EINVAL);
             };
@@ -131,7 +132,7 @@ pub(crate) unsafe fn mask([how, new, old, ..]: Arguments) -> isize {
 const SS_ONSTACK: usize = 1;
 const SS_DISABLE: usize = 2;
 
-/// Returns a thread's alternate stack, as `sigaltstack` reports it while the stack pointer is `stack`.
+/// Returns a thread's alternate stack as `sigaltstack` reports it, with the flag `SS_ONSTACK` if `stack` points into it.
 pub(super) fn signal_stack(thread: &Thread, stack: usize) -> SignalStack {
     let [base, _, size] = thread.signal_stack.get();
     [base, if size == 0 { SS_DISABLE } else { usize::from(stack.wrapping_sub(base) < size) }, size]

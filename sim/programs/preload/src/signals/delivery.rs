@@ -24,6 +24,7 @@ pub(crate) fn deliver(frame: Frame) {
             Effect::Handler(action) => enter(frame, action, &origin.info(signal)),
         }
     }
+    // A wait with a temporary mask is over, and the usual mask may let further signals through.
     if let Some(mask) = thread.usual_mask.replace(None) {
         thread.mask.set(mask);
         deliver(frame);
@@ -52,6 +53,7 @@ fn enter(frame: Frame, action: Action, info: &Info) {
     let (thread, signal) = (threads::running(), info[0]);
     let stack = actions::signal_stack(thread, frame.stack());
     let top = match stack {
+        // The flags 0 mean that there is an alternate stack, and that the thread is not on it yet.
         [base, 0, size] if action.flags & Action::ON_STACK != 0 => base + size,
         _ => frame.stack() - RED_ZONE,
     };

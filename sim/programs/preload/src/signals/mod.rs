@@ -29,7 +29,7 @@ pub(crate) const RESTART: isize = -512;
 /// The signals that no thread can block.
 pub(crate) const UNBLOCKABLE: u64 = bit(abi::SIGKILL) | bit(abi::SIGSTOP);
 
-/// The signals that stop a process.
+/// The signals that stop a process: `SIGSTOP` and the next three, `SIGTSTP`, `SIGTTIN` and `SIGTTOU`.
 const STOPS: u64 = 0b1111 << (abi::SIGSTOP - 1);
 
 /// Where a signal comes from. As in a container, those from outside have no sender.
@@ -165,6 +165,7 @@ pub(crate) fn take_one(among: u64) -> Option<(i32, Origin)> {
     let thread = threads::running();
     let signal = signals_in(pending(thread) & among).next()?;
     let without = |set| set & !bit(signal);
+    // `change` returns the previous set. If the thread did not have the signal, it is taken from the process.
     if thread.pending.change(without) & bit(signal) == 0 {
         own().pending.change(without);
     }
@@ -173,7 +174,7 @@ pub(crate) fn take_one(among: u64) -> Option<(i32, Origin)> {
     Some((signal, if is_directed { Origin::own(SI_TKILL) } else { own().origins[signal as usize - 1].get() }))
 }
 
-/// `kill`
+/// `kill`. The target is a process, a negated group, 0 for the own group, or -1 for all others but the first process.
 pub(crate) fn kill(target: i32, signal: i32) -> isize {
     if !(0..=64).contains(&signal) {
         return failed(errno::EINVAL);

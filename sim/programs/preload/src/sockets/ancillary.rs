@@ -10,7 +10,7 @@ use crate::{
 const IP: i32 = 0;
 const IPV6: i32 = abi::IPPROTO_IPV6;
 
-/// The size of `struct cmsghdr`.
+/// The size of `struct cmsghdr`: a length in two words of 32 bits, then the level and the type.
 const HEADER: usize = 16;
 
 const MSG_CTRUNC: i32 = 8;
@@ -50,6 +50,7 @@ pub(crate) unsafe fn stamp(stamp: &mut Stamp, message: &MsgHdr) -> Result<(), i3
     let (mut hops, mut class) = (DEFAULT_HOPS, 0);
     // SAFETY: the caller guarantees the control data.
     for (level, kind, data) in unsafe { each(message) } {
+        // The value is an `int`, or at the level `IP` also a single byte. -1 asks for the default.
         let number =
             data.first_chunk().map(|bytes| i32::from_ne_bytes(*bytes)).or(data.first().map(|byte| (*byte).into()));
         let (to, default) = match ALL.iter().find(|(its, _, its_kind, _)| (*its, *its_kind) == (level, kind)) {
@@ -105,6 +106,7 @@ pub(crate) unsafe fn write(socket: &Socket, stamp: &mut Stamp, message: &mut Msg
     };
     let mut used = 0;
     for (level, option, kind, fact) in ALL {
+        // An item applies to datagrams of its own family, and the packet info of IPv6 to those of IPv4 too.
         let applies = (level == IP) == (stamp.families == SHORT) || matches!((level, fact), (IPV6, Item::PacketInfo));
         let data: &[&[u8]] = match (fact, level) {
             _ if !applies || !switch(level, option).is_some_and(|switch| socket.has(switch)) => continue,

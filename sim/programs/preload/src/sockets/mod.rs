@@ -76,7 +76,7 @@ pub struct Socket {
     pub(crate) sent_bytes: TurnCell<usize>,
     /// The family of its peer's address.
     peer_family: AtomicU32,
-    /// Its own address and port.
+    /// Its own address and port. Each is 0 until it has one.
     pub own: [AtomicU32; 2],
     /// Address and port of the other side.
     pub peer: [AtomicU32; 2],
@@ -158,6 +158,7 @@ impl Socket {
     }
 }
 
+/// Returns the socket's fate: 0 while nothing is known, `CONNECTED`, or an `errno`.
 fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
     threads::shared_page()?.fates.get(socket.number.load(Relaxed) as usize % FDS_MAX)
 }
@@ -309,6 +310,7 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     if socket.is(State::Calls) || socket.is(State::Connected) {
         return failed(errno::EINVAL);
     }
+    // This gives it a free port if it has none.
     socket.has_port();
     let own @ [address, port] = socket.own.each_ref().map(|part| part.load(Relaxed));
     if sockets()
@@ -405,6 +407,7 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     if let Err(error) = renew(me, fd, socket) {
         return failed(error);
     }
+    // This sets the peer, and gives the socket an address and a port if it has none.
     socket.has_peer(peer);
     socket.set(State::Calls);
     if let Some(fate) = fate(socket) {

@@ -36,7 +36,7 @@ const HARMLESS: [(i32, &[i32]); 4] = [
     (abi::SOL_SOCKET, &[1, 5, 11, 12, 25, 36, 46, 47, 49]),
     // `TCP_NODELAY`, `MAXSEG`, `CORK`, `LINGER2`, `DEFER_ACCEPT`, `QUICKACK`, `CONGESTION`, `FASTOPEN`, `NOTSENT_LOWAT`.
     (abi::IPPROTO_TCP, &[1, 2, 3, 8, 9, 12, 13, 23, 25, 30]),
-    // Classes, hops, sizes of packets, errors of routers, and multicast, which reaches all hosts.
+    // Level 0 is IP. Classes, hops, sizes of packets, errors of routers, and multicast, which reaches all hosts.
     (0, &[1, 2, 10, 11, 24, 32, 33, 34, 35, 36, 49]),
     (abi::IPPROTO_IPV6, &[16, 17, 18, 19, 20, 21, 23, 24, 25, 67]),
 ];
@@ -115,10 +115,10 @@ fn switch_bit(level: i32, option: i32) -> Option<u32> {
     Some(match (level, option) {
         (abi::IPPROTO_IPV6, abi::IPV6_V6ONLY) => V6_ONLY,
         (abi::SOL_SOCKET, abi::SO_REUSEPORT) => SHARES_PORT,
-        (abi::SOL_SOCKET, 2) => REUSES_ADDRESS,
-        (abi::SOL_SOCKET, 6) => BROADCASTS,
-        (abi::SOL_SOCKET, 9) => KEEPS_ALIVE,
-        (abi::SOL_SOCKET, 10) => HAS_URGENT_INLINE,
+        (abi::SOL_SOCKET, 2) => REUSES_ADDRESS,     // `SO_REUSEADDR`
+        (abi::SOL_SOCKET, 6) => BROADCASTS,         // `SO_BROADCAST`
+        (abi::SOL_SOCKET, 9) => KEEPS_ALIVE,        // `SO_KEEPALIVE`
+        (abi::SOL_SOCKET, 10) => HAS_URGENT_INLINE, // `SO_OOBINLINE`
         _ => return super::ancillary::switch(level, option),
     })
 }
@@ -163,13 +163,15 @@ fn set(options: &mut Options, level: i32, option: i32, value: &[u8]) -> Result<(
     let bytes = |least: i32| int32(0).map(|bytes| (bytes as u32).clamp(least as u32, SEND_BYTES as u32) as i32);
     match (level, option) {
         // UDP options such as segmentation offload fail, since libraries set them to probe for support.
-        // So they do for `TCP_ULP` and `SO_ZEROCOPY`.
+        // So they do for `TCP_ULP` (31) and `SO_ZEROCOPY` (60).
         (abi::IPPROTO_UDP, _) | (abi::IPPROTO_TCP, 31) | (abi::SOL_SOCKET, 60) => return Err(errno::ENOPROTOOPT),
+        // 32 and 33 are `SO_SNDBUFFORCE` and `SO_RCVBUFFORCE`. The least sizes are half of Linux's, which doubles them.
         (abi::SOL_SOCKET, abi::SO_SNDBUF | 32) => options.send_bytes = bytes(2_304)?,
         (abi::SOL_SOCKET, abi::SO_RCVBUF | 33) => options.receive_bytes = bytes(1_152)?,
         (abi::SOL_SOCKET, SO_LINGER) => options.linger = [i32::from(int32(0)? != 0), int32(1)?],
         (abi::SOL_SOCKET, abi::SO_RCVTIMEO) => options.receive_ns = ns()?,
         (abi::SOL_SOCKET, abi::SO_SNDTIMEO) => options.send_ns = ns()?,
+        // These were stored above.
         _ if switch_bit(level, option).is_some() || number_index(level, option).is_some() => {}
         _ if HARMLESS.iter().any(|(its, harmless)| *its == level && harmless.contains(&option)) => {}
         _ => report_unsupported(level, option),
@@ -233,6 +235,7 @@ fn get(fd: i32, socket: &Socket, level: i32, option: i32, out: &mut [u8]) -> usi
         (abi::SOL_SOCKET, abi::SO_SNDTIMEO) => return put(time(options.send_ns).as_flattened()),
         (abi::IPPROTO_TCP, TCP_INFO) => {
             super::poll_connect(fd, socket);
+            // Only the first byte is filled, with the kernel's number for the state. 7 is `TCP_CLOSE`.
             let states = [(State::Connected, 1), (State::Calls, 2), (State::Listens, 10)];
             put(&[states.into_iter().find(|(state, _)| socket.is(*state)).map_or(7, |(_, number)| number)]);
             return all;

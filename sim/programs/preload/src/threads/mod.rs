@@ -210,7 +210,7 @@ static MAY_BE_OUTRANKED: TurnCell<bool> = TurnCell::new(false);
 /// Drawn ranks are below this, and those of demoted threads above.
 const DEMOTED: u64 = 1 << 63;
 
-/// Returns the rank of a thread or a process: the stored one, or else the one drawn for its next turn.
+/// Returns the rank of a thread or a process: the stored one, or else one drawn for its next turn, in `1..DEMOTED`.
 pub(crate) fn rank(page: &SharedPage, stored: &TurnCell<u64>, number: i32, turns: u64) -> u64 {
     match stored.get() {
         0 => draw(page.seed.load(Relaxed), number as u64, turns) >> 1 | 1,
@@ -293,7 +293,7 @@ pub fn clock_ns(me: usize) -> u64 {
         let pause_ns = PAUSE_NS.get();
         turns::delay(me, pause_ns);
         PAUSE_NS.set((pause_ns + pause_ns / 64).min(CLOCK_PAUSE_NS_MAX));
-        // With a fixed count, time would always pass at the same place of a loop, and never between two others.
+        // Time passes again after about 100 readings. With a fixed count, it would always pass at the same place of a loop.
         reads.store(CLOCK_READS_MAX - 90 - (mix(now_ns()) % 20) as u32, Relaxed);
     }
     now_ns()

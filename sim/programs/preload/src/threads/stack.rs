@@ -18,6 +18,7 @@ pub(crate) unsafe fn on_library_stack<T>(work: impl FnOnce() -> T) -> Result<T, 
         0
     };
     let (here, top) = (&raw mut once as usize, me().map(|_| running().library_stack.get()));
+    // The stack is switched unless the process is not simulated, or the address of a local shows that it is there already.
     match top.filter(|top| !(top - STACK_BYTES..*top).contains(&here)) {
         // SAFETY: the thread has come through an export, so nothing is on that stack.
         Some(top) => _ = unsafe { processor::call_on(here, call, top) },

@@ -40,6 +40,7 @@ pub(crate) fn wait_shared(me: usize, word: usize, bits: u32, due_ns: Option<u64>
 
 fn wait_in(me: usize, state: State, due_ns: Option<u64>) -> Woken {
     let mut due_ns = due_ns.map(time::with_slack);
+    // Times are cut to a quarter of the range, so that adding to them cannot overflow.
     let monotonic_at = |ns: u64| time::shows(CLOCK_MONOTONIC, ns.min(i64::MAX as u64 / 4));
     // The deadline by the host's clock, which may become slower during the wait. A fast clock makes no wait shorter or longer.
     let shown_due_ns = due_ns.map_or(0, |due| {
@@ -92,7 +93,7 @@ pub(crate) fn demote(me: usize) {
 pub(crate) fn is_outranked(me: usize) -> bool {
     poll_waiters();
     let is_higher = |(rank, _): (u64, usize)| rank < rank_of(&THREADS[me]);
-    MAY_BE_OUTRANKED.replace(false) && first_ready().is_some_and(is_higher) || is_process_outranked()
+    (MAY_BE_OUTRANKED.replace(false) && first_ready().is_some_and(is_higher)) || is_process_outranked()
 }
 
 fn is_process_outranked() -> bool {
@@ -174,6 +175,7 @@ pub fn yields(me: usize) {
     if count < YIELDS_MAX && all().any(|other| other.is(State::Ready)) {
         return suspend(me, State::Ready, None);
     }
+    // Beyond `YIELDS_MAX`, the count says how often the thread has paused. Each pause is twice as long as the last.
     let pauses = count.saturating_sub(YIELDS_MAX);
     thread.yields.set(YIELDS_MAX + (pauses + 1).min(16));
     delay(me, (1_000 << pauses).min(YIELD_NS_MAX));
@@ -229,6 +231,7 @@ pub(super) fn take_turns(me: usize) {
     #[cfg(target_arch = "x86_64")]
     processor::shortcut::use_stack(new.library_stack.get());
     old.tls.set(processor::thread_pointer());
+    // A thread that has never run starts in `first_turn`, below its frame.
     let (stack, first) = match new.saved.get() {
         0 => (new.frame.get().map_or(0, processor::Frame::below), Some(births::first_turn as extern "C" fn() -> !)),
         saved => (saved, None),
@@ -300,6 +303,7 @@ fn leave_turn() {
     member.awaited_words.set(words);
     member.wake_ns.set(wake_ns.max(member.sleepers.not_before_ns.get()));
     member.sleepers.record(now_ns(), all().map(|thread| thread.due_ns.get()));
+    // If no process has news, the host may advance its own clock, after which one may have.
     match life().choose_runner().or_else(|| life().try_run_ahead().then(|| life().choose_runner())?) {
         Some(next) if core::ptr::eq(next, member) => return take_news(member.news.replace(0)),
         Some(next) => next.wake(),
@@ -323,6 +327,7 @@ pub(crate) fn take_news(news: u32) {
     descriptors::refresh();
     if news & news::TIME != 0 {
         let now = now_ns();
+        // A deadline of 0 means that there is none.
         all()
             .filter(|thread| (1..=now.max(1)).contains(&thread.due_ns.get()))
             .for_each(|thread| thread.make_ready(Cause::Time));

@@ -26,7 +26,7 @@ const GET_ADDRESSES: u16 = 22;
 const NEW_ROUTE: u16 = 24;
 const GET_ROUTES: u16 = 26;
 
-/// The size of `struct nlmsghdr`.
+/// The size of `struct nlmsghdr`, which has a length at offset 0, the kind at 4, flags at 6, a sequence number at 8, and a port.
 const HEADER: usize = 16;
 
 /// Only this much of a request is read, since the program's stack may be small.
@@ -46,6 +46,7 @@ pub(crate) fn open(kind: i32, protocol: usize) -> isize {
         return failed(errno::EAFNOSUPPORT);
     }
     let (mut address, mut length) = ([abi::AF_UNIX as u16; 8], 16_u32);
+    // The low byte of `kind` is the socket's type, which is replaced. The flags above it are kept.
     let (kind, at) = (abi::SOCK_DGRAM | kind & !0xff, &raw mut address as usize);
     // SAFETY: the pointers are to the locals above, with their lengths. With a family alone, the kernel chooses a name.
     unsafe {
@@ -95,7 +96,7 @@ pub(super) unsafe fn answer(
     }
 }
 
-/// Writes a `struct sockaddr_nl` with this port, unless `result` is an error. Returns `result`.
+/// Writes the 12 bytes of a `struct sockaddr_nl` with this port, unless `result` is an error. Returns `result`.
 ///
 /// # Safety
 /// `out` is null, or has as many writable bytes as `length` says.
@@ -116,6 +117,7 @@ unsafe fn handle_request(fd: i32, parts: &[IoVec]) -> isize {
     let bytes = parts.iter().flat_map(|part| (0..part.len).map(|at| unsafe { *part.base.add(at) }));
     request.iter_mut().zip(bytes).for_each(|(to, from)| *to = from);
     let mut reply = Reply { bytes: [0; 512], length: 0, last_start: 0, request };
+    // The body of every request begins with an address family, where 0 means any.
     let wants = |family: i32| [0, family as u8].contains(&request[HEADER]);
     match u16::from_ne_bytes([request[4], request[5]]) {
         GET_LINKS if !reply.is_dump() => reply.one_link(),
@@ -125,6 +127,7 @@ unsafe fn handle_request(fd: i32, parts: &[IoVec]) -> isize {
         GET_ADDRESSES => {
             Interface::all().iter().filter(|_| wants(abi::AF_INET)).for_each(|interface| reply.address(interface));
             if wants(abi::AF_INET6) {
+                // `::1/128` on `lo`, laid out as in `Reply::address`.
                 reply.begin_message(NEW_ADDRESS, &[&[abi::AF_INET6 as u8, 128, 0x80, 254], &1_i32.to_ne_bytes()]);
                 reply.attribute(1, &[&1_u128.to_be_bytes()]);
             }
@@ -221,19 +224,20 @@ impl Reply {
         let flags = u32::from(interface.flags()).to_ne_bytes();
         self.begin_message(NEW_LINK, &[&[0; 2], &kind.to_ne_bytes(), &interface.index.to_ne_bytes(), &flags, &[0; 4]]);
         self.attribute(LINK_NAME, &[interface.name, &[0]]);
-        self.attribute(4, &[&interface.mtu().to_ne_bytes()]);
-        self.attribute(1, &[&hardware]);
+        self.attribute(4, &[&interface.mtu().to_ne_bytes()]); // `IFLA_MTU`
+        self.attribute(1, &[&hardware]); // `IFLA_ADDRESS`
     }
 
     fn address(&mut self, interface: &Interface) {
+        // `struct ifaddrmsg`: family, prefix length, flags (0x80: permanent), scope (254: this host, 0: anywhere), interface.
         let scope = if interface.is_loopback() { 254 } else { 0 };
         self.begin_message(NEW_ADDRESS, &[&[abi::AF_INET as u8, 8, 0x80, scope], &interface.index.to_ne_bytes()]);
-        self.attribute(1, &[&interface.address.to_be_bytes()]);
-        self.attribute(2, &[&interface.address.to_be_bytes()]);
+        self.attribute(1, &[&interface.address.to_be_bytes()]); // `IFA_ADDRESS`
+        self.attribute(2, &[&interface.address.to_be_bytes()]); // `IFA_LOCAL`
         if !interface.is_loopback() {
-            self.attribute(4, &[&interface.broadcast().to_be_bytes()]);
+            self.attribute(4, &[&interface.broadcast().to_be_bytes()]); // `IFA_BROADCAST`
         }
-        self.attribute(3, &[interface.name, &[0]]);
+        self.attribute(3, &[interface.name, &[0]]); // `IFA_LABEL`
     }
 
     fn begin_message(&mut self, kind: u16, body: &[&[u8]]) {
@@ -245,6 +249,7 @@ impl Reply {
         self.push(body);
     }
 
+    /// Appends an attribute: its length and its kind in two bytes each, then its value.
     fn attribute(&mut self, kind: u16, value: &[&[u8]]) {
         let length = 4 + value.iter().map(|part| part.len() as u16).sum::<u16>();
         self.push(&[&length.to_ne_bytes(), &kind.to_ne_bytes()]);

@@ -59,6 +59,7 @@ pub(super) unsafe fn wait(me: usize, [_, fd, out, options, usage, _]: Arguments)
         if result == 0 && out != 0 {
             (out as *mut Info).write_unaligned(info);
         }
+        // A signal number of 0 in `info` means that the child has nothing to report yet.
         if result == 0 && info[0] == 0 && options & WNOHANG == 0 { raw::WOULD_WAIT } else { result }
     }
 }
@@ -83,6 +84,7 @@ pub(super) unsafe fn clone(me: usize, mut arguments: Arguments) -> isize {
         (out as *mut i32).write_unaligned(fd);
         fork::clone(me, arguments) as i32
     };
+    // The result is 0 in the child, which does not get the descriptor.
     if pid <= 0 {
         descriptors::close(fd);
     } else if let Some(description) = pid_of(fd as usize).and(description(fd)) {

@@ -60,6 +60,7 @@ pub(super) unsafe fn read(me: usize, [fd, out, length, ..]: Arguments) -> isize 
             && let Some((signal, origin)) = take_one(signals)
         {
             let mut info: SignalInfo = [0; 32];
+            // `signalfd_siginfo` begins with the signal, an `errno`, the code, the process and the user. Word 10 is `ssi_status`.
             info[..5].copy_from_slice(&[signal, 0, origin.code, origin.process, origin.user as i32]);
             info[10] = origin.value as i32;
             // SAFETY: the caller guarantees room for more than `count` entries.
