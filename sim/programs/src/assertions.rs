@@ -39,6 +39,7 @@ pub(crate) enum Line {
 pub(crate) fn parse(line: &str) -> Vec<Line> {
     let (mut found, mut rest) = (Vec::new(), line);
     while let Some(at) = rest.find("\"antithesis_") {
+        // A message begins at the `{` before its only field. If there is none, the search goes on behind this quote.
         let begin = rest[..at].trim_end().strip_suffix('{').map(str::len);
         let mut end = at + 1;
         if let Some(begin) = begin {
@@ -69,6 +70,7 @@ fn with_finite_numbers(json: &str) -> String {
         ("inf", "\"?\""),
     ];
     let (mut text, mut is_quoted, mut is_escaped) = (String::with_capacity(json.len()), false, false);
+    // Replacements keep the length, so `text.len()` is also the offset in `json`.
     while let Some(letter) = json[text.len()..].chars().next() {
         match WORDS.iter().find(|(word, _)| !is_quoted && json[text.len()..].starts_with(word)) {
             Some((_, replacement)) => text.push_str(replacement),
@@ -94,6 +96,7 @@ fn parse_assertion(line: &Value) -> Result<Assertion, String> {
     let text = |field: &str| line[field].as_str().filter(|text| !text.is_empty());
     let flag = |field: &str| line[field].as_bool().ok_or_else(|| format!("its {field:?} is neither true nor false"));
     let id = text("id").or(text("message")).ok_or("it has neither an \"id\" nor a \"message\"")?;
+    // An SDK also writes a line that only declares an assertion, with `hit` false. `must_hit` says that a run must meet it.
     let (is_hit, must_hit) = (flag("hit")?, flag("must_hit")?);
     let met_or = |otherwise| Ok::<_, String>(if is_hit && flag("condition")? { Evaluation::Met } else { otherwise });
     let (kind, evaluation) = match text("assert_type") {
@@ -104,8 +107,10 @@ fn parse_assertion(line: &Value) -> Result<Assertion, String> {
         _ => return Err("its \"assert_type\" is not \"always\", \"sometimes\" or \"reachability\"".to_owned()),
     };
     let mut assertion = Assertion::default();
-    (assertion.name, assertion.message) = (property_name(id), text("message").unwrap_or(id).to_owned());
-    (assertion.kind, assertion.is_due) = (kind.to_owned(), must_hit);
+    assertion.name = property_name(id);
+    text("message").unwrap_or(id).clone_into(&mut assertion.message);
+    kind.clone_into(&mut assertion.kind);
+    assertion.is_due = must_hit;
     if is_hit {
         assertion.evaluation = evaluation;
     }

@@ -49,13 +49,13 @@ pub(crate) fn install_certificates(HostSpec { program, .. }: &mut HostSpec) {
         program.files.push(("/etc/dacapo/key.pem".into(), pem("PRIVATE KEY", &Key::for_server().pkcs8)));
     }
     for name in VARIABLES {
-        if program.variables.iter().all(|(ca, _)| ca != name) {
+        if program.variables.iter().all(|(variable, _)| variable != name) {
             program.variables.push((name.to_owned(), CA_FILE.to_owned()));
         }
     }
     let (name, option) = ("JAVA_TOOL_OPTIONS", format!("-Djavax.net.ssl.trustStore={JAVA_FILE}"));
-    match program.variables.iter_mut().find(|(ca, _)| ca == name) {
-        Some((_, ca)) => *ca = format!("{option} {ca}"),
+    match program.variables.iter_mut().find(|(variable, _)| variable == name) {
+        Some((_, value)) => *value = format!("{option} {value}"),
         None => program.variables.push((name.to_owned(), option)),
     }
 }
@@ -64,7 +64,8 @@ pub(crate) fn install_certificates(HostSpec { program, .. }: &mut HostSpec) {
 pub(crate) fn certificate(names: &[String]) -> Vec<u8> {
     let mut leaf = CertificateParams::new(names).expect(FIXED);
     leaf.distinguished_name.push(DnType::CommonName, "Dacapo stand-in");
-    (leaf.use_authority_key_identifier_extension, leaf.is_ca) = (true, IsCa::ExplicitNoCa);
+    leaf.use_authority_key_identifier_extension = true;
+    leaf.is_ca = IsCa::ExplicitNoCa;
     leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     leaf.signed_by(&Key::for_server(), &Issuer::new(ca_params(), Key::for_ca())).expect(FIXED).der().to_vec()
 }
@@ -72,7 +73,8 @@ pub(crate) fn certificate(names: &[String]) -> Vec<u8> {
 fn ca_params() -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "Dacapo simulation: never trust elsewhere");
-    (params.is_ca, params.key_usages) = (IsCa::Ca(BasicConstraints::Unconstrained), vec![KeyUsagePurpose::KeyCertSign]);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     params
 }
 
@@ -132,6 +134,8 @@ fn pem(label: &str, der: &[u8]) -> Vec<u8> {
 
 /// Builds a JKS trust store with one certificate. Without a password, Java does not check the store's digest.
 fn java_store(der: &[u8]) -> Vec<u8> {
+    // The layout: magic, version, number of entries; the entry's tag (2 is a trusted certificate), alias, date, type and
+    // certificate; the digest. A string has its length in two bytes before it, and the certificate in four.
     let (magic, version, entries, trusted, date, digest) = (0xfeed_feed, 2, 1, 2, [0; 8], [0; 20]);
     let head = [magic, version, entries, trusted].map(u32::to_be_bytes);
     [head.as_flattened(), b"\0\x06dacapo", &date, b"\0\x05X.509", &(der.len() as u32).to_be_bytes(), der, &digest]

@@ -66,6 +66,7 @@ fn shares_non_root_owner(folder: &Path, entries: &BTreeSet<PathBuf>) -> bool {
     owner(folder) != 0 && entries.iter().any(|path| owner(path) == owner(folder))
 }
 
+/// Whether reading is forbidden. It is tried only if the mode does not let everybody read (and enter a folder).
 fn is_denied(path: &Path) -> bool {
     let result = path.symlink_metadata().and_then(|found| {
         if found.is_dir() && found.mode() & 0o555 != 0o555 {

@@ -94,8 +94,8 @@ impl<S: Scenario> Engine<S> {
             system.set_replicas(service, *count);
         }
         let plan = plan.with_seed_of_trial();
-        let script =
-            plan.trial().filter(|it| !it.tried.is_empty()).map(|it| Script::of(it, SendMode::AsTried, REST_US));
+        let trial_to_play = plan.trial().filter(|it| !it.tried.is_empty());
+        let script = trial_to_play.map(|it| Script::of(it, SendMode::AsTried, REST_US));
         RunRequest {
             inspections: phases::inspections(&self.scenario, &plan),
             branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
@@ -158,7 +158,9 @@ impl<S: Scenario> Engine<S> {
         let mut observer =
             (request.audit == Audit::Detail).then(|| Observer::new(hosts, plan, masking::given_secrets(hosts, plan)));
         let mut reports = crate::sources::invocations::Invocations::default();
-        let (mut line, mut without_faults) = (String::new(), None);
+        let mut line = String::new();
+        // The exit of the same plan without faults, if it has one. That run is made once, when it is first needed.
+        let mut without_faults = None;
         let secrets = match request.task {
             Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),
             _ => request.plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
@@ -204,6 +206,7 @@ impl<S: Scenario> Engine<S> {
                         recorder.accuse(violation);
                     }
                 }
+                // A program reports a handler or a decision. `host` is an index into `hosts`.
                 Line::Step(at_us, host, text) => {
                     reports.on_line(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                 }
@@ -222,6 +225,7 @@ impl<S: Scenario> Engine<S> {
                         recorder.accuse(violation);
                     }
                 }
+                // While a test is recorded, this goes to the listener instead.
                 Line::Uncompiled(program, path) if !matches!(request.task, Task::Record) => {
                     crate::prepared::warn_of_uncompiled(&program, &path);
                 }
@@ -280,7 +284,9 @@ impl<S: Scenario> Engine<S> {
                         if without_faults.is_none() {
                             without_faults = Some(self.exit_without_faults(&request.plan)?);
                         }
-                        if !without_faults.iter().flatten().any(|other| is_same_exit(exit, other)) {
+                        let exits_without_faults =
+                            without_faults.iter().flatten().any(|other| is_same_exit(exit, other));
+                        if !exits_without_faults {
                             continue;
                         }
                     }
@@ -349,7 +355,8 @@ impl Run {
         match what {
             What::OperationSent { operation, attempt, method, path, .. } => {
                 let open = self.in_flight.entry(*operation).or_default();
-                (open.request, open.attempts) = (format!("{method} {path}"), *attempt);
+                open.request = format!("{method} {path}");
+                open.attempts = *attempt;
             }
             What::OperationUnknown { operation, error, .. } => {
                 self.in_flight.entry(*operation).or_default().error = error.lines().next().map(str::to_owned);
@@ -366,7 +373,8 @@ impl Run {
             What::CommitDurable { commit } => self.events += commit.events.len() as u64,
             What::Program(exit @ InProgram::Exited { .. }) => {
                 let (times, how) = self.exits.entry(node.to_owned()).or_default();
-                (*times, *how) = (*times + 1, exit.to_string());
+                *times += 1;
+                *how = exit.to_string();
             }
             _ => {}
         }

@@ -51,6 +51,7 @@ pub(crate) fn start(file: &Path) -> Result<Start, FileError> {
 }
 
 /// Whether simulated machines cannot see a file: it is in a temporary folder, and outside the run's working directory `start`.
+/// A file is visible if it lies below the same entry of that temporary folder as `start`.
 fn is_hidden(path: &Path, start: &Path) -> bool {
     // The first component of `path` below `folder`.
     let top_entry = |path: &Path, folder| path.strip_prefix(folder).ok()?.iter().next().map(ToOwned::to_owned);
@@ -93,6 +94,7 @@ fn interpreter(path: &Path) -> Result<Option<(String, Vec<String>)>, FileError> 
     let Some(line) = line.strip_prefix(b"#!") else { return Ok(None) };
     let line = String::from_utf8_lossy(line);
     let (interpreter, argument) = line.trim().split_once([' ', '\t']).unwrap_or((line.trim(), ""));
+    // Linux passes the rest of the line as one argument. After `env`, it is split into words, as `-S` asks for.
     if !interpreter.ends_with("/env") {
         let argument = Some(argument.trim()).filter(|argument| !argument.is_empty());
         return Ok(Some((interpreter.to_owned(), argument.map(str::to_owned).into_iter().collect())));

@@ -34,7 +34,7 @@ pub(crate) use crate::error::ForkServerError;
 /// The descriptor of the socket over which the fork server receives the socket of each run.
 const REQUESTS_FD: RawFd = LIBRARY_FD + 1;
 
-/// The path of the preload library, for the system's dynamic loader.
+/// The path of the preload library, for the system's dynamic loader. The number is `LIBRARY_FD`.
 const PRELOAD: &str = "/proc/self/fd/1003";
 
 /// What a supervisor does with its end of a run's socket.
@@ -63,6 +63,7 @@ impl RunSocket {
 
 impl Read for RunSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        // While nothing arrives, check now and then whether the run should move to an idle processor.
         while let Some(placement) = &mut self.placement {
             match poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&placement.rebalance())) {
                 Ok(0) | Err(Errno::INTR) => {}
@@ -148,10 +149,13 @@ impl Drop for ForkServer {
 /// The environment variable that holds the offset of the [`Supervise`] function.
 const SUPERVISE_VAR: &str = "DACAPO_SUPERVISOR";
 
+/// The exit code of a fork server that lacks that variable, as in `sysexits.h`.
+const EX_TEMPFAIL: libc::c_int = 75;
+
 /// The main loop of the fork server, which runs in place of the executable's `main`.
 extern "C" fn serve() -> libc::c_int {
     let offset = std::env::var(SUPERVISE_VAR).ok().and_then(|offset| offset.parse::<usize>().ok());
-    let Some(offset) = offset else { return 75 };
+    let Some(offset) = offset else { return EX_TEMPFAIL };
     // SAFETY: `ForkServer::start` set the variable to the offset of a `Supervise` in this same executable.
     let supervise: Supervise = unsafe { transmute(dacapo_preload::begin::beginning() + offset) };
     // SAFETY: `ForkServer::start` put the socket at this number before `exec`. `serve` runs once, and nothing else in

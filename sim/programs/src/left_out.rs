@@ -49,6 +49,7 @@ pub(crate) fn narrow(fault: &mut Fault, hosts: &[HostSpec]) -> bool {
         Harm::PowerCut { host, .. } => may_lose_power(host),
         // To the unaware host it looks as if the other had lost its power.
         Harm::HalfOpen { unaware, other } => may_hit(unaware) && may_lose_power(other),
+        // A silent crash is a power cut. Where that is excluded, it becomes a kill.
         Harm::Crash { host, silent } => {
             *silent &= may_lose_power(host);
             may_hit(host)

@@ -280,7 +280,8 @@ impl Program {
     /// | `DACAPO_SECONDS` | in how many seconds the faults are over |
     #[must_use]
     pub fn client(mut self) -> Self {
-        (self.spec.is_client, self.spec.restart) = (true, Restart::OnFailure);
+        self.spec.is_client = true;
+        self.spec.restart = Restart::OnFailure;
         self
     }
 
@@ -466,16 +467,21 @@ impl Program {
     /// Returns one host for each instance.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostSpec> {
         let mut program = self.spec.clone();
-        program.directory = program
-            .directory
-            .or_else(|| (self.spec.root.is_none() && self.has_relative_path()).then(|| absolute(Path::new("."))));
+        if program.directory.is_none() && self.spec.root.is_none() && self.has_relative_path() {
+            program.directory = Some(absolute(Path::new(".")));
+        }
         let start = program.directory.clone().unwrap_or_else(|| "/".into());
-        let paths = program.files.iter_mut().map(|(path, _)| path);
-        paths.chain(program.copies.iter_mut().map(|(path, _)| path)).for_each(|path| *path = start.join(&path));
+        for (path, _) in &mut program.files {
+            *path = start.join(&path);
+        }
+        for (path, _) in &mut program.copies {
+            *path = start.join(&path);
+        }
         (0..program.instances).map(move |n| {
             let name: NodeName = if program.is_bus { cast::bus() } else { cast::instance(&program.service, n) };
             let machine = program.shared_machine.clone().unwrap_or_else(|| name.to_string());
             let mut program = program.clone();
+            // Each instance keeps only its own container name.
             program.network.containers = program.network.containers.get(n).cloned().into_iter().collect();
             if program.root.is_some() && program.variables.iter().all(|(name, _)| name != "HOSTNAME") {
                 program.variables.push(("HOSTNAME".to_owned(), program.hostname.clone().unwrap_or(name.to_string())));

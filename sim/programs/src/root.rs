@@ -127,7 +127,10 @@ pub(crate) fn follow_links(path: &Path, mut read_link: impl FnMut(&Path) -> Opti
         } else if part != "." {
             resolved.push(part);
             if let Some(target) = read_link(&resolved) {
-                links = Some(links + 1).filter(|links| *links <= LINKS_MAX)?;
+                links += 1;
+                if links > LINKS_MAX {
+                    return None;
+                }
                 resolved.pop();
                 remaining.extend(parts(&target));
             }

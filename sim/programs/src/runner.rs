@@ -111,21 +111,25 @@ pub fn try_draw(
 pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Option<Family> {
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
     let mut kinds = for_programs(profile).families;
+    // A restore counts only if the user has named it.
     kinds.retain(|kind, _| *kind != Family::Restore || kind.is_named_in(&profile.name));
     let is_chosen = |kind: Family| plan.profile_name() == profile.name || kinds.contains_key(&kind);
     let trial = plan.details().trial.unwrap_or_default();
     for fault in plan.faults.iter().filter(|fault| !planned::is_planned(fault)) {
+        // Only a campaign that names power cuts demands durability. It has each of its kinds on in every run.
+        let names_its_faults = profile.family_permille >= 1_000;
+        let is_lenient = trial.demands_durability && fault.family == Family::PowerCut && !names_its_faults;
         let mut narrowed = fault.clone();
-        // Only a campaign that names power cuts demands durability.
-        let is_lenient =
-            trial.demands_durability && fault.family == Family::PowerCut && profile.family_permille < 1_000;
-        if !is_chosen(fault.family) || is_lenient || !left_out::narrow(&mut narrowed, &hosts) || narrowed != *fault {
+        let is_left = left_out::narrow(&mut narrowed, &hosts);
+        let hits_exempt_host = !is_left || narrowed != *fault;
+        if !is_chosen(fault.family) || is_lenient || hits_exempt_host {
             return Some(fault.family);
         }
     }
     // Failures of providers count as resets: they are injected only where resets are allowed.
     let call = match &trial.aim {
         Some(Aim::Unavailable(call) | Aim::Silence(call)) => call,
+        // A hold with a lead is a slow call to a provider. Without one it is only a race.
         Some(Aim::Hold(hold)) if hold.lead_us > 0 => &hold.step,
         _ => return None,
     };
@@ -138,7 +142,9 @@ pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Opti
 /// The profile with the kinds of faults that programs get by default.
 fn for_programs(profile: &Profile) -> Profile {
     let mut profile = profile.clone();
-    if swarm::is_default(&profile.name) && !profile.name.contains(":faults=") {
+    // A profile's name records the user's changes to it.
+    let has_chosen_faults = profile.name.contains(":faults=");
+    if swarm::is_default(&profile.name) && !has_chosen_faults {
         profile.families.retain(|family, _| !ONLY_ON_REQUEST.contains(family));
         profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
     }

@@ -316,7 +316,8 @@ impl Simulation {
     /// with a long outage or a split cluster. No partition outlasts it, so set a minute or more for a cluster without such a file.
     /// Customers start their operations in the first three quarters; what is left over is completed afterwards.
     pub fn lasting(mut self, duration: Duration) -> Self {
-        (self.definition.profile.duration_us, self.may_lengthen) = (duration.as_micros() as u64, false);
+        self.definition.profile.duration_us = duration.as_micros() as u64;
+        self.may_lengthen = false;
         self
     }
 
@@ -380,12 +381,16 @@ impl Simulation {
             self.programs.iter().map(|program| (&program.spec.service, program.spec.instances)).collect();
         let mut definition = self.definition.clone();
         let mut profile = definition.profile.clone();
-        if self.may_lengthen && !self.may_add_operations && profile.operations == Profile::swarm().operations {
+        // Runs with the usual sizes may be enlarged when they are drawn. A marker in the profile's name prevents that.
+        let has_fixed_operations = self.may_lengthen && !self.may_add_operations;
+        if has_fixed_operations && profile.operations == Profile::swarm().operations {
             profile.name = format!("{}{OPERATIONS}{}", profile.name, profile.operations);
         }
-        if profile.duration_us == USUAL_RUN_US && !(self.may_lengthen && definition.planned.is_empty()) {
+        let has_fixed_length = !self.may_lengthen || !definition.planned.is_empty();
+        if has_fixed_length && profile.duration_us == USUAL_RUN_US {
             profile.name = format!("{}{LASTING}{}ms", profile.name, USUAL_RUN_US / 1_000);
         }
+        // A test or clients send the requests, so the workload may be empty.
         if self.test.is_named() || self.programs.iter().any(|program| program.spec.is_client) {
             definition.workload.get_or_insert_with(|| Arc::new(|_, _| Vec::new()));
         }

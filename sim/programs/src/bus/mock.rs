@@ -39,6 +39,7 @@ fn read_request(stream: &mut TcpStream) -> io::Result<CallRequest> {
         if count == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        // The direction 0 is that from the caller.
         if let Some(request) = parser.feed(0, &buffer[..count]).pop() {
             return Ok(serde_json::from_slice(&request.body)?);
         }

@@ -38,7 +38,7 @@ struct Witness {
 }
 
 impl WitnessedStore {
-    /// Each lane that is parked is sent to `parks`.
+    /// Each lane that is parked is sent to `parked_lanes`.
     pub(super) fn new(
         store: ThreadedStore,
         doubtful: Option<Arc<Commit>>,
@@ -95,6 +95,7 @@ impl StorePort for WitnessedStore {
         Box::pin(async move {
             let recovered = recovered.await?;
             let doubtful = witness.doubtful().clone();
+            // If the outcome of the last commit is unknown, look for it in the store, and report it if it is there.
             if let Some(commit) = doubtful {
                 let proof = match proof_of(&commit) {
                     Some(look_up) => Some(witness.store.look_up(Arc::new(look_up)).await?),

@@ -23,6 +23,7 @@ impl Amount {
     pub(super) fn from_decimal(number: &Decimal) -> Option<Self> {
         let mut amount = Self::default();
         for (power, digit) in (number.exponent..).zip(number.digits.bytes().rev()) {
+            // Each digit stands for `digit * 10^power`. One that lies beyond `PLACES` decimal places is dropped.
             let (part, power) = match power {
                 38.. => return None,
                 0.. => (&mut amount.whole, Some(power.unsigned_abs())),

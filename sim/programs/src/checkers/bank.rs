@@ -1,4 +1,6 @@
 //! The bank checker: all reads have the same total, and no negative balance.
+//! An operation's `succeeded()` is the step at which it succeeded, or else `None`, which is less than any step. The outcome
+//! `Info` is an unknown one.
 
 use dacapo_core::trace::history::{EntryType, Operation};
 
@@ -12,7 +14,9 @@ use super::{
 const TRANSFERS_MAX: usize = 4;
 
 pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
-    let (mut last, mut checks, mut is_rounded) = (None::<(&Operation, Amount)>, 0, false);
+    // The last correct read, with its total.
+    let mut last: Option<(&Operation, Amount)> = None;
+    let (mut checks, mut is_rounded) = (0, false);
     // A read counts as a check only from the first transfer that may take effect after the first read.
     let first_read = key.succeeded("read").next().map(|read| read.began.step);
     let is_watched = |it: &&Operation| it.outcome() == EntryType::Info || it.succeeded() > first_read;
@@ -29,11 +33,13 @@ pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
                 format!("the total{} was {before}, and then {total}", key.label)
             }
             _ => {
-                checks += u64::from(last.is_some() && !accounts.is_empty() && read.succeeded() > Some(watched_from));
+                let could_have_failed = last.is_some() && !accounts.is_empty() && read.succeeded() > Some(watched_from);
+                checks += u64::from(could_have_failed);
                 last = Some((read, total));
                 continue;
             }
         };
+        // The read is wrong. Report it with the last correct one, and with transfers that may lie between them.
         let since = last.map_or(0, |(before, _)| before.began.step);
         let lies_between = |it: &&Operation| match it.outcome() {
             EntryType::Fail => false,
@@ -67,6 +73,7 @@ struct Balances {
 
 impl Balances {
     fn parse(read: &Operation) -> Option<Self> {
+        // The accounts of a list are named by their indices.
         let numbered = || Some((0_u64..).map(|n| n.to_string()).zip(value::list(read.result())?).collect());
         let mut all = Self::default();
         for (account, balance) in value::members(read.result()).or_else(numbered)? {

@@ -26,6 +26,7 @@ fn are_distinct(choice: &[usize]) -> bool {
 }
 
 /// Draws a history of two processes that put elements in and get them back. Most results were put in; the others are arbitrary.
+/// It has the short form that `checking` reads: `0 > add 1` begins an operation of process 0, and `0 ok 1` ends it.
 fn random_history(draw: &mut Stream, put: &str, get: &str, get_all: &str) -> String {
     let (mut entries, mut given, mut open) = (Vec::new(), Vec::new(), [None, None]);
     let result = |draw: &mut Stream, f: &str, given: &[&str]| {
@@ -107,7 +108,8 @@ fn for_some_names(puts: &[&Operation], fits: impl Fn(&str, &[&Operation]) -> boo
     })
 }
 
-/// Whether a dequeue may have taken this element without its client knowing. These histories have no faults.
+/// Whether a dequeue may have taken this element without its client knowing. These histories have no faults, so a request
+/// arrives at most 25 s after its client has given up.
 fn may_swallow(get: &Operation, put: &Operation) -> bool {
     get.outcome() == EntryType::Info
         && get.ended.as_ref().is_none_or(|(_, end)| put.began.at.0 <= end.at.0 + 25_000_000)
@@ -124,6 +126,7 @@ fn a_set_is_correct_if_each_element_has_a_moment_from_which_it_is_there() {
         };
         for_some_names(&adds, |element, adds| {
             const NEVER: u64 = 40;
+            // The element is there from just after the step `after`. `NEVER` lies beyond every step of a history.
             (0..=NEVER).any(|after| {
                 let fits = |read: &&Operation| {
                     if read.result().contains(element) {

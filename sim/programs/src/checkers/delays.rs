@@ -24,6 +24,7 @@ struct FaultPeriod {
 
 impl Delays {
     pub(super) fn observe(&mut self, record: &Record) {
+        // The fault that has ended, or `None` if all have.
         let ended = match record.what {
             What::FaultBegun { fault } => {
                 return self.periods.push(FaultPeriod { fault, began_us: record.at.0, ended_us: None });

@@ -120,12 +120,15 @@ impl Search {
 
     pub(super) fn run(&mut self, accesses: &[Access]) -> Result<(), Stop> {
         self.width = usize::MAX;
+        // The lenient search suffices if it finds no order, or if no access is open.
         let mut found = self.pass(accesses, true);
         if found.is_ok() && accesses.iter().any(|access| access.need.end().is_none()) {
             for width in WIDTHS {
-                (self.width, self.was_truncated) = (width, false);
+                self.width = width;
+                self.was_truncated = false;
                 found = self.pass(accesses, false);
-                if !(self.was_truncated && matches!(found, Err(Stop::NoOrder(_)))) {
+                let may_have_missed_order = self.was_truncated && matches!(found, Err(Stop::NoOrder(_)));
+                if !may_have_missed_order {
                     break;
                 }
             }
@@ -137,6 +140,7 @@ impl Search {
         let is_relevant = |it: &Access| it.effect.leaves.is_some() || matches!(it.need, Need::Done(_));
         let all = accesses.iter().enumerate().filter(|(_, access)| is_relevant(access));
         let ends = all.clone().filter_map(|(n, access)| Some((access.need.end()?, n)));
+        // The start and the end of each access, as (step, index).
         let mut moments: Vec<(u64, usize)> = all.map(|(n, access)| (access.began, n)).chain(ends).collect();
         moments.sort_unstable();
         self.spend(accesses.len())?;
@@ -157,9 +161,11 @@ impl Search {
 
     /// Returns the states that are possible after `access` has ended.
     fn end_access(&mut self, access: usize, before: Vec<State>, in_flight: &InFlight<'_>) -> Result<Vec<State>, Stop> {
-        let (useful, is_optional) = (in_flight.useful(), matches!(in_flight.accesses[access].need, Need::Optional(_)));
+        let useful = in_flight.useful();
+        let is_optional = matches!(in_flight.accesses[access].need, Need::Optional(_));
         self.spend(in_flight.open.len())?;
         let (mut seen, mut after) = (States::default(), States::default());
+        // Apply further writes until the access has taken effect. If it is optional, the initial states may also skip it.
         let mut queue: VecDeque<(State, bool)> = before.into_iter().map(|state| (state, is_optional)).collect();
         while let Some((mut state, may_skip)) = queue.pop_front() {
             in_flight.apply_reads(&mut state);
@@ -220,8 +226,8 @@ impl InFlight<'_> {
         let mut needed: BTreeSet<u32> = self.ending.iter().filter_map(|n| self.accesses[*n].effect.needs).collect();
         loop {
             let leads_there = |effect: &Effect| effect.leaves.is_some_and(|value| needed.contains(&value));
-            let (useful, before): (Vec<Effect>, _) =
-                (self.open.keys().copied().filter(leads_there).collect(), needed.len());
+            let useful: Vec<Effect> = self.open.keys().copied().filter(leads_there).collect();
+            let before = needed.len();
             needed.extend(useful.iter().filter_map(|effect| effect.needs));
             if needed.len() == before {
                 return useful;

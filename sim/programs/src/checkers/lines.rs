@@ -48,6 +48,7 @@ fn has_member(text: &str, member: &str) -> bool {
     ['"', '\''].into_iter().any(is_named)
 }
 
+/// Whether an object that may be malformed has only the members of an entry, with a `type` and an `f`, or invokes something.
 fn is_meant_as_entry(object: &Object<'_>) -> bool {
     let begins = |entry_type: &RawValue| entry_type.get() == "\"invoke\"" && object.contains_key("process");
     object.keys().all(|name| MEMBERS.contains(&name.as_str()))

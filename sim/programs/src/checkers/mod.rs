@@ -1,4 +1,6 @@
 //! Checkers: properties that judge the history of a run's clients when it is over.
+//! An operation's *function* `f` says what it does, such as `read`. `succeeded()` is the step at which it succeeded, or
+//! else `None`, which is less than any step.
 //!
 //! | module | content |
 //! |---|---|
@@ -125,6 +127,7 @@ impl Checker {
             Self::QueueOrdered => queue::keeps_order(key),
             Self::Bank => bank::judge(key),
         };
+        // An element that was put in without a value cannot be followed.
         let mut puts = key.succeeded("add").chain(key.succeeded("enqueue")).filter(|it| self.knows(it));
         if let (Ok(_), Some(unnamed)) = (&judged, puts.find(|it| it.argument() == NULL)) {
             return Err(Flaw::malformed(unnamed, "given, in its `invoke` or its `ok`"));
@@ -134,9 +137,10 @@ impl Checker {
         // An unknown operation such as `put` or `remove` may explain the violation. But if the key has writes that this checker
         // knows, then operations of other checkers are about something else, and so are those without a value, such as a login.
         let may_explain = |it: &&Operation| {
-            it.outcome() != EntryType::Fail
-                && Some(&it.began.step) < steps.last()
-                && !(is_written && (it.argument() == NULL || Self::ALL.iter().any(|other| other.knows(it))))
+            let may_have_acted = it.outcome() != EntryType::Fail && Some(&it.began.step) < steps.last();
+            let is_about_something_else =
+                is_written && (it.argument() == NULL || Self::ALL.iter().any(|other| other.knows(it)));
+            may_have_acted && !is_about_something_else
         };
         let Some(unknown) = self.unknown(key.operations.iter().copied().filter(may_explain)) else { return judged };
         Err(Flaw::Undecided(format!(
@@ -211,14 +215,16 @@ impl<'a> Key<'a> {
         f: &str,
         shown: impl IntoIterator<Item = (&'a str, &'a Operation)>,
     ) -> Option<(&'a str, &'a Operation, Option<&'a Operation>)> {
-        let (sources, mut shown): (_, Vec<_>) = (self.not_failed(f), shown.into_iter().collect());
+        let sources = self.not_failed(f);
+        let mut shown: Vec<_> = shown.into_iter().collect();
         shown.sort_by_key(|(_, operation)| operation.succeeded());
         // If the server chooses the id, an operation without a response has no value. Each of these explains one element.
         let mut unnamed = sources.get(NULL).into_iter().flatten();
         let (element, operation) = shown.into_iter().find(|(element, operation)| {
             let is_in_time = |source: &&Operation| Some(source.began.step) < operation.succeeded();
-            !(sources.get(element).is_some_and(|all| all.iter().any(is_in_time))
-                || unnamed.next().is_some_and(is_in_time))
+            let has_named_source = sources.get(element).is_some_and(|all| all.iter().any(is_in_time));
+            let is_explained = has_named_source || unnamed.next().is_some_and(is_in_time);
+            !is_explained
         })?;
         Some((element, operation, self.all(f).find(|it| it.argument() == element && it.outcome() == EntryType::Fail)))
     }
@@ -291,6 +297,7 @@ impl CheckerRun {
             let label = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
             let healed_step = history.healed.unwrap_or(u64::MAX);
             let last_read = operations.iter().rfind(|it| ["read", "dequeue", "drain"].iter().any(|f| it.is(f)));
+            // The client has waited as long as a usual run lasts, but the faults of this run have lasted longer.
             let is_early =
                 last_read.is_some_and(|read| read.began.at.0 >= USUAL_RUN_US && read.began.step < healed_step);
             let has_read_early = self.has_read_early && is_early;

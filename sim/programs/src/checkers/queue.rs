@@ -1,4 +1,6 @@
 //! The queue checkers: what was enqueued comes out, and optionally only once, or in order.
+//! A *taker* is a dequeue or drain that has returned an element. An operation's `succeeded()` is the step at which it
+//! succeeded, or else `None`, which is less than any step.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +26,7 @@ pub(super) fn loses_nothing(key: &Key<'_>) -> Result<u64, Flaw> {
         |it: &&Operation| it.argument() != NULL && emptied.is_none_or(|last| it.succeeded() < Some(last.began.step));
     // The latest enqueue comes first, since the fewest operations can have taken its element.
     let mut missing: Vec<&Operation> = key.succeeded("enqueue").rev().filter(must_be_out).collect();
+    // Each enqueue uses up one taker of its element that ended after it began. Those without one are missing.
     missing.retain(|enqueue| {
         let takers = takers.get_mut(enqueue.argument());
         takers.and_then(|all| all.pop_if(|taker| taker.succeeded() > Some(enqueue.began.step))).is_none()
@@ -48,6 +51,7 @@ fn explain_missing(key: &Key<'_>, missing: &[&Operation], emptied: &Operation) -
     let (mut dequeues, drain_us): (Vec<u64>, _) = (latest_us("dequeue").collect(), latest_us("drain").max());
     dequeues.sort_unstable();
     let (of, mut lost) = (&key.label, missing.to_vec());
+    // Each dequeue explains one element, and a drain explains all that were enqueued in time.
     lost.retain(|enqueue| dequeues.pop_if(|latest_us| *latest_us >= enqueue.began.at.0).is_none());
     match lost.iter().rfind(|enqueue| drain_us < Some(enqueue.began.at.0)) {
         Some(first) => {
@@ -90,6 +94,7 @@ pub(super) fn keeps_order(key: &Key<'_>) -> Result<u64, Flaw> {
         let is_first = |other: &Operation| {
             takers.iter().all(|it| it.began == other.began || other.succeeded() < Some(it.began.step))
         };
+        // An element overtakes if it was enqueued entirely after this one, and came out before all takers of this one began.
         let behind = out.range((enqueue.succeeded().unwrap_or(u64::MAX), 0)..).map(|(_, it)| *it);
         let overtaking = behind.filter(|(_, other)| is_first(other)).min_by_key(|(_, other)| other.succeeded());
         let Some((later, its_taker)) = overtaking else { continue };

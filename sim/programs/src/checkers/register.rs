@@ -13,6 +13,9 @@ use super::{
 /// The budget of the search for one key, and again of the search for the contradiction. It takes a few seconds.
 pub(super) const STEPS_MAX: u64 = 100_000_000;
 
+/// If shrinking runs out of steps, only this many of the latest accesses are reported.
+const UNSHRUNK_MAX: usize = 8;
+
 pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
     let is_for_other_checker =
         key.has("add") || key.has("transfer") || key.all("read").any(|it| it.result().starts_with(['[', '{']));
@@ -93,6 +96,7 @@ fn contradicting(mut accesses: Vec<Access>, failing: usize) -> Vec<usize> {
     }
     let is_before = |n: &usize| *n != failing && accesses[*n].need.end().is_some_and(|own| Some(own) < end);
     let mut required: Vec<usize> = (0..accesses.len()).filter(is_before).collect();
+    // Make ever smaller chunks optional, and keep each change after which the same access still fails.
     let (mut search, mut size) = (Search::with_budget(STEPS_MAX), required.len());
     while size > 0 {
         let chunks: Vec<Vec<usize>> = required.chunks(size).map(<[usize]>::to_vec).collect();
@@ -106,7 +110,9 @@ fn contradicting(mut accesses: Vec<Access>, failing: usize) -> Vec<usize> {
                     accesses = weaker;
                     required.retain(|n| !chunk.contains(n));
                 }
-                Err(Stop::OutOfSteps) => return required.into_iter().rev().take(8).chain([failing]).collect(),
+                Err(Stop::OutOfSteps) => {
+                    return required.into_iter().rev().take(UNSHRUNK_MAX).chain([failing]).collect();
+                }
                 _ => {}
             }
         }

@@ -68,8 +68,12 @@ impl Decimal {
 
     /// Returns `0.1` for `0.10000000000000001`, which is how `%.17g` prints that double. Returns `None` for other numbers.
     fn shortened(&self) -> Option<Self> {
-        let double: f64 = (self.exponent < 0).then(|| self.to_string())?.parse().ok()?;
-        (Self::parse(&format!("{double:.16e}"))? == *self).then(|| Self::parse(&format!("{double:e}")))?
+        if self.exponent >= 0 {
+            return None;
+        }
+        let double: f64 = self.to_string().parse().ok()?;
+        let with_17_digits = Self::parse(&format!("{double:.16e}"))?;
+        if with_17_digits == *self { Self::parse(&format!("{double:e}")) } else { None }
     }
 }
 
@@ -77,6 +81,7 @@ impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (sign, digits, exponent) = (if self.is_negative { "-" } else { "" }, &self.digits, self.exponent);
         let zeros = |count: i64| "0".repeat(count.unsigned_abs() as usize);
+        // `point` is the number of digits before the decimal point. If it is negative, that many zeros follow the point.
         match length(digits) + exponent {
             _ if digits.is_empty() => f.write_str("0"),
             point if exponent > ZEROS_MAX || point < -ZEROS_MAX => write!(f, "{sign}{digits}e{exponent}"),

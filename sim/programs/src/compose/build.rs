@@ -119,6 +119,7 @@ impl<'a> Builds<'a> {
         let mut build = read_build(service, field, self.project)?;
         let stage = self.stage(field)?;
         build.binds = stage.binds;
+        // The images that the Dockerfile uses. A context of the same name takes the place of one.
         let mut images = stage.sources;
         for (name, value) in pairs(&mut field.fields()?.map("build")?, "additional_contexts")? {
             images.retain(|image| !name::is_same(image, &name));
@@ -191,8 +192,10 @@ fn read_build(service: &str, field: &Field, project: &mut Project) -> Result<Bui
     let mut fields = field.fields()?.map("build")?;
     fields.discard(&["additional_contexts", "tags"]);
     let context = fields.text("context")?.unwrap_or_default();
-    let (folder, url) = (project.path(&context), Some(context).filter(|it| is_url(it)));
-    let (inline, file, mut options) = (fields.text("dockerfile_inline")?, fields.text("dockerfile")?, Vec::new());
+    let folder = project.path(&context);
+    let url = Some(context).filter(|it| is_url(it));
+    let (inline, file) = (fields.text("dockerfile_inline")?, fields.text("dockerfile")?);
+    let mut options = Vec::new();
     if url.is_some() {
         options.extend(file.map(|file| format!("--file={file}")));
     } else if inline.is_none() {

@@ -3,6 +3,7 @@
 //! A *stand-in* is an installed server that can replace a well-known image, such as `postgres`. A file that can run without
 //! images does so, unless images are asked for. Once one service needs its image, the services with a stand-in run their images
 //! too, if those are available. What runs instead of an unavailable image is a *substitute*, and no strict campaign passes with one.
+//! When a saved plan is replayed, its *pins* name the exact image that each service ran.
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -49,7 +50,11 @@ impl Fallback {
         }
         let image = service.image.as_deref().filter(|_| service.context.is_none());
         let stand_in = image.and_then(|image| StandIn::of(image, &project.search));
-        stand_in.map_or(Self::Nothing, |it| it.map_or_else(Self::NotInstalled, |_| Self::StandIn))
+        match stand_in {
+            Some(Ok(_)) => Self::StandIn,
+            Some(Err(program)) => Self::NotInstalled(program),
+            None => Self::Nothing,
+        }
     }
 
     fn can_run(self) -> bool {
@@ -79,7 +84,7 @@ pub(super) fn programs(
     for (&service, fallback) in services.iter().zip(fallbacks) {
         let is_wanted = match &options.pins {
             Some(pins) => pins.contains_key(service.name.as_str()) || !fallback.can_run(),
-            None => wants_images && has_image(service) || needs_images && fallback != Fallback::Command,
+            None => (wants_images && has_image(service)) || (needs_images && fallback != Fallback::Command),
         };
         let image_spec = is_wanted.then(|| build::image_spec(service, services, defined, project)).transpose()?;
         // Other operating systems simulate nothing, so they need no image.
@@ -87,6 +92,7 @@ pub(super) fn programs(
             programs.push(container::outline(service, project));
             continue;
         }
+        // The last two arms go on to the installed program.
         match image_spec.map(|image_spec| (finder.find(service, &image_spec), image_spec)) {
             Some((Ok(ResolvedImage { image, origin, failed_pull }), ImageSpec { name, .. })) => {
                 if let Some(reason) = failed_pull {

@@ -23,7 +23,9 @@ const UNLOCK: (&str, &str) = (
 );
 
 pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Project) -> Result<Program, ComposeError> {
-    let (settings, mut fields, mut spec) = (&image.settings, service.field.fields()?, service.spec.clone());
+    let settings = &image.settings;
+    let mut fields = service.field.fields()?;
+    let mut spec = service.spec.clone();
     let added = fields.read("group_add", Field::words)?.unwrap_or_default();
     let user =
         users::find(&image.root, service.user.as_ref().unwrap_or(&settings.user), &added).map_err(|unknown| {
@@ -48,7 +50,8 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
             .notes
             .push(format!("PostgreSQL's lock files are removed before each start of {} (`keep_locks`)", service.name));
     }
-    (spec.code, spec.variables) = (CodeSpec::Command(words), variables.into_iter().collect());
+    spec.code = CodeSpec::Command(words);
+    spec.variables = variables.into_iter().collect();
     spec.steps = service.ours.steps.iter().cloned().map(CodeSpec::Command).collect();
     (spec.user, spec.groups) = (Some(user.ids), user.groups);
     spec.directory = Some(from_root(&fields.text("working_dir")?.unwrap_or_else(|| settings.working_dir.clone())));
@@ -89,12 +92,16 @@ fn from_root(path: &str) -> PathBuf {
 
 /// Returns the whole command. An overridden entrypoint does not get the image's command, unless it is empty.
 fn command_line(service: &Service, settings: &Settings) -> Result<Vec<String>, ComposeError> {
-    let own = service.command.as_ref().filter(|it| !it.is_empty());
-    let command = own.or(service.entrypoint.as_ref().is_none_or(Vec::is_empty).then_some(&settings.cmd));
-    let words = service.entrypoint.as_ref().unwrap_or(&settings.entrypoint).iter().chain(command.into_iter().flatten());
-    Some(words.skip_while(|word| word.is_empty()).cloned().collect::<Vec<_>>())
-        .filter(|words| !words.is_empty())
-        .ok_or_else(|| service.field.error("has no command, nor has its image; add `command: PROGRAM ARGUMENT…`"))
+    let own_command = service.command.as_ref().filter(|it| !it.is_empty());
+    let takes_image_command = service.entrypoint.as_ref().is_none_or(Vec::is_empty);
+    let command = own_command.or(takes_image_command.then_some(&settings.cmd));
+    let entrypoint = service.entrypoint.as_ref().unwrap_or(&settings.entrypoint);
+    let all = entrypoint.iter().chain(command.into_iter().flatten());
+    let words: Vec<String> = all.skip_while(|word| word.is_empty()).cloned().collect();
+    if words.is_empty() {
+        return Err(service.field.error("has no command, nor has its image; add `command: PROGRAM ARGUMENT…`"));
+    }
+    Ok(words)
 }
 
 /// Whether it is the server of the image `postgres`, or of one that is made from that.

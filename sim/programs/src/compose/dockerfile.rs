@@ -47,6 +47,7 @@ impl Stage {
             let Some((verb, rest)) = line.trim().split_once(char::is_whitespace) else { continue };
             let (verb, rest) = (verb.to_ascii_uppercase(), rest.trim());
             if verb == "FROM" {
+                // `FROM IMAGE AS NAME`. A stage that is built on an earlier one begins as a copy of it.
                 let mut words = global.words(rest, escape, true).into_iter().filter(|word| !word.starts_with("--"));
                 let from = words.next().unwrap_or_default();
                 let base = named(&stages, &from).unwrap_or_else(|| Self { sources: [from].into(), ..Self::default() });
@@ -104,6 +105,7 @@ impl Stage {
         sources
     }
 
+    /// Applies an instruction. `given` holds the build arguments, and `global` the defaults for an `ARG` without a value.
     fn apply(&mut self, verb: &str, rest: &str, escape: char, [given, global]: [&Values; 2]) {
         let words = self.words(rest, escape, true);
         for option in words.iter().map_while(|word| word.strip_prefix("--")) {
@@ -119,6 +121,7 @@ impl Stage {
                     self.arguments.insert(name.clone(), given.get(&name).cloned().unwrap_or(default));
                 }
             }
+            // The old form, `ENV NAME VALUE`.
             ("ENV", Some((name, value))) if !name.contains('=') => {
                 self.variables.insert(name.to_owned(), self.words(value.trim(), escape, false).concat());
             }
@@ -171,7 +174,10 @@ impl Stage {
             rest.extend((depth > 0).then_some(letter));
         }
         let value = self.variables.get(&name).or(self.arguments.get(&name));
-        match (rest.trim_start_matches(':').split_at_checked(1), value.filter(|it| rest.is_empty() || !it.is_empty())) {
+        // In `${NAME:-other}`, `rest` is `:-other`. With such an operator, an empty value counts as unset.
+        let operator_and_other = rest.trim_start_matches(':').split_at_checked(1);
+        let value = value.filter(|it| rest.is_empty() || !it.is_empty());
+        match (operator_and_other, value) {
             _ if name.is_empty() => "$".to_owned(),
             (None | Some(("-" | "?", _)), Some(value)) => value.clone(),
             (Some(("-", other)), None) | (Some(("+", other)), Some(_)) if other.matches('{').count() < DEPTH_MAX => {
@@ -196,6 +202,7 @@ fn instructions(text: &str, escape: char) -> Vec<(usize, String)> {
         if line.ends_with(escape) {
             continue;
         }
+        // Skip each here-document (`<<END`) up to the line that ends it.
         for end in joined.split("<<").skip(1).filter_map(|rest| rest.split_whitespace().next()) {
             if let Some(count) = lines.clone().position(|line| line.trim() == end.trim_matches(['-', '"', '\''])) {
                 lines.nth(count);

@@ -55,6 +55,7 @@ fn device_of(volume: &serde_json::Value, project: &Project) -> Option<Device> {
 /// Rewrites the mounts of these volumes. The programs must already have their machines.
 pub(super) fn apply(services: &[Service], programs: &mut [Program], project: &mut Project) {
     for (name, device) in project.devices.clone() {
+        // Each mount of the volume, as (index of its service, mount, path within the volume).
         let mut mounts = Vec::new();
         for (n, service) in services.iter().enumerate() {
             mounts.extend(service.mounts.iter().filter_map(|mount| Some((n, &mount.spec, subpath(mount, &name)?))));
@@ -88,6 +89,7 @@ fn subpath<'a>(mount: &'a MountSpec, volume: &str) -> Option<&'a Path> {
 fn bind(spec: &mut ProgramSpec, mount: &MountSpec, folder: PathBuf) {
     // The first installed program that mounts a volume holds it for all others.
     if spec.root.is_none() && spec.volumes.contains(&mount.target) {
+        // The folder must be copied before whatever is copied into it.
         let inner = spec.copies.iter().take_while(|(target, _)| !target.starts_with(&mount.target)).count();
         spec.copies.insert(inner, (mount.target.clone(), folder));
         spec.plain_volumes.push(mount.clone());

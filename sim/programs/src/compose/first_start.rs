@@ -39,6 +39,7 @@ pub(super) fn choose(
             other.spec.first_start.is_prepared |= spec.first_start.is_prepared;
         }
         spec.first_start.must_succeed = is_database(services[n], spec);
+        // A start as root can write the bytecode by itself, so the compiler is then only a spare.
         let compiles_itself = spec.first_start.is_prepared && matches!(spec.user, Some([0, _]));
         let start = &mut spec.first_start;
         start.is_demanded = services[n].ours.starts_once == Some(true);
@@ -61,7 +62,8 @@ pub(super) fn choose(
 fn is_server(service: &Service, spec: &ProgramSpec) -> Result<bool, ComposeError> {
     let (Some(image), mut fields) = (&spec.image, service.field.fields()?) else { return Ok(false) };
     let runs_other = !spec.needs.is_empty() && (service.command.is_some() || service.entrypoint.is_some());
-    let by_image = !(runs_other || image.settings.exposed_ports.is_empty() && image.settings.volumes.is_empty());
+    let image_looks_like_server = !image.settings.exposed_ports.is_empty() || !image.settings.volumes.is_empty();
+    let by_image = image_looks_like_server && !runs_other;
     Ok(by_image || spec.health.is_some() || fields.take("ports").or(fields.take("expose")).is_some())
 }
 
@@ -70,8 +72,9 @@ fn is_database(service: &Service, spec: &ProgramSpec) -> bool {
     let Some(image) = spec.image.as_ref().filter(|it| spec.needs.is_empty() && !it.settings.volumes.is_empty()) else {
         return false;
     };
-    image.root.resolve("/docker-entrypoint-initdb.d".as_ref()).exists()
-        || service.context.is_none() && spec.restart != Restart::Always
+    let has_init_folder = image.root.resolve("/docker-entrypoint-initdb.d".as_ref()).exists();
+    let is_pulled = service.context.is_none();
+    has_init_folder || (is_pulled && spec.restart != Restart::Always)
 }
 
 /// Returns a command that compiles Python's modules, if the image lacks their bytecode. Otherwise each run would compile them.

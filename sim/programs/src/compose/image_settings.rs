@@ -29,7 +29,7 @@ impl ImageSettings {
     /// `words` holds the words of all the service's commands. The result is empty if the service is not built from a folder.
     pub(super) fn of(service: &Service, words: &[String], project: &mut Project) -> Result<Self, ComposeError> {
         let Some(context) = service.context.as_deref().filter(|it| it.is_dir()) else { return Ok(Self::default()) };
-        let files = project.files.len();
+        let files_before = project.files.len();
         let image = Image { service, context, stage: stage(&service.field, context, project)?.unwrap_or_default() };
         let directory = image.directory(words).unwrap_or_else(|reason| {
             project.notes.push(format!("{} starts in its build context, not in {reason}", service.name));
@@ -48,7 +48,7 @@ impl ImageSettings {
             project.variables.surprises.insert(format!("{} takes {taken} from its Dockerfile", service.name));
         } else if directory == context || service.has_mounted(&directory) {
             // A Dockerfile without effect is no input of a run.
-            project.files.truncate(files);
+            project.files.truncate(files_before);
         }
         if !left_out.is_empty() {
             project.notes.push(format!(
@@ -104,17 +104,19 @@ impl Image<'_> {
             (None, None) => return Ok(self.context.to_owned()),
         };
         let (is_mounted, shown) = (self.service.has_mounted(wanted), wanted.display());
+        // The folder of the real machine that corresponds to `wanted`.
         let real = if is_mounted {
             self.bind_source(wanted)
         } else {
             self.copy_source(wanted).or_else(|| Some(wanted.clone()))
         };
-        let (here, there) = (named(words, self.context), real.as_ref().map(|it| named(words, it)).unwrap_or_default());
+        let found_in_context = named(words, self.context);
+        let found_in_real = real.as_ref().map(|it| named(words, it)).unwrap_or_default();
         // A command that names no file may still need its folder, as `npm start` does.
         let is_found = if real.as_deref() == Some(self.context) {
-            is_mounted && !here.iter().any(|word| word.starts_with("..")) && !self.loses_packages(wanted)
+            is_mounted && !found_in_context.iter().any(|word| word.starts_with("..")) && !self.loses_packages(wanted)
         } else {
-            here.is_empty() && !there.is_empty()
+            found_in_context.is_empty() && !found_in_real.is_empty()
         };
         match real {
             Some(real) if is_found => Ok(if is_mounted { wanted.clone() } else { real }),
@@ -131,9 +133,10 @@ impl Image<'_> {
         let volumes = self.service.mounts.iter().filter(|mount| !matches!(mount.spec.source, MountSource::Bind(_)));
         let mut hidden =
             volumes.filter_map(|it| self.context.join(it.target.strip_prefix(bound_at).ok()?).read_dir().ok());
+        let has_parent_packages =
+            || self.context.ancestors().skip(1).any(|folder| folder.join("node_modules").exists());
         hidden.any(|mut entries| entries.next().is_some())
-            || self.context.join("package.json").exists()
-                && self.context.ancestors().skip(1).any(|folder| folder.join("node_modules").exists())
+            || (self.context.join("package.json").exists() && has_parent_packages())
     }
 
     /// Returns the real path that a bind mount shows at this path of the container.
@@ -154,9 +157,10 @@ impl Image<'_> {
     fn translate(&self, name: &str, value: &str) -> Option<String> {
         const SEPARATORS: [char; 5] = [':', ',', ';', '=', ' '];
         let is_locale = name == "LANG" || name.starts_with("LC_");
-        if INSTALL_VARIABLES.iter().any(|it| name == *it || it.ends_with('_') && name.starts_with(it))
-            || is_locale && !matches!(value.split('.').next(), Some("C" | "POSIX"))
-        {
+        let needs_locale_files = is_locale && !matches!(value.split('.').next(), Some("C" | "POSIX"));
+        let describes_install =
+            INSTALL_VARIABLES.iter().any(|it| name == *it || (it.ends_with('_') && name.starts_with(it)));
+        if describes_install || needs_locale_files {
             return None;
         }
         if value.starts_with('/') && URL_SUFFIXES.iter().any(|end| name.ends_with(end)) {

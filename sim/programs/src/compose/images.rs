@@ -71,6 +71,7 @@ impl StandIn {
     fn postgres(wanted: &str, path: &[PathBuf]) -> Option<Self> {
         let bin_folder = |major: &str| Path::new("/usr/lib/postgresql").join(major).join("bin");
         let folders = [bin_folder(wanted.split('.').next()?)].into_iter().chain(path.iter().cloned());
+        // The range covers every major version that may be installed, the newest first.
         let folders: Vec<PathBuf> = folders.chain((10..40).rev().map(|major| bin_folder(&major.to_string()))).collect();
         let folder = find("initdb", &folders)?.canonicalize().ok()?.parent()?.to_owned();
         Some(Self {

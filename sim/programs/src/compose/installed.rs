@@ -29,6 +29,7 @@ pub(super) fn program(service: &Service, project: &mut Project) -> Result<Progra
         stand_in.iter().filter_map(|it| it.init_step(&words)).chain(service.ours.steps.clone()).collect();
     for command in steps.iter().chain([&words]) {
         check_installed(command, service, stand_in.as_ref(), &folders)?;
+        // The project's files that a command names are inputs of a run.
         project.files.extend(
             command
                 .iter()
@@ -88,6 +89,7 @@ pub(super) fn suggest_line(service: &Service) -> String {
 fn command_line(service: &Service, stand_in: Option<&StandIn>) -> Result<Vec<String>, ComposeError> {
     let Service { entrypoint, command, ours, .. } = service;
     let stand_in = stand_in.filter(|_| entrypoint.as_ref().is_none_or(Vec::is_empty));
+    // The entrypoint and the command. Those under `x-dacapo` (`ours`) come first, then the service's, then the stand-in's.
     let parts = match (&ours.entrypoint, &ours.command, stand_in) {
         (entrypoint, Some(command), _) => [entrypoint.as_ref(), Some(command)],
         (Some(entrypoint), None, _) => [Some(entrypoint), command.as_ref()],
@@ -127,10 +129,10 @@ fn check_installed(
 /// Resolves `user` or `user:group` to a user id and a group id. Returns `None` if the default user should be used.
 fn user_ids(name: &str, service: &Service, is_stand_in: bool, project: &mut Project) -> Option<[u32; 2]> {
     let (user, group) = name.split_once(':').map_or((name, None), |(user, group)| (user, Some(group)));
-    // The fields of the line that has this name or this number.
+    // The fields of the line that has this name or this number. Lines begin `NAME:PASSWORD:ID:`, then for a user `GROUP_ID`.
     let look_up = |file: &str, wanted: &str| -> Option<Vec<String>> {
         let text = fs::read_to_string(file).ok()?;
-        let mut lines = text.lines().map(|look_up| look_up.split(':').map(str::to_owned).collect::<Vec<_>>());
+        let mut lines = text.lines().map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
         lines.find(|fields| fields.len() > 3 && (fields[0] == wanted || fields[2] == wanted))
     };
     let known = look_up("/etc/passwd", user);

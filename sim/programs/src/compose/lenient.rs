@@ -13,6 +13,7 @@ const INDENT: usize = 32;
 /// Returns the text without the errors that Compose tolerates. Its lines must end with line feeds alone.
 pub(super) fn repaired(text: &str) -> Cow<'_, str> {
     let (mut text, mut parsed, mut last) = (Cow::Borrowed(text), 0, None);
+    // It also stops if a repair has left the same error.
     while parsed < PARSED_BYTES_MAX
         && let Some(error) = Parser::new_from_str(&text).find_map(Result::err)
         && last.replace(error.clone()).as_ref() != Some(&error)
@@ -64,6 +65,7 @@ fn closing_quote(text: &str) -> Option<usize> {
     let mut letters = text.char_indices().peekable();
     let (_, quote) = letters.next().filter(|(_, first)| matches!(first, '"' | '\''))?;
     while let Some((at, letter)) = letters.next() {
+        // An escape counts as one letter: `\x` in double quotes, and `''` in single ones.
         let is_pair = |(_, next): &(usize, char)| matches!((quote, letter, next), ('"', '\\', _) | ('\'', '\'', '\''));
         if letters.next_if(is_pair).is_none() && letter == quote {
             return Some(at);

@@ -102,7 +102,9 @@ impl Loader<'_> {
         if !folder.as_os_str().is_empty() {
             rebase(document, folder);
         }
-        if !(folder.as_os_str().is_empty() && self.including.is_empty()) {
+        // The text before interpolation is kept only where an override file of the top project could use it.
+        let is_of_top_project = folder.as_os_str().is_empty() && self.including.is_empty();
+        if !is_of_top_project {
             document.forget_written();
         }
         Ok(())
@@ -143,7 +145,9 @@ impl Loader<'_> {
         if !self.included.insert(identity.clone()) {
             return Ok(None);
         }
-        defaults.extend((defaults.is_empty() && dot_env.is_file()).then_some(dot_env));
+        if defaults.is_empty() && dot_env.is_file() {
+            defaults.push(dot_env);
+        }
         let outer = self.project.variables.values.clone();
         self.project.add_defaults(&defaults)?;
         self.including.push(identity);

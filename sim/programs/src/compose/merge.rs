@@ -61,6 +61,7 @@ pub(super) fn merge(earlier: &mut Node, later: Node, key: &str) {
                     index if node.merging == Merging::Removes => drop(index.map(|index| entries.remove(index))),
                     Some(index) => merge(&mut entries[index].1, node, &key),
                     None => {
+                        // Even a new entry is merged, into an empty one, so that any `!reset` inside it is dropped.
                         let mut new = node.with(if matches!(node.value, Value::Map(_)) {
                             Value::Map(Vec::new())
                         } else {
@@ -73,6 +74,7 @@ pub(super) fn merge(earlier: &mut Node, later: Node, key: &str) {
             }
         }
         (Value::List(items), Value::List(more), Merging::Usual) if !REPLACED.contains(&key) => items.extend(more),
+        // A key without a value leaves an earlier map, or list of `env_file`, as it is.
         (Value::Map(_), Value::Null, Merging::Usual) => {}
         (Value::List(_), Value::Null, Merging::Usual) if key == "env_file" => {}
         (_, value, _) => {

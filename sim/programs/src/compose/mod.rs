@@ -188,13 +188,17 @@ impl Compose {
         check_health(&services, &programs)?;
 
         let mut compose = Self::build(programs, test, ours)?;
-        (compose.choice_report, compose.origin) = (choice_report, Origin::of(&files, variables, options));
+        compose.choice_report = choice_report;
+        compose.origin = Origin::of(&files, variables, options);
         compose.has_own_keys = has_own_keys(&document);
         sharing::join(&services, &mut compose.programs, &mut project)?;
         names::make_unique(&mut compose.programs, &mut project);
-        (compose.links, compose.name) = (project.links.take(), project.name.clone());
+        compose.links = project.links.take();
+        compose.name.clone_from(&project.name);
         compose.notes_on_values = project.notes_on_values().collect();
-        (compose.notes, compose.stand_ins, compose.files) = (project.all_notes(), project.stand_ins, project.files);
+        compose.notes = project.all_notes();
+        compose.stand_ins = project.stand_ins;
+        compose.files = project.files;
         compose.contexts = services.into_iter().filter_map(|service| service.context).collect();
         compose.variables = project.variables.named.into_inner().into_iter().collect();
         Ok(compose)
@@ -208,19 +212,22 @@ impl Compose {
             let lasting = duration::parse(field.text()?).filter(|it| (1..=30 * 86_400).contains(&it.as_secs()));
             lasting.ok_or_else(|| field.error("must be a duration from a second to 30 days, such as 30s"))
         };
-        let (checks, warning) = (ours.items("checks")?, |field: &Field| Warning::named(field.text().ok()?));
+        // An item of `checks` names either a warning to forbid or a checker.
+        let checks = ours.items("checks")?;
+        let warning = |field: &Field| Warning::named(field.text().ok()?);
         let forbidden = checks.iter().filter_map(warning).collect::<BTreeSet<_>>().into_iter().collect();
         let mut checkers =
             checks.iter().filter(|it| warning(it).is_none()).map(checker).collect::<Result<Vec<Checker>, _>>()?;
         checkers.sort_unstable();
         checkers.dedup();
         let faults = ours.fault_kinds("faults")?;
-        let (without, recover_within) = (ours.fault_kinds("without")?, ours.read("recover_within", lasting)?);
+        let without = ours.fault_kinds("without")?;
+        let recover_within = ours.read("recover_within", lasting)?;
         for program in &mut programs {
             program.spec.without.extend(&without);
         }
-        let (lasting, operations) =
-            (ours.read("lasting", lasting)?, ours.read("operations", |it| it.number(1, 999_999))?);
+        let lasting = ours.read("lasting", lasting)?;
+        let operations = ours.read("operations", |it| it.number(1, 999_999))?;
         let date_us =
             ours.read("date", |it| parse_date(it.text()?).map_err(|why| it.error(format!("cannot be used: {why}"))))?;
         let accepted = ours.items("accept")?.iter().map(accept::read).collect::<Result<_, _>>()?;
@@ -509,6 +516,7 @@ impl Project {
                 );
             }
         }
+        // Resolve each `depends_on`. One on a service that is defined but does not run is dropped.
         for n in 0..found.len() {
             for (name, condition, is_required, field) in found[n].needs.clone() {
                 let Some(other) = found.iter_mut().find(|other| other.name.as_str() == name && !other.spec.is_client)

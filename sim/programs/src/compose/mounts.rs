@@ -69,6 +69,7 @@ impl Mount {
     pub(super) fn read_all(service: &mut Fields, project: &Project) -> Result<Vec<Self>, ComposeError> {
         let mut all: Vec<_> = service.items("volumes")?.iter().map(|field| Self::read(field, project)).collect();
         all.extend(service.items("tmpfs")?.iter().map(Self::read_tmpfs));
+        // These two keys are only checked and taken out here. `is_read_only` and `inherit` use them.
         service.read("read_only", Field::flag)?;
         service.items("volumes_from")?;
         for (key, folder) in FILE_KINDS {
@@ -187,6 +188,7 @@ pub(super) fn inherit(services: &mut [Service], all: &Fields, project: &Project)
     for n in 0..services.len() {
         for field in services[n].field.fields()?.items("volumes_from")? {
             let text = field.text()?;
+            // An item is `SERVICE[:MODE]` or `container:NAME[:MODE]`.
             let (name, mode) = match text.split(':').collect::<Vec<_>>()[..] {
                 ["container", name, ref mode @ ..] if !matches!(name, "ro" | "rw") => (
                     names::service_of(name, all, project).unwrap_or_default(),
@@ -196,6 +198,7 @@ pub(super) fn inherit(services: &mut [Service], all: &Fields, project: &Project)
             };
             let other = services.iter_mut().find(|other| other.name.as_str() == name);
             let other = other.ok_or_else(|| field.error("names no service that runs; mount a named volume instead"))?;
+            // An anonymous volume gets a name, so that both services share it.
             for mount in other.mounts.iter_mut().filter(|mount| mount.source == Source::Anonymous) {
                 mount.spec.source = volume(&format!("{name}{}", mount.target.display()), "");
             }

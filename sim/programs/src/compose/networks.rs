@@ -89,6 +89,7 @@ pub(super) fn read(
 
 /// Gives all services of a shared network the same mode, and makes them start after the owner of that network.
 pub(super) fn join_shared(services: &mut [Service], all: &Fields, project: &Project) -> Result<(), ComposeError> {
+    // For each service, the index of the one whose network it uses, if that one runs.
     let mut owners = Vec::new();
     for service in &*services {
         let Mode::Of(wanted) = &service.spec.network.mode else {
@@ -122,6 +123,8 @@ pub(super) fn join_shared(services: &mut [Service], all: &Fields, project: &Proj
 /// Returns a note if there are more names than a run can know.
 pub(super) fn too_many_names(services: &[Service]) -> Option<String> {
     let specs = services.iter().map(|service| &service.spec);
+    // Each instance counts its own name, and those of its service, aliases and host name. Extra hosts and links are known
+    // only to the host that has them, so only the largest number counts.
     let common: usize =
         specs.clone().map(|it| it.instances * (2 + it.aliases.len() + usize::from(it.hostname.is_some()))).sum();
     let containers: usize = specs.clone().map(|it| it.network.containers.len()).sum();
@@ -148,6 +151,7 @@ fn address(field: &Field) -> Result<Ipv4Addr, ComposeError> {
         Ok([10, 0, 1, _]) => {
             Err(field.error("is in 10.0.1.0/24, where the simulator has its own hosts; use another subnet"))
         }
+        // Neither the loopback (127) nor multicast (from 224).
         Ok(octets @ [1..=126 | 128..=223, ..]) => Ok(octets.into()),
         _ => Err(field.error("must be the address of a host, such as 172.20.0.5")),
     }
@@ -176,6 +180,7 @@ fn public_names(field: &Field) -> Result<Vec<String>, ComposeError> {
 /// Reads a list of `NAME=ADDRESS` or `NAME:ADDRESS`, or a map. Hosts speak IPv4, so other addresses are left out.
 fn extra_hosts(field: &Field) -> Result<Vec<(String, Ipv4Addr)>, ComposeError> {
     let mut entries = Vec::new();
+    // A list is treated as a map with one empty name.
     for (name, value) in field.fields().map_or_else(|_| vec![(String::new(), field.clone())], |map| map.0) {
         for item in if value.is_text() { vec![value] } else { value.items()? } {
             let wrong = || item.error("must be a name with its address, such as `api.example=10.1.2.3`");

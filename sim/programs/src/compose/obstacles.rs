@@ -88,8 +88,10 @@ impl Obstacles {
             return Ok(());
         }
         let (image, is_built) = (fields.text("image")?, fields.take("build").is_some());
-        let is_installed = ours.take("command").or(ours.take("entrypoint")).is_some()
-            || !is_built && image.as_ref().is_none_or(|image| StandIn::of(image, &[]).is_some());
+        let has_own_command = ours.take("command").or(ours.take("entrypoint")).is_some();
+        let can_do_without_image = || image.as_ref().is_none_or(|image| StandIn::of(image, &[]).is_some());
+        let is_installed = has_own_command || (!is_built && can_do_without_image());
+        // A service that is useless without its obstacles is skipped as a whole.
         let mut is_useless = image.is_some_and(|image| {
             WATCHERS.iter().any(|part| image.rsplit('/').next().is_some_and(|last| last.contains(part)))
         });
@@ -107,6 +109,7 @@ impl Obstacles {
         let before = self.sentences.len();
         for (n, (mount, (source, target))) in mounts.iter().zip(&paths).enumerate() {
             match source.as_ref().map(|source| project.path(source)).and_then(|path| Some((unbindable(&path)?, path))) {
+                // A later mount with the same target replaces this one.
                 _ if paths[n + 1..].iter().any(|(_, later)| later == target) => {}
                 Some((what, path)) => {
                     self.sentences.push(mount.error(format!("binds {}, {what}", path.display())).0);

@@ -40,7 +40,9 @@ fn date(text: &str) -> Option<String> {
     let (time, zone) = time.split_at(time.find(['Z', '+', '-']).unwrap_or(time.len()));
     let (time, subseconds) = time.split_at(time.find('.').unwrap_or(time.len()));
     let ([year, month, day], [hour, minute, second]) = (three(day, '-')?, three(time, ':')?);
-    let has_form = text.find('-') == Some(4) && zone.is_empty() != text.contains(['T', 't']);
+    let has_four_digit_year = text.find('-') == Some(4);
+    // A zone is required after a `T`, and forbidden otherwise.
+    let has_form = has_four_digit_year && zone.is_empty() != text.contains(['T', 't']);
     if !has_form || hour > 23 || minute.max(second) > 59 {
         return None;
     }
@@ -70,6 +72,7 @@ pub(super) fn split_words(text: &str) -> Option<(Vec<String>, &str)> {
             (Some(open), _) if open == letter => quote = None,
             (None, ' ' | '\t' | '\r' | '\n') => words.extend(word.take()),
             (None, ';' | '&' | '|' | '<' | '>') => {
+                // The `2` of `2>file` belongs to the operator.
                 word.take_if(|descriptor| letter == '>' && descriptor.starts_with(|c: char| c.is_ascii_digit()));
                 rest = &text[at..];
                 break;

@@ -73,11 +73,17 @@ impl Service {
         let mut fields = field.fields()?;
         // A client is already defined under `x-dacapo`, so it needs no such key of its own.
         let mut ours = fields.map("x-dacapo")?;
-        ours.0.extend(fields.take("spared").filter(|_| is_client).map(|spared| ("spared".to_owned(), spared)));
-        ours.0.extend(is_client.then(|| fields.take("without")).flatten().map(|kinds| ("without".to_owned(), kinds)));
+        if let Some(spared) = fields.take("spared").filter(|_| is_client) {
+            ours.0.push(("spared".to_owned(), spared));
+        }
+        if is_client && let Some(kinds) = fields.take("without") {
+            ours.0.push(("without".to_owned(), kinds));
+        }
         let mut deploy = fields.map("deploy")?;
-        let replicas =
-            deploy.take("replicas").or(fields.take("scale")).or_else(|| is_client.then(|| fields.take("replicas"))?);
+        let mut replicas = deploy.take("replicas").or(fields.take("scale"));
+        if replicas.is_none() && is_client {
+            replicas = fields.take("replicas");
+        }
         let replicas = replicas.map_or(Ok(1), |replicas| replicas.number(0, REPLICAS_MAX))?;
         if ours.read("skip", Field::flag)? == Some(true) || !is_enabled(&mut fields, project)? || replicas == 0 {
             return Ok(None);

@@ -37,6 +37,7 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
         if spec.root.is_none() && super::mounts::is_read_only(service) {
             project.ignored.entry("read_only".to_owned()).or_default().insert(service.name.to_string());
         }
+        // A container finds a volume where an installed program of its machine stores it.
         for mount in &mut spec.mounts {
             let MountSource::Volume(path) = &mount.source else { continue };
             if let Some(path) = homes.iter().find_map(|(name, home)| Some(below(home, path.strip_prefix(name).ok()?))) {
@@ -48,6 +49,7 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
     Ok(())
 }
 
+/// Gives one machine to all programs whose mounts share files. `machines[n]` is the program after which that of `n` is named.
 fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mut Project) {
     let (mut machines, mut is_shared) = ((0..programs.len()).collect::<Vec<_>>(), vec![false; programs.len()]);
     let (mut copied, mut joined) = (BTreeSet::new(), BTreeSet::new());
@@ -56,6 +58,7 @@ fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mu
             all[..=index].iter().filter(|(_, it)| !it.is_secret && it.spec.shares_with(&mount.spec))
         {
             let both = [(&programs[n].spec, mount), (&programs[other].spec, earlier)];
+            // Each mount is also compared with itself, since the replicas of its service share it.
             if other == n && programs[n].spec.instances == 1 {
                 continue;
             }

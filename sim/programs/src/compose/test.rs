@@ -51,6 +51,7 @@ pub(super) fn service(
     let mut service = Service::read(&name, &field, false, project)?
         .ok_or_else(|| field.error("is the test, but is skipped; name another"))?;
     service.variables.extend(variables);
+    // As with `docker compose exec`, the command runs without any entrypoint.
     if is_exec {
         (service.entrypoint, service.ours.entrypoint) = (Some(Vec::new()), None);
     }
@@ -90,6 +91,7 @@ pub(super) fn ports(field: &Field) -> Vec<(u16, u16)> {
     };
     let entry = |item: &Field| {
         if item.is_text() {
+            // The short form is `[ADDRESS:]OUTER:OWN`, which is read from its end.
             let mut parts = item.text().ok()?.trim_end_matches("/tcp").rsplit(':');
             let own = range(parts.next()?)?;
             return Some(range(parts.next()?)?.zip(own));

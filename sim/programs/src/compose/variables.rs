@@ -45,7 +45,8 @@ impl Variables {
             Value::Text(text) => {
                 let filled = self.expand(text, &[], 0).map_err(|why| node.place.error(why))?;
                 if filled != *text {
-                    (node.written, node.has_type) = (Some(std::mem::replace(text, filled)), false);
+                    node.written = Some(std::mem::replace(text, filled));
+                    node.has_type = false;
                 }
                 Ok(())
             }
@@ -65,6 +66,7 @@ impl Variables {
                 }
                 None => (name_in(after), name_in(after).len()),
             };
+            // No name follows, as in `$$`, so it is a literal `$`.
             if length == 0 {
                 filled.push('$');
                 rest = after.strip_prefix('$').unwrap_or(after);
@@ -83,9 +85,11 @@ impl Variables {
     fn evaluate(&mut self, expression: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
         let (name, rest) = expression.split_at(name_in(expression).len());
         let own = || earlier.iter().rev().find(|(other, _)| other == name).map(|(_, value)| value);
+        // `rest` is an operator and its text, as in `:-default`. With the colon, an empty value counts as unset.
         let value = self.get(name).or_else(own).filter(|value| !(rest.starts_with(':') && value.is_empty())).cloned();
         let mut letters = rest.strip_prefix(':').unwrap_or(rest).chars();
-        match (letters.next().filter(|_| !name.is_empty() && depth <= DEPTH_MAX), value) {
+        let operator = letters.next().filter(|_| !name.is_empty() && depth <= DEPTH_MAX);
+        match (operator, value) {
             (None, value) if rest.is_empty() && !name.is_empty() => Ok(value.unwrap_or_else(|| {
                 self.unset.insert(name.to_owned());
                 String::new()
@@ -174,6 +178,7 @@ fn parse_quoted<'a>(first: &'a str, further: impl Iterator<Item = &'a str>) -> R
     for line in [&first[1..]].into_iter().chain(further) {
         let mut letters = line.char_indices().peekable();
         while let Some((at, letter)) = letters.next() {
+            // An octal escape has the form `\0123`.
             let octal = || u8::from_str_radix(line[at..].strip_prefix(r"\0")?.get(..3)?, 8).ok().filter(u8::is_ascii);
             if quote == '"'
                 && let Some(byte) = octal()

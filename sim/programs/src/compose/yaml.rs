@@ -156,6 +156,7 @@ pub(super) fn read(file: &str, text: &str) -> Result<Vec<Node>, ComposeError> {
             has_type: false,
             written: None,
         };
+        // The parser numbers anchors from 1; 0 means that a node has none.
         let (node, anchor) = match event {
             Event::Scalar(text, style, anchor, tag) => {
                 let (value, has_type) = scalar(&text, style, tag.as_deref());
@@ -235,6 +236,7 @@ fn entries(nodes: Vec<Node>) -> Result<Vec<(String, Node)>, ComposeError> {
             own.push((name, Node { place: key.place, ..value }));
         }
     }
+    // `lines` has the keys so far. Nothing reads their lines any more.
     own.extend(merged.into_iter().filter(|(name, _)| lines.insert(name.clone(), 0).is_none()));
     Ok(own)
 }

@@ -306,6 +306,7 @@ impl Customers {
             setbacks.failing = Some((to, in_a_row));
         }
         let usual_us = asking::back_off_us(settings, chance, id, attempt);
+        // The pause doubles with every second attempt beyond the quick ones, up to five times, until `slows_until_us`.
         let slow_us = usual_us << (attempt.saturating_sub(QUICK_ATTEMPTS) / 2).min(5);
         let left_us = self.work.slows_until_us.saturating_sub(self.now_us());
         sleep(Duration::from_micros(slow_us.min(left_us).max(usual_us))).await;
@@ -333,6 +334,7 @@ impl Customers {
             return Ok(Response { status, headers: Vec::new(), body });
         }
         let to = self.work.hosts.iter().position(|(name, _)| name == host).expect("it was chosen among these");
+        // The addresses of customers come after those of all hosts.
         let from = self.work.hosts.len() + operation.customer as usize;
         let (path, body) = (&operation.path, operation.body.as_bytes());
         let jar = self.work.cookies.as_ref().map(|it| it.borrow().get(Visit::of(operation, now()))).unwrap_or_default();

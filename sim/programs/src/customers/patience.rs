@@ -49,6 +49,7 @@ impl Patience {
         let impatient =
             self.impatient.iter().filter(|time| now_us < time.end && (self.is_default || time.start <= now_us));
         let waits = impatient.map(|time| time.start.saturating_sub(now_us) + self.short_us);
+        // The attempt ends at the earliest of these timeouts. The long one doubles only once.
         waits.chain([self.long_us() << long_waits.min(1)]).min().unwrap_or(self.short_us)
     }
 

@@ -1,4 +1,8 @@
 //! The *player* runs the script of a trial: it sends recorded requests with the values of this run, and reports each response.
+//!
+//! A `Part` is a request's role. In their order: `Before`, `Unheard` (its response is ignored), `Tried` (what the trial is
+//! about), `LogIn` (repeated after a crash), `Look`, `Retry`, `LookAgain`, `After`. A status of 0 means no response.
+//! A saved trial keeps the behaviour of its `revision`; 0 is the oldest.
 
 use std::{
     cell::{Cell, RefCell},
@@ -279,8 +283,9 @@ impl Player {
         let instances: Vec<usize> = (0..self.hosts.len()).filter(|n| self.hosts[*n] == *service).collect();
         let (from, to) =
             (self.hosts.len(), instances[if self.trial.asks_one_instance { 0 } else { replica % instances.len() }]);
-        let (shown_path, shown_body, mut attempt) =
-            (self.mask(&path), self.mask(&multipart::describe(&body).unwrap_or_else(|| text_of(&body, false))), 0);
+        let shown_path = self.mask(&path);
+        let shown_body = self.mask(&multipart::describe(&body).unwrap_or_else(|| text_of(&body, false)));
+        let mut attempt = 0;
         let answer = loop {
             attempt += 1;
             let (began, is_patient) = (Instant::now(), !self.recovery.get().is_zero());
@@ -312,10 +317,11 @@ impl Player {
                     Err(body) => Answer { body, ..Answer::default() },
                 };
             let (status, body) = (answer.status, self.mask(&answer.body));
-            let is_starting =
-                matches!(status, 0 | 502..=504) && (part >= Part::LogIn || id == 1 && part == Part::Before);
-            let repeats =
-                is_patient && (is_starting || part >= Part::LogIn && answer.has_failed() && attempt <= REPEATS);
+            let follows_tried = part >= Part::LogIn;
+            let is_first_request = id == 1 && part == Part::Before;
+            let is_starting = matches!(status, 0 | 502..=504) && (follows_tried || is_first_request);
+            let may_be_dead_connection = follows_tried && answer.has_failed() && attempt <= REPEATS;
+            let repeats = is_patient && (is_starting || may_be_dead_connection);
             record(
                 customer,
                 match status {
@@ -357,12 +363,13 @@ impl Player {
     }
 
     fn fill(&self, request: &TrialRequest, part: Part) -> FilledRequest {
-        let (State { best, secrets, cookies, shares_response, .. }, mut is_guessed) =
-            (&mut *self.state.borrow_mut(), false);
+        let State { best, secrets, cookies, shares_response, .. } = &mut *self.state.borrow_mut();
+        let mut is_guessed = false;
         // No racer knows the other's response, so in a baseline it must not use that response either.
         let may_know = *shares_response && part == Part::Tried(1);
         let is_known =
             |best: &&mut BestAnswer| may_know || !matches!((part, best.rank.1), (Part::Tried(_), Part::Tried(_)));
+        // Looks up the value at `place` in the responses to the requests `from`, and notes it if it is a secret.
         let value = &mut |from: &[u32], place: &str| {
             // A new session takes precedence over the renewals of the old one.
             let mut from = from.to_vec();
@@ -401,6 +408,7 @@ impl Player {
         if self.trial.keeps_cookies {
             state.cookies.store(Visit { customer: 0, service: &request.service, path, now: now() }, &answer.headers);
         }
+        // A good response to a repeated log-in always replaces the earlier one.
         if !answer.has_failed()
             && state.best.get(&request.id).is_none_or(|other| rank < other.rank || rank == (false, Part::LogIn))
         {

@@ -160,12 +160,15 @@ impl Disk {
             linked.insert(shared, (real.to_owned(), file));
         }
         self.set_attributes(real, file, &entry)?;
-        if kind == S_IFDIR && !is_filled || kind == S_IFREG && entry.size > 0 {
+        let is_pending = (kind == S_IFDIR && !is_filled) || (kind == S_IFREG && entry.size > 0);
+        if is_pending {
             if self.sources.is_empty() {
+                // The table's byte 0 tells programs that any file has been pending.
                 self.mark_pending(Inode(0), true)?;
             }
             self.sources.insert(file, Source { entry, filled: None });
             self.mark_pending(file, true)?;
+            // A file beyond the table cannot be marked, so it is filled at once.
             if file.0 as usize >= FILES_MAX {
                 self.fill_found(real, &real.symlink_metadata()?)?;
             }
@@ -192,7 +195,7 @@ fn fill_file(original: &Path, real: &Path, mode: u32) -> io::Result<Metadata> {
     if original.metadata()?.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it has more than 1 GiB; programs can read it where it is, or in their image"));
     }
-    // A write needs write permission, and clears the set-user-ID bit.
+    // A write needs write permission (`0o200`), and clears the set-ID bits (`0o6_000`). Otherwise the mode can stay.
     let set_mode = |new: u32| {
         if mode & 0o6_200 == 0o200 { Ok(()) } else { fs::set_permissions(real, Permissions::from_mode(new & 0o7777)) }
     };

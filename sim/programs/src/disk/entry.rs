@@ -95,6 +95,7 @@ impl Entry {
         let owned = match &**origin {
             Origin::Real(_) | Origin::Saved => None,
             Origin::Bind(_) => {
+                // Drops the set-ID bits, and the group's write permission unless everybody may write.
                 let mode = found.mode() & if found.mode() & 0o002 == 0 { !0o6_020 } else { !0o6_000 };
                 // A folder that not even its owner may read counts as empty. It gets permissions, since programs are to fill it.
                 let is_closed = found.is_dir() && mode & 0o500 != 0o500;

@@ -36,7 +36,8 @@ impl Disk {
     }
 
     fn export_mount(&self, source: &Path, target: &Path, to: &Path) -> io::Result<()> {
-        if metadata_below(&self.root, source).is_none() || target.parent().is_some() && !remove(to, target)? {
+        // A mount replaces what the copy has at its target. It is skipped if its source or its target does not exist.
+        if metadata_below(&self.root, source).is_none() || (target.parent().is_some() && !remove(to, target)?) {
             return Ok(());
         }
         self.entry(source)?.map_or(Ok(()), |entry| self.export_entry(source, &entry, &below(to, target), true))

@@ -84,6 +84,8 @@ impl Journal {
 
     /// Returns how many pending changes must survive to come closest to `survived`, including every change that is visible there.
     pub(super) fn closest_to(&self, survived: &Directory) -> usize {
+        // `best` is (differences, count). `differences` is relative to keeping no change, and `explained` has the names whose
+        // surviving state the changes so far have passed through.
         let (mut explained, mut differences, mut best) = (BTreeSet::new(), 0, (0, 0));
         for (count, change) in (1_usize..).zip(&self.pending) {
             let found = survived.find(&change.name);
@@ -91,6 +93,7 @@ impl Journal {
             if change.before == found {
                 explained.insert(&change.name);
             } else if change.after == found && explained.insert(&change.name) {
+                // Only this change explains what has survived, so no smaller count will do.
                 best.0 = i64::MAX;
             }
             if self.pending.get(count).is_none_or(|next| !next.joins_previous) {

@@ -41,6 +41,7 @@ impl Root {
             let real = below(&self.folder, &path);
             let found = real.symlink_metadata()?;
             let slot = shared.get(&path).copied();
+            // A further hard link of a file has its entry already.
             if slot.is_none() && !found.is_dir() && found.nlink() > 1 && !linked.insert(found.ino()) {
                 continue;
             }
@@ -53,6 +54,7 @@ impl Root {
             if found.is_dir() {
                 stack.extend(super::names_in(&real)?.into_iter().map(|name| path.join(name)));
             }
+            // A shared file's time encodes its slot. The slot holds its entry number in this image, and its number of names.
             let mark = slot.map_or(entries.len() as u32, |slot| FIRST_SHARED + slot as u32);
             let time = Timespec { tv_sec: FIRST_SECOND + i64::from(mark), tv_nsec: 0 };
             let times = Timestamps { last_access: time, last_modification: time };
@@ -67,6 +69,7 @@ impl Root {
             }
             entries.push([stated.user, stated.group, mode, stated.modified.clamp(0, u32::MAX.into()) as u32]);
         }
+        // The third word says where the slots begin.
         entries[0] = [MAGIC, VERSION, entries.len() as u32, 0];
         entries.extend(slots);
         fs::write(&self.index, bytes(entries.as_flattened()))

@@ -33,6 +33,7 @@ impl Before {
         let (mut after, mut losses) = (files(tree), Vec::new());
         for (path, (inode, content)) in self.0 {
             let survivor = after.remove(&path);
+            // Whether ext4 could have caused this loss too. It keeps a file's content only if a rename has flushed all of it.
             let is_as_on_ext4 = match survivor {
                 Some((same, node)) if same == inode => on_ext4.flushed.get(&inode) != Some(&node.content.operations()),
                 _ => find(&on_ext4.names, &path) == tree.find(&path),

@@ -383,6 +383,7 @@ impl Disk {
             bytes.resize(record.length as usize, 0);
             reader.read_exact(&mut bytes)?;
             read += (size_of::<Record>() + bytes.len()) as u64;
+            // Before a copied file is first changed, the tree needs its original bytes.
             if record.what == MAPPED || matches!(What::of(record.what), Some(What::Write | What::Resize)) {
                 let file = Inode(record.file);
                 if let Some(source) = self.sources.remove(&file) {

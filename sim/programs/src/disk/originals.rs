@@ -186,8 +186,9 @@ impl Viewer<'_> {
         }
         let is_in = |folder: &PathBuf| name.starts_with(folder);
         let mut project = self.spec.directory.iter().filter(|it| it.ancestors().skip(1).any(is_temporary));
-        let is_hidden =
-            self.spec.volumes.iter().any(is_in) || name.ancestors().any(is_temporary) && !project.any(is_in);
+        // A host has its own temporary folders, but sees a project that lies below one.
+        let is_in_own_temporary = name.ancestors().any(is_temporary) && !project.any(is_in);
+        let is_hidden = self.spec.volumes.iter().any(is_in) || is_in_own_temporary;
         (name == path && !is_hidden && name.exists()).then_some(name)
     }
 }

@@ -163,6 +163,7 @@ impl Restoring<'_> {
             let (path, kind) = (to.join(OsStr::from_bytes(&names::unescape(name))), node.mode & S_IFMT);
             let kept = self.kept.get(path.as_os_str()).copied();
             let is_written = kind == S_IFREG && !self.sources.contains_key(&inode);
+            // `kept` is the real mode if this name has survived `prune`. The second part is another name of the same file.
             match (kept, self.named.get(&inode).filter(|_| kind != S_IFDIR)) {
                 (Some(_), _) if is_written => {
                     let file = File::options().read(true).write(true).custom_flags(libc::O_NOATIME).open(&path)?;
@@ -179,6 +180,7 @@ impl Restoring<'_> {
             if kind == S_IFDIR {
                 self.restore_folder(inode, &path)?;
             }
+            // A write clears the set-ID bits (`0o6_000`), so those are always set again.
             if kind != S_IFLNK && (kept != Some(node.mode) || node.mode & 0o6_000 != 0) {
                 fs::set_permissions(&path, fs::Permissions::from_mode(node.mode & 0o7777))?;
             }

@@ -93,6 +93,7 @@ impl Disk {
             }
             S_IFREG => _ = sparse::copy(&from, &File::create(to)?)?,
             S_IFLNK => symlink(fs::read_link(from)?, to)?,
+            // A pipe has no content, and is saved only if it has an owner.
             _ if entry.owner.is_none() => return Ok(None),
             _ => {}
         }

@@ -128,12 +128,14 @@ impl<'a> Setup<'a> {
         let is_project =
             |it: &&PathBuf| has_own_tmp && it.parent().is_some_and(|above| above.starts_with(TMP)) && it.is_dir();
         let folders = host.directory.iter().filter(is_project).chain(folders);
+        // The files and links, each as (path, whether it is a folder).
         let files =
             host.copies.iter().map(|it| (&it.0, it.1.is_dir())).chain(host.files.iter().map(|it| (&it.0, false)));
         let links = host.links.iter().map(|(path, _)| (path, false));
         for (path, is_folder) in folders.map(|path| (path, true)).chain(files).chain(links) {
             self.step(path, |it| {
                 let path = it.view.resolve_folder(it.disk, path)?;
+                // A path that another mount hides is mounted over that, onto itself.
                 if it.view.on_disk(&path) == path {
                     return Ok(());
                 }
@@ -248,6 +250,7 @@ impl<'a> Setup<'a> {
     /// Returns where the disk has its copy of a bind mount: inside the copy of the outermost bind that shares files with it.
     fn bind(&mut self, spec: &MountSpec, real: &Path) -> io::Result<PathBuf> {
         let is_written = self.all_mounts().any(|other| other.shares_with(spec));
+        // The binds around this one, as (real path, index among the mounts, path of this one within it).
         let around = self.all_mounts().enumerate().filter_map(|(n, other)| match &other.source {
             MountSource::Bind(outer) if is_written || other == spec => Some((outer, n, real.strip_prefix(outer).ok()?)),
             _ => None,

@@ -76,7 +76,7 @@ impl Namesakes {
 }
 
 impl Tree {
-    /// Applies one record of the journal.
+    /// Applies one record of the journal. Its `at` is an offset, a size, the number of a sync, or the flags of a name.
     pub(crate) fn apply(&mut self, record: &Record, bytes: &[u8], seed: u64) {
         let file = Inode(record.file);
         match What::of(record.what) {
@@ -97,6 +97,7 @@ impl Tree {
             Some(What::SyncBegins) if self.is_folder(file) => {}
             Some(What::SyncBegins) => {
                 let (position, node) = (self.ext4.position(), self.node(file));
+                // Unless the file's bytes have changed, its sync commits the journal of ext4 only up to the file's last change.
                 let commits = if node.content.is_synced() { node.changed_at } else { position };
                 node.syncs.insert(record.at, Syncing { operations: node.content.operations(), commits });
             }
@@ -167,8 +168,8 @@ impl Tree {
         let on_ext4 = self.cut_names(cut.entries_lost_permille, seed);
         let mut namesakes = Namesakes::default();
         for (inode, node) in &mut self.nodes {
-            let is_named = self.draws_by_names && !node.content.is_synced();
-            let identity = (number, if is_named { namesakes.identity(&node.name) as u32 } else { inode.0 });
+            let draws_by_name = self.draws_by_names && !node.content.is_synced();
+            let identity = (number, if draws_by_name { namesakes.identity(&node.name) as u32 } else { inode.0 });
             let mut fate = Drawn { draws: &seed, identity, cut, is_powersafe: true };
             if self.has_whole_sectors {
                 node.content.cut(&mut WholeSectors(fate));
@@ -190,6 +191,7 @@ impl Tree {
         on_ext4
     }
 
+    /// Decides which changes of names survive a cut, by either model. Returns the closest state that ext4 could have left.
     fn cut_names(&mut self, lost_permille: u32, seed: u64) -> ext4::RecoveredState {
         let (journal, seen, number) = (std::mem::take(&mut self.ext4), self.names.clone(), self.cuts);
         if !self.has_ordered_names {
@@ -243,6 +245,7 @@ impl Tree {
         self.name_in(record, folder, name);
     }
 
+    /// Applies a `Name` record. A `file` of 0 removes the name, a `mode` of 0 keeps the mode, and `at` holds the flags.
     fn name_in(&mut self, record: &Record, folder: Inode, name: &str) {
         let name = key(folder, name);
         self.update_ext4(record, &name);
@@ -274,6 +277,7 @@ impl Tree {
             return;
         }
         let (before, after) = (self.names.find(name), (record.file != 0).then_some(Inode(record.file)));
+        // If a rename replaces a file, ext4 first flushes what was written to the new one.
         let flushes = after.filter(|_| record.at & REPLACES != 0).map(|file| self.node(file).content.operations());
         let joins_previous = record.at & TOGETHER != 0;
         self.ext4.add(ext4::Change { name: name.to_owned(), before, after, joins_previous, flushes });

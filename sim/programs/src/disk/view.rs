@@ -2,6 +2,8 @@
 //!
 //! For installed programs, the disk's root is their root. The sources of all mounts are stored below `/sys` on the disk, where
 //! no program sees files of the disk.
+//!
+//! Here a `name` is a path as the host sees it. `own` is what the disk has there, and `lower` is what the image has.
 
 use std::{
     fs::{self, Metadata},
@@ -109,7 +111,8 @@ impl View {
     pub(super) fn ensure(&self, disk: &mut Disk, name: &Path, is_folder: bool) -> io::Result<()> {
         let path = self.on_disk(name);
         let (own, lower) = (disk.metadata(&path), self.in_image(name));
-        if own.as_ref().or(lower.as_ref()).is_some_and(|found| !found.is_symlink() && found.is_dir() != is_folder) {
+        let has_wrong_type = |found: &Metadata| !found.is_symlink() && found.is_dir() != is_folder;
+        if own.as_ref().or(lower.as_ref()).is_some_and(has_wrong_type) {
             let (is, wanted) = if is_folder { ("file", "directory") } else { ("directory", "file") };
             let name = name.display();
             return Err(io::Error::other(format!(
@@ -131,12 +134,14 @@ impl View {
     pub(super) fn resolve(&self, disk: &mut Disk, path: &Path) -> io::Result<PathBuf> {
         let link = |name: &Path| {
             let own = self.on_disk(name);
+            // The disk hides the image. Without an image, the real machine counts, except for its temporary folders.
             let real = match (&self.image, disk.metadata(&own)) {
                 (Some(_), Some(_)) => below(&disk.root, &own),
                 (Some(image), None) => self.in_image(name).map(|_| below(&image.folder, name))?,
                 (None, None) if !name.ancestors().any(crate::file::is_temporary) => name.to_owned(),
                 (None, _) => return None,
             };
+            // A link to `DELETED` only marks a file as deleted.
             fs::read_link(real).ok().filter(|target| target.as_os_str().as_bytes() != DELETED.to_bytes())
         };
         follow_links(path, link).ok_or_else(|| io::Error::other("its links lead in a circle; use another path"))

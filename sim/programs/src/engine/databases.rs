@@ -50,7 +50,8 @@ fn may_start_alone(host: &HostSpec, all: &[HostSpec]) -> bool {
     let start = &host.first_start;
     let is_database = start.is_prepared && start.must_succeed;
     let has_own_machine = host.instances == 1 && all.iter().filter(|other| other.machine == host.machine).count() == 1;
-    is_database && has_own_machine && !start.is_demanded && host.steps.is_empty() && prepared_hosts(all).len() > 1
+    let others_are_prepared = || prepared_hosts(all).len() > 1;
+    is_database && has_own_machine && !start.is_demanded && host.steps.is_empty() && others_are_prepared()
 }
 
 /// Returns a copy of the system in which all hosts but `database` have only their names and addresses.

@@ -26,7 +26,9 @@ pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String>
         names.insert(host.service.as_str());
         for (name, value) in &host.variables {
             let found = secrets::of_variable(name, value);
-            names.extend(found.is_empty().then_some(value.as_str()));
+            if found.is_empty() {
+                names.insert(value.as_str());
+            }
             candidates.extend(found);
         }
         candidates.extend(secrets::of_flags(&host.code.to_string()).into_iter().filter(|it| is_distinctive(it)));
@@ -34,8 +36,10 @@ pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String>
             candidates.extend(content.lines().flat_map(|line| secrets::of_variable("secret", line.trim())));
         }
     }
-    // A password that is also the name of a user or a service would hide that name, and so give itself away.
-    candidates.retain(|secret| is_distinctive(secret) || !(names.contains(secret.as_str()) || is_secret(secret)));
+    // A password that is also a name would hide that name, and so give itself away. Names are those of services, the
+    // values of other variables (such as a user), and words like `password`.
+    let is_also_name = |secret: &String| names.contains(secret.as_str()) || is_secret(secret);
+    candidates.retain(|secret| is_distinctive(secret) || !is_also_name(secret));
     candidates
 }
 
@@ -78,6 +82,7 @@ fn path_tokens(records: &[Record], hosts: &[HostSpec]) -> BTreeSet<String> {
         if let What::Message { to, text } = &record.what
             && hosts.iter().any(|host| host.name == *to && !host.network.public_names.is_empty())
         {
+            // The text begins with `METHOD PATH`.
             tokens.extend(secrets::in_path(text.split(' ').nth(1).unwrap_or_default()));
         }
     }

@@ -58,6 +58,7 @@ impl<S: Scenario> Engine<S> {
         }
         let properties =
             || policy::demanded_of_programs(plan.details(), outside::demanded_by(plan, self.scenario.properties()));
+        // Each restore of the log needs a fresh set of properties.
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
         policy::judging_keys(judge.judging_pauses(plan.pauses_service()), plan.details())
@@ -81,6 +82,7 @@ impl<S: Scenario> Engine<S> {
     /// Builds the outcome. A violation that the simulator may have caused becomes `BEYOND_LIMITS`, and secrets are masked.
     pub(crate) fn outcome(&self, plan: &ParsedPlan, run: &Run, mut carried: Carried, options: &RunOptions) -> Outcome {
         let recorded = &mut carried.recorded;
+        // There is an *excuse* if the simulator has refused a program something that may explain the failure.
         if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)
             && let Some(excuse) = run.refusals.excuse(&format!("{}: {}", violation.property, violation.message))
         {
@@ -151,6 +153,7 @@ impl Run {
             let ((name, sentence), source) = (READ_MODELS_KEEP_UP, "docs/reference/python-and-typescript.md");
             recorded.judged.push(Judged { name, sentence, source, checks: self.read_models, sometimes: Vec::new() });
         }
+        // The properties of rolling updates count as checked once for each replaced instance, if they had anything to judge.
         for ((name, sentence), had_work) in
             [(UPDATE_PARKS_NO_KEY, self.events > 0), (FORMER_ROUTES_WORK, self.succeeded > 0)]
         {

@@ -34,6 +34,7 @@ impl<S: Scenario> Engine<S> {
         let build = || {
             let plan = ParsedPlan::new(preparation_plan(variant));
             let base = self.prepare_system(self.system.clone(), &plan)?;
+            // With `single_start`, a first start is prepared only if the start in a run does not add to it.
             if plan.behaviour().single_start { self.ensure_one_start(base, &plan) } else { Ok(base) }
         };
         let mut cache = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -53,9 +54,11 @@ impl<S: Scenario> Engine<S> {
     /// Returns the plan's settings that affect the preparation. A plan that is not portable uses revision 0 for installed programs,
     /// unless `driver_opts` change their disks. Images need at least revision 1.
     pub(super) fn variant(&self, plan: &ParsedPlan) -> Variant {
-        let (details, has_images) = (plan.details(), self.system.hosts.iter().any(|host| host.root.is_some()));
-        let has_drivers = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
-        let follows_plan = plan.behaviour().portable || has_images || has_drivers && plan.behaviour().compose_keys;
+        let details = plan.details();
+        let has_images = self.system.hosts.iter().any(|host| host.root.is_some());
+        let has_driver_opts = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
+        let applies_driver_opts = has_driver_opts && plan.behaviour().compose_keys;
+        let follows_plan = plan.behaviour().portable || has_images || applies_driver_opts;
         Variant { date_us: details.date_us, revision: if follows_plan { details.revision.max(1) } else { 0 } }
     }
 

@@ -23,8 +23,11 @@ impl SystemSpec {
         let mut second = first.clone();
         second.name = cast::instance(service, 1);
         let program = &mut second.program;
-        (program.presence, program.health, program.restart) = (Presence::Added, None, Restart::OnFailure);
-        (program.steps, program.first_start, program.hostname) = (Vec::new(), FirstStart::default(), None);
+        program.presence = Presence::Added;
+        program.restart = Restart::OnFailure;
+        // The rest belongs to the first instance alone.
+        (program.steps, program.first_start) = (Vec::new(), FirstStart::default());
+        (program.health, program.hostname) = (None, None);
         program.network.addresses.clear();
         program.network.containers.clear();
         for (name, value) in &mut program.variables {

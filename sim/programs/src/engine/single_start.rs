@@ -45,11 +45,9 @@ impl<S: Scenario> Engine<S> {
     pub(super) fn ensure_one_start(&self, mut base: PreparedBase, plan: &ParsedPlan) -> io::Result<PreparedBase> {
         while let Some(prepared) = base.prepared.as_ref().filter(|_| base.system.hosts.iter().any(is_auto_prepared)) {
             let verdict = self.verdict(&base.system, prepared, plan)?;
-            let Some(system) = verdict.postpone_hosts(&base.system) else {
-                verdict.announce(&base.system.hosts, &base.system.hosts);
-                break;
-            };
-            let Ok(next) = self.prepare_system(system, plan) else {
+            let postponed = verdict.postpone_hosts(&base.system);
+            let Some(Ok(next)) = postponed.map(|system| self.prepare_system(system, plan)) else {
+                // Nothing can be postponed, or the preparation fails without it. All hosts stay as they are.
                 verdict.announce(&base.system.hosts, &base.system.hosts);
                 break;
             };
@@ -64,8 +62,8 @@ impl<S: Scenario> Engine<S> {
         if let Ok(cached) = serde_json::from_slice(&fs::read(&file).unwrap_or_default()) {
             return Ok(cached);
         }
-        let (plan, preparation) =
-            (ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) }), Preparation::Made(prepared.folder.clone()));
+        let plan = ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) });
+        let preparation = Preparation::Made(prepared.folder.clone());
         let verdict = self.try_second_start(&RunRequest::plain(plan, system.clone(), preparation, Task::StartAgain))?;
         // If the write fails or is incomplete, the next reader computes the same verdict again.
         let _ = fs::write(file, serde_json::to_vec(&verdict)?);

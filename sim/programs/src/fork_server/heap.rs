@@ -12,7 +12,8 @@ pub(crate) fn begin_anew() {
     const INHERITED_MAX: usize = 64 << 30;
     /// The default of both thresholds. Unless they are set, glibc raises them when a large block is freed.
     const THRESHOLD: libc::c_int = 128 << 10;
-    // Allocations of these sizes use up the inherited heap. Each small size has its own cache; the large ones only save time.
+    // Allocations of these sizes use up the inherited heap. The large ones only save time. The small ones are the sizes
+    // of glibc's 64 per-thread caches: from 24 bytes, in steps of 16.
     let sizes = [64 << 10, 8 << 10].into_iter().chain((0..64).rev().map(|class| 24 + 16 * class));
     // SAFETY: all calls take numbers, and no block is used. The break only grows, which glibc allows others to do.
     unsafe {
@@ -23,6 +24,7 @@ pub(crate) fn begin_anew() {
             return;
         }
         let inherited = end.saturating_sub(INHERITED_MAX).max(1)..end;
+        // This leaks blocks of each size until one comes from the new memory.
         for size in sizes {
             while inherited.contains(&std::hint::black_box(libc::malloc(size)).addr()) {}
         }

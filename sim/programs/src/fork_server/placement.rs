@@ -83,7 +83,8 @@ impl Placement {
             if RandomState::new().hash_one(at).is_multiple_of(2)
                 && let Some((processor, claims)) = choose("dacapo", &better, core_of)
             {
-                (self.processor, self.claims, self.has_moved) = (processor, claims, true);
+                (self.processor, self.claims) = (processor, claims);
+                self.has_moved = true;
                 bind_all(self.server, processor);
             }
             self.last = load;
@@ -102,6 +103,7 @@ impl Load {
         if has_waited { self.idle_since(earlier, own, allowed) } else { Vec::new() }
     }
 
+    /// Returns the other allowed processors that were idle for over three quarters of the time since `earlier`.
     fn idle_since(&self, earlier: &Self, own: usize, allowed: &[usize]) -> Vec<usize> {
         let elapsed = self.at.saturating_sub(earlier.at);
         let is_idle = |processor: &usize| {
@@ -116,6 +118,7 @@ impl Load {
 fn choose(prefix: &str, processors: &[usize], core_of: fn(usize) -> String) -> Option<(usize, Vec<UnixDatagram>)> {
     let claim = |name: String| UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name).ok()?).ok();
     let slot = |processor: usize, nth: usize| claim(format!("{prefix}/processor/{processor}/{nth}"));
+    // A run that is alone on a core holds two claims: the first slot of its processor, and the core.
     let alone = |&it: &usize| Some((it, vec![slot(it, 0)?, claim(format!("{prefix}/core/{}", core_of(it)))?]));
     let shared = |nth| processors.iter().find_map(|&it| Some((it, vec![slot(it, nth)?])));
     let found = processors.iter().find_map(alone).or_else(|| (0..RUNS_EACH_MAX).find_map(shared));
@@ -135,7 +138,7 @@ fn bind(thread: Pid, processor: usize) {
     let _ = sched_setaffinity(Some(thread), &one);
 }
 
-/// Binds and returns the threads of a process and of its descendants.
+/// Pins and returns the threads of a process and of its descendants.
 fn bind_all(process: Pid, processor: usize) -> Vec<i32> {
     let (mut pending, mut threads) = (vec![process.as_raw_nonzero().get()], Vec::new());
     while let Some(process) = pending.pop() {
@@ -161,6 +164,7 @@ fn waited(thread: i32) -> Option<Duration> {
 /// Parses each processor's idle time from the text of `/proc/stat`.
 fn idle(text: &str) -> BTreeMap<usize, Duration> {
     let parse_line = |line: &str| {
+        // A line is `cpuN user nice system idle …`.
         let mut words = line.strip_prefix("cpu")?.split(' ');
         let (processor, ticks) = (words.next()?.parse().ok()?, words.nth(3)?.parse::<u64>().ok()?);
         Some((processor, TICK * ticks as u32))

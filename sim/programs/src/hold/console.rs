@@ -72,7 +72,8 @@ impl Console {
         if self.gdb.is_some() || self.action.is_some() {
             return "continue".to_owned();
         }
-        if self.typed.last().is_none_or(|last| matches!(last.as_str(), "c" | "cont" | "continue")) {
+        let is_new_breakpoint = self.typed.last().is_none_or(|last| matches!(last.as_str(), "c" | "cont" | "continue"));
+        if is_new_breakpoint {
             show(format_args!("{host} is at a breakpoint, at {}", Timestamp(at_us)));
             // pdb's output begins with the source location. Everything before that is the host's log.
             output = output.rfind("\n> ").map_or(output, |at| &output[at + 1..]);
@@ -83,8 +84,11 @@ impl Console {
     fn hold(&mut self, mut held: HoldState, socket: &UnixStream) -> io::Result<()> {
         let colon = if held.after.is_empty() { "" } else { ": " };
         show(format_args!("held at step {}, {}{colon}{}", held.step, Timestamp(held.at_us), readable(&held.after)));
-        let (given, mut code) = (self.action.take(), 0);
-        if !std::mem::replace(&mut self.has_held, true) && given.is_none() {
+        // A given action is performed once, instead of prompting.
+        let given = self.action.take();
+        let mut code = 0;
+        let is_first_hold = !std::mem::replace(&mut self.has_held, true);
+        if is_first_hold && given.is_none() {
             show_help(&held.hosts);
         }
         loop {
@@ -210,8 +214,8 @@ fn find_process(hosts: &[HeldHost], name: &str) -> io::Result<u32> {
     if let Some(process) = name.parse().ok().filter(|it| hosts.iter().any(|host| host.processes.contains(it))) {
         return Ok(process);
     }
-    let last = hosts[find_host(hosts, name)?].processes.first().copied();
-    last.ok_or_else(|| io::Error::other(format!("{name} has no process now; hold at a moment at which it is up")))
+    let ran_last = hosts[find_host(hosts, name)?].processes.first().copied();
+    ran_last.ok_or_else(|| io::Error::other(format!("{name} has no process now; hold at a moment at which it is up")))
 }
 
 fn show_help(hosts: &[HeldHost]) {

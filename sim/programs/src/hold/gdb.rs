@@ -21,6 +21,7 @@ pub(super) struct Gdb {
 impl Gdb {
     /// Returns when gdb has ended or has resumed the process.
     pub(super) fn attach(process: u32, arguments: &[String]) -> io::Result<Self> {
+        // gdb inherits one end of this pipe. Its script writes a byte to it when it resumes the process.
         let (mut resumed, theirs) = io::pipe()?;
         fcntl_setfd(&theirs, FdFlags::empty())?;
         let start =

@@ -107,13 +107,16 @@ impl<'a> Attended<'a> {
 
     /// Whether the user is in the run or has been, and so may have changed it.
     pub fn was_entered(&self) -> bool {
-        !self.console.try_lock().is_ok_and(|console| !console.has_held && console.typed.is_empty())
+        // The console is locked while the user is at a stop.
+        let is_untouched = self.console.try_lock().is_ok_and(|console| !console.has_held && console.typed.is_empty());
+        !is_untouched
     }
 
     fn console(&self) -> MutexGuard<'_, Console> {
         self.console.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Calls `run` with these settings. `typed` is fed to pdb without asking; with `None`, the user is asked.
     fn with_attendance<T>(&self, hold: Option<Target>, typed: Option<Vec<String>>, run: impl FnOnce() -> T) -> T {
         let attendance = Attendance { console: std::process::id(), hold, typed };
         CURRENT.set(Some((attendance, Arc::clone(&self.console))));
@@ -131,6 +134,7 @@ impl<'a> Attended<'a> {
             return self.with_attendance(None, Some(typed), run);
         }
         if self.holds_at_violation {
+            // A first pass, which neither holds nor prompts, finds out where the violation is.
             let options = RunOptions { keep: Keep::All, ..RunOptions::default() };
             let outcome = self.with_attendance(None, Some(Vec::new()), || self.runner.run(plan, &options));
             // Programs that cannot start are held at their first crash, or when the run gives up.
@@ -145,6 +149,7 @@ impl<'a> Attended<'a> {
             return Err(PlanError::Malformed("the run was left before its end, and has no verdict".to_owned()));
         }
         let outcome = outcome?;
+        // A hold that is still awaited was never reached.
         if console.awaited.is_some() {
             let (step, at) = (outcome.steps, Timestamp(outcome.simulated.as_micros() as u64));
             let early = format!("the run ended at step {step}, {at}, before it could hold");
@@ -164,7 +169,7 @@ fn violation_target(outcome: &Outcome) -> Target {
         return Target::End;
     };
     let record = |step: u64| outcome.records.iter().find(|record| record.step == step);
-    // The engine makes some records itself, and the supervisor never reaches their steps.
+    // The engine makes `Compared` and `Applied` records itself, and the supervisor never reaches their steps.
     let step = match record(violation.step).map(|record| &record.what) {
         None | Some(What::Program(InProgram::Compared { .. })) => violation.steps.last().copied(),
         Some(What::Applied { .. }) => Some(violation.step - 1),

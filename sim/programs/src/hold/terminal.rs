@@ -23,6 +23,7 @@ pub(super) fn prompt(prompt: &str) -> Option<String> {
         line.extend(byte);
     }
     let text = String::from_utf8_lossy(&line).trim_end().to_owned();
+    // No terminal has echoed the line, so it is shown here.
     if line.is_empty() || !io::IsTerminal::is_terminal(&io::stdin()) {
         show(&text);
     }
@@ -36,6 +37,7 @@ pub(super) fn take_interrupt() -> bool {
 
 /// Lends the terminal to another process. Meanwhile Ctrl-C does not end this one. Ctrl-Z is off: the borrower would keep reading.
 pub(super) struct TerminalLoan {
+    /// The former action for Ctrl-C and the former settings, which are restored when the loan ends.
     action: libc::sigaction,
     settings: Option<libc::termios>,
 }

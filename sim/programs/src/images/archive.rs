@@ -31,6 +31,9 @@ const MANIFESTS_MAX: usize = 1_000;
 const MEMBERS_MAX: usize = 100_000;
 const NAME_BYTES_MAX: usize = 1_000;
 
+/// The length of a SHA-256 digest in hexadecimal.
+const DIGEST_CHARS: usize = 64;
+
 /// The annotations in which layouts store the name of an image.
 const NAME_KEYS: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
 
@@ -102,11 +105,13 @@ pub(super) fn read(path: &Path, mut scratch: Option<Scratch>, store: &Store) -> 
     }
     let members = path.is_file().then(|| members(&path)).transpose()?;
     let archive = Rc::new(Archive { path, members, _scratch: scratch });
-    let entries: Vec<ManifestEntry> = match [DOCKER_INDEX, OCI_INDEX].map(|index| archive.open(index.as_ref()).is_ok())
-    {
-        [true, _] => archive.json(DOCKER_INDEX.as_ref())?,
-        [_, true] => archive.oci_entries()?,
-        _ => return Err(io::Error::other(format!("it has neither {DOCKER_INDEX} nor {OCI_INDEX}"))),
+    let [has_docker_index, has_oci_index] = [DOCKER_INDEX, OCI_INDEX].map(|index| archive.open(index.as_ref()).is_ok());
+    let entries: Vec<ManifestEntry> = if has_docker_index {
+        archive.json(DOCKER_INDEX.as_ref())?
+    } else if has_oci_index {
+        archive.oci_entries()?
+    } else {
+        return Err(io::Error::other(format!("it has neither {DOCKER_INDEX} nor {OCI_INDEX}")));
     };
     check_count(entries.len())?;
     let to_image = |manifest_entry: ManifestEntry| {
@@ -142,7 +147,7 @@ impl Archive {
         }
         file.read_to_end(&mut bytes)?;
         let stem = name.file_stem().unwrap_or_default().to_string_lossy();
-        if stem.len() == 64 && !digest(&bytes).ends_with(&*stem) {
+        if stem.len() == DIGEST_CHARS && !digest(&bytes).ends_with(&*stem) {
             return Err(io::Error::other(format!("its {} does not fit its digest", name.display())));
         }
         Ok(bytes)
@@ -152,6 +157,7 @@ impl Archive {
         json::read(&self.bytes(name)?).map_err(|error| malformed(name, &error))
     }
 
+    /// Follows the indices of an OCI layout down to its images. Each gets the outermost name on the way to it.
     fn oci_entries(&self) -> io::Result<Vec<ManifestEntry>> {
         let (mut pending, mut found, mut count) = (vec![(PathBuf::from(OCI_INDEX), None)], Vec::new(), 0);
         while let Some((path, name)) = pending.pop() {
@@ -187,6 +193,7 @@ fn check_count(manifests: usize) -> io::Result<()> {
 
 /// Returns the offset and length of each file in a tar file.
 fn members(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
+    // This limits the bytes that are read for one member's headers. Contents are skipped by seeking.
     let left = Cell::new(HEADER_BYTES_MAX);
     let mut tar = tar::Archive::new(TeeReader(File::open(path)?, |read: &[u8]| spend(&left, read)));
     let (mut files, mut links) = (BTreeMap::new(), Vec::new());
@@ -194,9 +201,8 @@ fn members(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
         // The `tar` crate's own message would quote raw bytes of the file.
         let entry = entry.map_err(|_| io::Error::other("it is no tar file, or a damaged one"))?;
         left.set(HEADER_BYTES_MAX);
-        if n >= MEMBERS_MAX
-            || entry.path_bytes().len() + entry.link_name_bytes().map_or(0, |it| it.len()) > NAME_BYTES_MAX
-        {
+        let name_bytes = || entry.path_bytes().len() + entry.link_name_bytes().map_or(0, |it| it.len());
+        if n >= MEMBERS_MAX || name_bytes() > NAME_BYTES_MAX {
             return Err(io::Error::other(format!("it has more than {MEMBERS_MAX} files, or too long a name")));
         }
         let name = plain(&entry.path()?);

@@ -28,11 +28,14 @@ impl Store {
         let (layers, entries): (Vec<_>, Vec<_>) =
             cache::folders(&self.folder).into_iter().partition(|it| cache::has_prefix(it, LAYER));
         let (mut total, mut names, mut needed) = (0, BTreeSet::new(), BTreeSet::new());
+        // The most recently used entry comes first.
         for entry in entries {
-            if fs::read(entry.join(NAME)).is_ok_and(|name| !names.insert(name)) {
+            let is_superseded = fs::read(entry.join(NAME)).is_ok_and(|name| !names.insert(name));
+            if is_superseded {
                 // After a failure, a later call tries again.
                 let _ = remove_root_unless_used(&entry);
             }
+            // A folder is called `new…` while it is being filled, and `old…` while it is being removed.
             let is_leftover = cache::has_prefix(&entry, "old") || cache::has_prefix(&entry, "new");
             let Some(own) = size_of_entry(&entry).filter(|_| !is_leftover) else {
                 cache::remove_unless_used(&self.folder, &entry);
@@ -45,6 +48,7 @@ impl Store {
             if total > self.bytes_max {
                 cache::remove_unless_used(&self.folder, &entry);
             }
+            // An image that is in use stays even beyond the limit.
             if entry.exists() {
                 needed.extend(new_layers);
             } else {

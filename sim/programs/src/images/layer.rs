@@ -61,6 +61,8 @@ impl Layer {
     /// Unpacks a stream into an empty folder, and checks that its decompressed content has this digest.
     pub(super) fn unpack(stream: &mut dyn Read, digest: &str, folder: &Path, budget: &mut Budget) -> io::Result<Self> {
         let (number, limits) = (budget.take_layer()?, budget.limits);
+        // `header_left` limits the bytes that are read for one member's headers. It is lifted while anything else is read.
+        // `length` counts the decompressed bytes, without the padding.
         let (mut hash, header_left, length) = (Sha256::new(), Cell::new(HEADER_BYTES_MAX), Cell::new(0));
         let hashed = TeeReader(decompressed(stream)?, |read: &[u8]| {
             hash.update(read);
@@ -76,11 +78,13 @@ impl Layer {
                 layer.add(&mut entry, budget)?;
             }
             io::copy(&mut entry, &mut io::sink())?;
-            if entry.header().entry_type().is_file() && entry.raw_file_position() + entry.size() > length.get() {
+            let ends_in_padding = || entry.raw_file_position() + entry.size() > length.get();
+            if entry.header().entry_type().is_file() && ends_in_padding() {
                 return Err(io::Error::other(format!("its layer {number} ends inside a file")));
             }
             header_left.set(HEADER_BYTES_MAX);
         }
+        // The digest also covers what follows the last member.
         header_left.set(u64::MAX);
         io::copy(&mut tar.into_inner(), &mut io::sink())?;
         if format!("sha256:{:x}", hash.finalize()) != digest {

@@ -179,7 +179,9 @@ impl Sources {
 
     /// Asks the tool for an image, after pulling it if the `pull` policy requires that.
     fn fetch(&self, tool: &Tool, name: &str, pull: Pull) -> Result<ToolImage, Lack> {
-        let (mut references, mut failed_pull, full) = (tool.references(name), None, name::qualified(name));
+        let mut references = tool.references(name);
+        let mut failed_pull = None;
+        let full = name::qualified(name);
         let must_pull = match pull {
             Pull::Never => false,
             Pull::After(period) if references.is_some() && !name::is_immutable(name) => {
@@ -204,6 +206,7 @@ impl Sources {
     fn unpacked_from_archives(&self, name: &str) -> Result<Option<(PathBuf, Image)>, Lack> {
         let paths: Vec<PathBuf> = self.locations.archives.iter().flat_map(|path| archives_at(path)).collect();
         let stamps: Option<Vec<u64>> = paths.iter().map(|path| stamp_of_file(path)).collect();
+        // The cache knows an image by this id for as long as no archive changes. There is none if any archive is a folder.
         let id = |path: &Path| Some(format!("{:016x}", digest_of(0, &(stamps.as_ref()?, path, name))));
         for path in paths {
             if let Some(image) = id(&path).and_then(|id| self.store.with_id(&id, name)) {
@@ -225,6 +228,7 @@ impl Sources {
         let mut reason = "no archive and no container tool has it".to_owned();
         for reference in pin.references.iter().filter(|it| name::is_immutable(it)) {
             let Ok(tool) = self.tool() else { break };
+            // `NAME@DIGEST` can be pulled, but a bare id cannot.
             let pull = if reference.contains('@') { Pull::IfMissing } else { Pull::Never };
             if let Ok(ToolImage { references, .. }) = self.fetch(tool, reference, pull) {
                 let packed = self.read_from_tool(tool, &references[0], &pin.name)?;
@@ -240,14 +244,16 @@ impl Sources {
         Err(Lack::Missing(reason))
     }
 
+    /// Finds an image of this name in the archives. One for this machine's platform is preferred.
     fn find_by_name(&self, wanted: &str) -> Result<Option<&(PathBuf, ArchiveImage)>, Lack> {
         let has_name = |(path, packed): &&(PathBuf, ArchiveImage)| {
             // A layout often has only tags, and an archive may have no names at all. The file's name then names its images.
             let file = path.file_name().unwrap_or_default().to_string_lossy();
             let own = ENDINGS.iter().find_map(|ending| file.strip_suffix(ending)).unwrap_or(&file);
             let tags = &packed.manifest_entry.repo_tags;
-            tags.iter().any(|it| name::is_same(it, wanted) || name::is_same(&format!("{own}:{it}"), wanted))
-                || tags.is_empty() && name::is_same(own, wanted)
+            let is_tagged =
+                tags.iter().any(|it| name::is_same(it, wanted) || name::is_same(&format!("{own}:{it}"), wanted));
+            is_tagged || (tags.is_empty() && name::is_same(own, wanted))
         };
         Ok(self.archived()?.iter().filter(has_name).min_by_key(|(_, it)| it.config.platform() != own_platform()))
     }

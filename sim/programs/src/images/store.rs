@@ -141,9 +141,8 @@ impl Store {
         let entry = self.entry(&pin);
         fs::create_dir_all(&entry)?;
         let (lock, root) = (cache::hold(&entry)?, root_in(&entry));
-        if !(entry.join(COMPLETE).exists() && root.is_sealed())
-            && let Err(error) = self.assemble(&entry, config, name, packed)
-        {
+        let is_complete = entry.join(COMPLETE).exists() && root.is_sealed();
+        if !is_complete && let Err(error) = self.assemble(&entry, config, name, packed) {
             let _ = fs::remove_dir_all(&entry);
             return Err(error);
         }
@@ -152,6 +151,7 @@ impl Store {
         Ok(Image { pin, settings: config.settings.clone(), root, _lock: lock })
     }
 
+    /// Builds the root of an entry from its layers. Those that the cache lacks are unpacked from `packed`.
     fn assemble(&self, entry: &Path, config: &Config, name: &str, packed: Option<&ArchiveImage>) -> io::Result<()> {
         let (root, folders) = (root_in(entry), self.layers(config));
         // A killed process may have left a partial root.
@@ -159,7 +159,9 @@ impl Store {
         let _ = fs::remove_dir_all(&root.folder);
         let missing: Vec<usize> = (0..folders.len()).filter(|n| !folders[*n].exists()).collect();
         let mut unpacker = packed.map(|packed| Unpacker::begin(packed, &missing, name)).transpose()?;
-        let (mut tree, mut budget, mut new) = (Tree::new(Limits::DEFAULT), Budget::new(Limits::DEFAULT), Vec::new());
+        let (mut tree, mut budget) = (Tree::new(Limits::DEFAULT), Budget::new(Limits::DEFAULT));
+        // Each new layer stays in a temporary folder until the whole root is written.
+        let mut new = Vec::new();
         for (n, folder) in folders.iter().enumerate() {
             let Some(unpacker) = unpacker.as_mut().filter(|_| missing.contains(&n)) else {
                 tree.add(&Layer::open(folder, &mut budget)?)?;
@@ -238,6 +240,7 @@ impl<'a> Unpacker<'a> {
         if layers.len() != digests.len() {
             return Err(io::Error::other(format!("it has {} layers, and digests of {}", layers.len(), digests.len())));
         }
+        // It begins at 1, since `percent` divides by it.
         let mut total_bytes = 1_u64;
         for n in wanted {
             total_bytes = total_bytes.saturating_add(packed.archive.open(&layers[*n])?.limit());

@@ -28,6 +28,7 @@ impl Compression {
     pub(super) fn detect(source: &mut impl BufRead) -> io::Result<Self> {
         Ok(match source.fill_buf()? {
             [0x1f, 0x8b, ..] => Self::Gzip,
+            // A Zstandard stream begins with a normal frame or with a skippable one.
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Self::Zstd,
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] | [b'B', b'Z', b'h', _, b'1', b'A', b'Y', b'&', ..] => {
                 return Err(io::Error::other("it is compressed with xz or bzip2, and only gzip and zstd are read"));

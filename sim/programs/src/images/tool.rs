@@ -165,6 +165,7 @@ impl Tool {
 
     /// Builds an image whose bases were built, and returns its id.
     pub(super) fn build(&self, build: &Build, scratch: &Path) -> Result<String, String> {
+        // If the tool refuses one of the `optional` options, the build is repeated without them.
         let (mut needed, mut optional) = (build.options.clone(), Vec::new());
         for base in &build.bases {
             // An image's name is also set as a tag, but a campaign in another checkout may move that tag.
@@ -175,6 +176,7 @@ impl Tool {
             // Otherwise, a builder that runs in a container does not pass its result to the engine.
             optional.push("--load".to_owned());
         }
+        // The cache of podman and buildah misses changes in bind mounts, so they get a Dockerfile with digests of those files.
         let marked = if self.kind == Kind::Docker { None } else { build.binds.with_digests(build.context.as_ref()) };
         if marked.is_some() {
             needed.retain(|option| !option.starts_with("--file="));

@@ -91,10 +91,12 @@ impl Tree {
         Ok(bytes)
     }
 
+    /// Adds a member, unless it is a *whiteout*: `.wh.NAME` hides `NAME` of earlier layers, and `.wh..wh..opq` all in its folder.
     fn apply(&mut self, member: &Member) -> io::Result<()> {
         let (named, target) = (Path::new(&member.path), Path::new(&member.target));
         let Some(name) = named.file_name() else { return Ok(()) };
-        let (parent, hidden) = (self.parent_of(named)?, name.as_bytes().strip_prefix(b".wh."));
+        let parent = self.parent_of(named)?;
+        let hidden = name.as_bytes().strip_prefix(b".wh.");
         // Some builders hide the content of a folder that they have just replaced with a file.
         let is_file = |path: &Path| self.nodes.get(path).is_some_and(|node| node.kind != Kind::Folder);
         if hidden.is_some() && parent.ancestors().any(is_file) {

@@ -63,7 +63,8 @@ impl Event {
     pub(crate) fn on(resource: Resource, operation: Operation, outcome: Outcome) -> Self {
         let mut event = Self { operation, outcome, ..Self::default() };
         let is_read = matches!(operation, Operation::Read | Operation::Open);
-        if is_read { &mut event.reads } else { &mut event.writes }.push(resource);
+        let accesses = if is_read { &mut event.reads } else { &mut event.writes };
+        accesses.push(resource);
         event
     }
 

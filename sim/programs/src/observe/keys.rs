@@ -37,7 +37,8 @@ pub(crate) fn key_use(words: &[String]) -> Option<KeyUse> {
     let event = read(words, effect_of(name), Resource::Key(String::new()), false)?;
     let is_complete = event.clarity == Clarity::Parsed;
     let is_pubsub = name.ends_with("PUBLISH") || name.ends_with("SUBSCRIBE");
-    if is_pubsub || is_complete && event.reads.is_empty() && event.writes.is_empty() {
+    let uses_no_key = is_complete && event.reads.is_empty() && event.writes.is_empty();
+    if is_pubsub || uses_no_key {
         return None;
     }
     Some(KeyUse { names: keys(name, arguments).unwrap_or_default(), may_write: !event.writes.is_empty(), is_complete })
@@ -64,13 +65,14 @@ pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_va
         "DEL" | "UNLINK" | "GETDEL" | "FLUSHDB" | "FLUSHALL" => Operation::Delete,
         _ => Operation::Change,
     };
+    // What a reply of nil or 0 says about whether the command has written.
     let if_empty = match name.as_str() {
         "SET" if !has_option("GET") => IfEmpty::Unchanged,
         _ if has_part(["POP", "MOVE", "REM", "DEL"]) || is_in(COUNTING) => IfEmpty::Unchanged,
         _ if has_part(["INCR", "DECR", "HSET", "ZADD"]) => IfEmpty::Changed,
         _ => IfEmpty::Unknown,
     };
-    // A script may use keys that it was not given.
+    // How sure it is that `keys` are all that the command uses. A script may use keys that it was not given.
     let clarity = match (operation, name.as_str()) {
         (_, "SCAN" | "KEYS" | "DBSIZE" | "RANDOMKEY" | "EVAL_RO" | "EVALSHA_RO" | "FCALL_RO") => Clarity::UnknownRead,
         (Operation::Unknown, _) | (_, "FLUSHDB" | "FLUSHALL") => Clarity::Unknown,
@@ -91,6 +93,7 @@ pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_va
 
 /// The arguments that are keys.
 fn keys(name: &str, arguments: &[String]) -> Option<Vec<String>> {
+    // Returns the arguments that follow a count (`numkeys`) at this index.
     let counted_at = |at: usize| arguments.get(at + 1..)?.get(..arguments[at].parse::<usize>().ok()?);
     let keys = match name {
         "SCAN" | "KEYS" | "SCRIPT" | "FUNCTION" | "CONFIG" | "CLUSTER" | "ECHO" | "WAIT" | "MEMORY" | "OBJECT"

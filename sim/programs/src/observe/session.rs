@@ -57,6 +57,7 @@ impl Peer {
                 }
                 call.effect = events.iter().map(sql::effect).max().unwrap_or(Effect::Session);
             }
+            // Preparing a statement is no event. It is read only to collect the secrets in it.
             Body::Prepare(query) if with_values => drop(sql::read(query, &anything, Some(&mut call.secrets))),
             Body::Command(words, _) => events.extend(keys::read(words, call.effect, anything, with_values)),
             Body::Http(request) => {
@@ -68,6 +69,7 @@ impl Peer {
                 let event = Event::on(if self.is_provider { provider } else { anything }, operation, Outcome::Unknown);
                 events.push(Event { verb: request.method.clone(), ..event });
             }
+            // SMTP names the recipient of a mail.
             Body::Text(line) if line.to_ascii_uppercase().starts_with("RCPT TO:") => {
                 events.push(Event::on(provider, Operation::Change, Outcome::Unknown));
             }
@@ -81,7 +83,8 @@ impl Peer {
             _ => {}
         }
         if events.is_empty() {
-            let operation = if call.effect <= Effect::Control { Operation::Upkeep } else { Operation::Unknown };
+            let is_upkeep = matches!(call.effect, Effect::Session | Effect::Control);
+            let operation = if is_upkeep { Operation::Upkeep } else { Operation::Unknown };
             events.push(Event { operation, ..Event::default() });
         }
         events
@@ -91,7 +94,11 @@ impl Peer {
 impl<T> Session<T> {
     /// Returns the call that a reply answers, its events with their outcomes, and the state of its transaction afterwards.
     pub(super) fn match_reply(&mut self, reply: &Message) -> Option<(T, Vec<Event>, State)> {
-        let (call, mut events) = (!reply.is_alone).then(|| self.calls.pop_front())??;
+        // Such a message answers no call.
+        if reply.is_alone {
+            return None;
+        }
+        let (call, mut events) = self.calls.pop_front()?;
         // Without autocommit, any statement begins a transaction.
         if reply.is_in_transaction == Some(true) && events.iter().all(|event| event.operation != Operation::Begin) {
             self.transaction.get_or_insert_default();
@@ -111,6 +118,7 @@ impl<T> Session<T> {
             _ if reply.is_in_transaction == Some(true) => State::Open,
             _ if reply.is_error || reply.outcomes.contains(&Outcome::Failed) => State::RolledBack,
             _ if self.transaction.is_some() => State::Open,
+            // The `EXEC` of Redis replies with nil if it has failed.
             (Operation::Rollback, _) | (Operation::Commit, Outcome::Nil) => State::RolledBack,
             _ => State::Committed,
         };
@@ -122,7 +130,8 @@ impl<T> Session<T> {
             self.transaction.get_or_insert_default();
         }
         let Some(transaction) = &mut self.transaction else { return };
-        (event.is_pending, event.transaction) = (true, transaction.first);
+        event.is_pending = true;
+        event.transaction = transaction.first;
         transaction.first = transaction.first.or(event.id);
         match event.operation {
             Operation::Commit if matches!(event.outcome, Outcome::Empty | Outcome::Done) => {

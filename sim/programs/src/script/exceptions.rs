@@ -48,6 +48,7 @@ impl Exceptions {
 
     /// Rates a printed line. An exception is printed above or below its stack frames, which are indented.
     fn rate_line(&mut self, text: &str) {
+        // A stack frame rates the line above it. Any other line is rated itself, and is next to frames if it follows one.
         let (line, has_frames) = if text.starts_with([' ', '\t']) {
             (self.previous.take().unwrap_or_default(), true)
         } else {
@@ -59,6 +60,7 @@ impl Exceptions {
         let is_error =
             ends_traceback || ["error", "exception", "panic", "traceback"].iter().any(|it| lower.contains(it));
         let is_likelier = self.best.as_ref().is_none_or(|(best, _)| (is_error, has_frames) >= *best);
+        // A line of an access log is no error message.
         if is_likelier && line.contains(char::is_alphabetic) && !line.contains(" HTTP/1.") {
             self.best = Some(((is_error, has_frames), line));
         }

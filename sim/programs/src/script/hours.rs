@@ -70,6 +70,7 @@ impl Writer<'_> {
     /// Adds the request, its job with any rival, hours for everything that may follow, and the look.
     pub(super) fn add_job(&mut self, job: &ScheduledJob, mode: SendMode, rest_us: u64) {
         let trial = self.trial;
+        // The step at which the job is held, and for how long. `BeforeWork` holds it before its first access instead.
         let step = match (&trial.aim, mode) {
             (Some(Aim::Hold(hold)), SendMode::AsTried) => Some((hold.step.clone(), job.hold_us)),
             (Some(Aim::Hold(hold)), SendMode::BeforeWork) => {
@@ -88,7 +89,8 @@ impl Writer<'_> {
         let log_ins: Vec<u32> = trial.before.iter().copied().filter(|id| trial.log_ins.contains(id)).collect();
         let until_job_us = job.due_us + 2 * REST_US;
         let mut left_us = until_job_us + HOURS_US + rest_us;
-        if let Some(&rival) = trial.tried.get(1).filter(|_| mode != SendMode::InTurn(&[0])) {
+        let is_without_rival = mode == SendMode::InTurn(&[0]);
+        if let Some(&rival) = trial.tried.get(1).filter(|_| !is_without_rival) {
             if mode != LONG_BEFORE_JOB {
                 self.moves.push(Move::PassUntilHeld(until_job_us));
                 left_us -= until_job_us;

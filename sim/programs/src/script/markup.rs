@@ -25,7 +25,8 @@ pub(crate) fn elements(page: &str) -> Option<Vec<Node>> {
     dom.nodes().iter().find_map(tl::Node::as_tag)?;
     let mut all: Vec<Node> =
         own_lines(dom.children(), dom.nodes()).into_iter().map(|line| Node::leaf(line, Syntax::Prose)).collect();
-    // For each node, the label of the nearest element around it that has a name. Parents come before their children.
+    // For each node, the label of the nearest *landmark* around it: a closed element with a name, or a cell.
+    // Parents come before their children.
     let mut surroundings = vec![String::new(); dom.nodes().len()];
     let mut column = 0;
     for (index, node) in dom.nodes().iter().enumerate() {

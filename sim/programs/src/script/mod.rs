@@ -275,7 +275,7 @@ pub(crate) fn wait_us(request: &TrialRequest) -> u64 {
     if request.work_us == 0 { least_us } else { least_us.max(request.work_us + SETTLE_US / 2) }
 }
 
-/// Whether both racers of a trial only read.
+/// Whether both racers of a trial only read. Saved trials before revision 2 never count as such.
 pub(crate) fn races_two_reads(trial: &Trial) -> bool {
     let is_read = |id: &u32| trial.request(*id).is_some_and(|request| request.is_read);
     trial.revision >= 2 && trial.tried.len() == 2 && trial.tried.iter().all(is_read)
@@ -283,6 +283,7 @@ pub(crate) fn races_two_reads(trial: &Trial) -> bool {
 
 /// Adds the loading of fixtures to a script, and moves its branch point before the first load.
 pub(crate) fn with_loads(script: Script, trial: &Trial) -> Script {
+    // The first request of each test case has its fixture. A script that greets already has its loads.
     let firsts: BTreeSet<u32> = trial.requests.iter().filter(|it| it.fixture.is_some()).map(|it| it.id).collect();
     if firsts.is_empty() || script.0.iter().any(|step| matches!(step, Move::Greet(..))) {
         return script;
@@ -300,6 +301,7 @@ pub(crate) fn with_loads(script: Script, trial: &Trial) -> Script {
             _ => None,
         };
         if let Some(id) = next {
+            // A fixture is loaded once, before the first request that is sent of its test case.
             if let Some(first) = firsts.range(..=id).next_back().filter(|first| Some(*first) > loaded) {
                 moves.extend(previous.map(wait_us).map(Move::Rest));
                 moves.push(Move::Load(*first));
@@ -402,6 +404,7 @@ impl Writer<'_> {
             SendMode::Unanswered => self.moves.push(Move::Send(Part::Unheard, id)),
             _ => {}
         }
+        // After a provider's silence, the whole `HOURS_US` in the rest stay, and the remainder becomes a long rest.
         let rest_us = if matches!(trial.aim, Some(Aim::Silence(_))) {
             rest_us - rest_us % HOURS_US + LONG_REST_US
         } else {
@@ -442,6 +445,7 @@ impl Writer<'_> {
         self.moves.extend(ids.iter().map(|id| Move::Send(part, *id)));
     }
 
+    /// Adds a pause. Each whole `HOURS_US` of it passes with time jumps.
     fn rest(&mut self, us: u64) {
         match us {
             HOURS_US.. => self.moves.extend([Move::Rest(us % HOURS_US), Move::Pass(us - us % HOURS_US)]),

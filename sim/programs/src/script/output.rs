@@ -51,6 +51,7 @@ impl Output {
         lines.push(OutputLine { host: host.clone(), text: text.to_owned() });
         let frames = lines.iter().rev().take_while(|line| line.text.starts_with([' ', '\t'])).count();
         if frames > FRAMES_MAX {
+            // The second frame goes, and the one that takes its place becomes an ellipsis.
             let second = lines.len() - frames + 1;
             lines.remove(second);
             "  …".clone_into(&mut lines[second].text);

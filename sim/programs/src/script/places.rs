@@ -110,7 +110,7 @@ pub(crate) fn decoded(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-/// Whether a word looks machine-generated.
+/// Whether a word looks machine-generated: it is long, and has a digit, or at least three capitals and three other letters.
 pub(crate) fn is_token(word: &str) -> bool {
     let capitals = word.matches(char::is_uppercase).count();
     word.len() >= LONG && (word.contains(char::is_numeric) || (3..word.len() - 2).contains(&capitals))

@@ -51,6 +51,7 @@ pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
     let message = without_flows(request);
     let fields = fields(&message);
     let is_call = fields.iter().any(|(path, _)| path == ".jsonrpc");
+    // The `id` of a JSON-RPC call only numbers the call, while its `params` may be ids.
     let takes_ids = |path: &str| {
         let name = path.rsplit('.').find(|name| name.parse::<u32>().is_err()).unwrap_or_default();
         (ends_like_id(name) || name == "params") && !(is_call && path == ".id")
@@ -93,6 +94,7 @@ pub(crate) fn secrets_of(path: &str, body: &str, headers: &[(String, String)]) -
         let values = secrets::find(text).into_iter().map(|range| &text[range]);
         all.extend(values.flat_map(|value| [value.to_owned(), decoded(&value.replace('+', " "))]));
     }
+    // The secrets of a header are each long cookie, the password of `Basic`, and the last word, as after `Bearer`.
     for (name, value) in headers.iter().filter(|(name, _)| secrets::is_secret(name)) {
         if name == "cookie" {
             all.extend(
@@ -183,6 +185,7 @@ pub(crate) fn procedure(request: &Message) -> Option<(String, bool)> {
             return Some((field(".operationName").or(first)?.to_owned(), !is_mutation));
         }
     }
+    // Otherwise the method of JSON-RPC, or the action fields, name it. Its last part is the verb, as in `orders.getAll`.
     let actions: Vec<&str> =
         field(".jsonrpc").and(field(".method")).into_iter().chain(ACTIONS.into_iter().filter_map(field)).collect();
     let verb = actions.last()?.rsplit('.').next()?;

@@ -49,10 +49,9 @@ impl Answer {
     /// Whether it confirms its request, judging by status and body. GraphQL and JSON-RPC report errors in the body of a 200.
     pub(crate) fn is_good(&self) -> bool {
         let shows_error = |body: Value| {
-            body["errors"].as_array().is_some_and(|errors| !errors.is_empty())
-                || body.get("jsonrpc").is_some() && (!body["error"].is_null() || body["result"] == false)
-                || body["success"] == false
-                || body["ok"] == false
+            let has_errors = body["errors"].as_array().is_some_and(|errors| !errors.is_empty());
+            let is_failed_call = body.get("jsonrpc").is_some() && (!body["error"].is_null() || body["result"] == false);
+            has_errors || is_failed_call || body["success"] == false || body["ok"] == false
         };
         self.is_success() && !self.json().is_some_and(shows_error)
     }

@@ -67,6 +67,7 @@ impl Leaf {
         if self.is_noise { NOISE } else { &self.text }
     }
 
+    /// The small numbers here and in `Node::digest` only keep the cases apart.
     fn digest(&self, detail: Detail) -> u64 {
         match detail {
             _ if self.is_noise => 1,
@@ -236,5 +237,6 @@ pub(crate) fn replaced(text: &str, replacements: &[(Range<usize>, impl AsRef<str
 }
 
 fn is_data_key(key: &str) -> bool {
-    key.parse::<u64>().is_ok() || key.len() >= KEY_BYTES_MIN && is_token(key) && key.contains(char::is_numeric)
+    let looks_generated = key.len() >= KEY_BYTES_MIN && is_token(key) && key.contains(char::is_numeric);
+    key.parse::<u64>().is_ok() || looks_generated
 }

@@ -43,12 +43,14 @@ impl Handover {
 /// Returns the request for the start of a run, or `None` if the run has no trunk.
 pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     let whole = &request.plan;
-    let (trial, mut bare) = (split(request).and_then(|_| whole.trial())?, Trial::default());
+    split(request)?;
+    let (trial, mut bare) = (whole.trial()?, Trial::default());
     (bare.revision, bare.seed, bare.keeps_cookies) = (trial.revision, trial.seed, trial.keeps_cookies);
     // The start waits for every service that gets a request at any time.
     let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
     let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..whole.baseline(&bare) };
+    // `Trigger::On` waits for a call. If any fault does not, the start has them all.
     if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
         plan.faults.clone_from(&whole.faults);
     }

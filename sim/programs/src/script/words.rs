@@ -31,6 +31,7 @@ pub(crate) fn of<'a>(text: &'a str, classes: &BTreeSet<FieldClass>) -> Vec<Word<
     for range in ranges(text) {
         after.push_str(&text[end..range.start]);
         let excess = after.len().saturating_sub(AFTER_BYTES_MAX);
+        // Only the last `AFTER_BYTES_MAX` bytes are kept, from the start of a character.
         after.drain(..(excess..after.len()).find(|at| after.is_char_boundary(*at)).unwrap_or(0));
         let has = |form| classes.contains(&FieldClass::NoisyWord { after: after.clone(), form });
         if has(WordForm::Rest) {
@@ -88,6 +89,7 @@ fn ranges(text: &str) -> Vec<Range<usize>> {
     let (mut all, mut start) = (Vec::new(), 0);
     for (at, sign) in text.char_indices().chain([(text.len(), ' ')]) {
         let is_in_word = match sign {
+            // A slash separates the words in the path of a link. Elsewhere it may be part of a token.
             '/' => at >= path_end,
             // These end a label, but are part of a time or a token.
             ':' | '=' => at - start > AFTER_BYTES_MAX || form_of(&text[start..at]).is_some(),

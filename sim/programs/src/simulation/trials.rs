@@ -83,6 +83,7 @@ impl Runner for Trials {
         Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) }
     }
 
+    /// Returns the suite's claims, with its own seeds replaced by the numbers of their trials.
     fn claims(&self) -> Option<Claims> {
         let suite = self.suite.as_ref()?;
         let mut claims = suite.claims();

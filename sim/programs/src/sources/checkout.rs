@@ -168,6 +168,7 @@ fn file_of(frame: &Frame, host: &HostSpec, files: &mut OwnFiles) -> Origin<Strin
     }
     match read(&real) {
         Some(text) => copies.retain(|(_, file)| *files.text(file) == *text),
+        // An image that the project builds may lack the source. `line_of` then checks the words of the line.
         None if host.first_start.is_own_code && !frame.words.is_empty() => {}
         None => return Origin::Outdated,
     }

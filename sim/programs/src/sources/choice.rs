@@ -103,6 +103,7 @@ impl OwnStack {
                     match library.take() {
                         _ if NEXT_HANDLER_CALLS.iter().any(|spelling| call.contains(spelling)) => break,
                         Some(_) if !stack.lines.is_empty() => stack.called_back.push(stack.lines.len()),
+                        // In Go, a line that lacks the call which the next frame names is outdated.
                         Some(callee) if go::is_go(frame) && !go::calls(call, callee) => break,
                         _ => {}
                     }
@@ -137,6 +138,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
+    /// Applies the rules. From the innermost line outwards, it finds the last that belongs to a helper, and adds its caller.
     fn choose(&self, action: &Action, stack: &OwnStack) -> Option<Choice> {
         let name = name_in_code(action).to_lowercase();
         let names: Vec<&str> = plain_words(&name).filter(|word| word.len() >= WORD_BYTES_MIN).collect();

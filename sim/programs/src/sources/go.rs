@@ -38,6 +38,7 @@ pub(super) fn file_of(frame: &Frame, host: &HostSpec, files: &mut OwnFiles) -> O
     let binaries: Vec<PathBuf> = files_of_command(host).into_iter().filter(|it| is_built_by_go(it)).collect();
     let is_from_image = |binary: &PathBuf| host.root.as_ref().is_some_and(|root| binary.starts_with(&root.folder));
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
+    // The first rule: a program from an image is judged by that image, and any other by the age of its binary.
     let is_current = if host.root.is_some() && binaries.iter().all(is_from_image) {
         read(&real).filter(|_| is_in_image).map_or(host.first_start.is_own_code, |text| *text == *files.text(file))
     } else {
@@ -52,6 +53,7 @@ pub(super) fn function_at(text: &str, frame: &Frame) -> Option<String> {
     let declaration = above.filter(|line| line.starts_with("func ") || line.starts_with("var ")).last()?;
     let mut names = frame.function.split(['.', '[', '-']);
     if declaration.starts_with("var ") {
+        // Inside a `var`, the frame must be that of a closure, such as `func1`. It has no name.
         return names.any(|name| name.starts_with("func")).then(String::new);
     }
     code::declared_name(declaration).filter(|declared| names.any(|name| name == *declared)).map(str::to_owned)

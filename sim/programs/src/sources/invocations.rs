@@ -28,6 +28,7 @@ impl Invocations {
         let Ok(Value::Object(wrapped)) = serde_json::from_str(line) else { return };
         let Some(report) = wrapped.values().next() else { return };
         let cache = (host.clone(), report["cache"].as_u64());
+        // A `begun` report only says which service a cache belongs to.
         if report["kind"] == "begun" {
             self.services.insert(cache, report["service"].as_str().unwrap_or_default().to_owned());
         } else if self.invocations.len() < INVOCATIONS_MAX

@@ -110,6 +110,7 @@ fn statement_at(before: &str, quote: &str, after: &str) -> Option<Vec<Part>> {
     if ["//", "#", "* ", "/*", "--"].iter().any(|comment| line.starts_with(comment)) {
         return None;
     }
+    // A raw string of Rust ends with `"#`, and a long one of Python with three quotes.
     let closing = match before {
         _ if before.ends_with("r#") => format!("{quote}#"),
         _ if before.ends_with(&quote.repeat(2)) => quote.repeat(3),
@@ -119,6 +120,7 @@ fn statement_at(before: &str, quote: &str, after: &str) -> Option<Vec<Part>> {
     let mut parts = parts(&tokens(&inside.replace("\\n", " ").replace("\\t", " ").replace('\\', "")));
     let next = after[inside.len() + closing.len()..].trim_start();
     let is_open = inside.ends_with(' ') && !inside.contains('\n');
+    // The program appends more if the text ends with a space, or is followed by `+`, another text, or PHP's `.`.
     if is_open || next.starts_with(['+', '"', '\'']) || next.starts_with(". ") {
         parts.push(Part::Rest);
     }

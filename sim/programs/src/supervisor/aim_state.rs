@@ -102,6 +102,7 @@ impl Run<'_> {
                 aim_state.state = State::Awaiting;
                 let process =
                     self.hosts.iter().find(|host| host.name == aim_state.step.host).and_then(|it| it.process.as_ref());
+                // A hold at a file call is made by the preloaded library. `Tried(1)`, in the next arm, is the rival.
                 if let (Aim::Hold(_), Some(process), Some((kind, extension))) =
                     (&aim_state.aim, process, call_of(&aim_state.step))
                 {
@@ -109,7 +110,8 @@ impl Run<'_> {
                 }
             }
             (State::Holding { .. }, Part::Tried(1)) => {
-                (aim_state.lacks_rival, aim_state.state) = (false, State::Holding { until_ns: self.now_ns + RIVAL_NS });
+                aim_state.lacks_rival = false;
+                aim_state.state = State::Holding { until_ns: self.now_ns + RIVAL_NS };
             }
             (State::Awaiting, _) => self.end_aim(),
             _ => {}
@@ -124,7 +126,8 @@ impl Run<'_> {
         }
     }
 
-    /// Processes a packet that has just been sent, with the event that it belongs to.
+    /// Processes a packet that has just been sent, with the event that it belongs to. Only packets from the caller (`way` 0)
+    /// matter. An empty one closes the connection.
     pub(super) fn aim_at_packet(&mut self, packet: &Packet, event: Option<EventId>) -> io::Result<()> {
         let (Some(aim_state), Some(probe), 0) = (&mut self.aim_state, &mut self.probe, packet.way) else {
             return Ok(());
@@ -141,6 +144,7 @@ impl Run<'_> {
         let start = probe.sent_bytes(packet.connection) - packet.bytes.len();
         (aim_state.held, aim_state.connection) = (Some(HeldStep::Message(event)), Some(packet.connection));
         aim_state.sent_ns = self.now_ns;
+        // Every aim fails or slows its call, except for a hold whose rival is sent at once.
         if !matches!(&aim_state.aim, Aim::Hold(hold) if hold.lead_us == 0) {
             probe.calls.mark_in_doubt(packet.connection);
         }
@@ -239,7 +243,8 @@ impl Run<'_> {
         self.report(&Line::FaultBegun)
     }
 
-    /// Responds, in place of the provider, to a packet from the caller whose call is made to fail.
+    /// Responds, in place of the provider, to a packet from the caller whose call is made to fail. An empty reply closes the
+    /// connection. The call has no reader once the caller has closed it.
     fn answer_for_provider(&mut self, packet: &Packet) -> io::Result<()> {
         let (Some(aim_state), Some(probe)) = (&mut self.aim_state, &self.probe) else { return Ok(()) };
         let is_command = |word: &[u8]| packet.bytes.trim_ascii().eq_ignore_ascii_case(word);

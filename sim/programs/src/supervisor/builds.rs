@@ -85,10 +85,13 @@ impl TestFiles<'_> {
             let sources: BTreeSet<PathBuf> = dependencies(&list).map(|name| self.directory.join(name)).collect();
             return newer.find(|path| sources.contains(*path));
         }
+        // The other two rules. `top` is the first component of a path within the project.
         let top = |path: &Path| Some(path.strip_prefix(self.directory).ok()?.iter().next()?.to_owned());
         let build_folder = top(code)?;
         let newer: Vec<&Path> = newer.filter(|path| top(path).is_some()).collect();
-        newer.first()?;
+        if newer.is_empty() {
+            return None;
+        }
         let bytes = fs::read(code).ok()?;
         let text = String::from_utf8_lossy(&bytes);
         let is_named = |path: &&Path| text.contains(&format!("\0{}\0", path.display()));
@@ -136,8 +139,8 @@ fn built_at_start(files: &MachineFiles<'_>, n: usize, spec: &HostSpec) -> Option
         // Runtimes also unpack libraries, and a program on a shared disk may be another service's.
         let is_alone = files.hosts.iter().all(|host| host.spec.service == spec.service);
         let is_program = is_alone && path.extension().is_none() && is_executable(&real);
-        (is_program || named.contains(path) && is_code(&real))
-            && files.original(path).is_none_or(|original| differ(&original, &real))
+        let is_built_code = is_program || (named.contains(path) && is_code(&real));
+        is_built_code && files.original(path).is_none_or(|original| differ(&original, &real))
     })
 }
 

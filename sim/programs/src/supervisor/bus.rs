@@ -234,8 +234,8 @@ impl Run<'_> {
         let mut records = Vec::new();
         bus.peers.retain(|connection, peer| {
             let host = &self.hosts[peer.host];
-            let is_alive =
-                host.incarnation == peer.incarnation && (host.process.is_some() || peer.host >= self.starts.len());
+            let is_customer = peer.host >= self.starts.len();
+            let is_alive = host.incarnation == peer.incarnation && (host.process.is_some() || is_customer);
             let Some((_, arrived)) = self.network.answered_bytes(peer.stream) else { return false };
             let have_come =
                 peer.in_flight.iter().take_while(|(bytes, _)| is_alive && bytes.is_some_and(|it| it <= arrived));
@@ -261,7 +261,7 @@ impl Run<'_> {
         let (now_us, healed_us) = (self.plan_us(), self.request.plan.settings.duration_us);
         let within_us = self.allowed_ns(HANDLED_WITHIN_US * US_NS) / US_NS;
         let Some(bus) = &mut self.bus else { return false };
-        // A commit in doubt may hold more work.
+        // The oldest work is an unhandled event, a commit in doubt (which may hold more), a timer that is owed, or a read model.
         let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
         let oldest =
             oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us.max(bus.timer_awaited_us))));
@@ -277,7 +277,7 @@ impl Run<'_> {
             self.faults.stop_bus_time(stopped_at);
         }
         if busy_us > 2 * within_us {
-            let (seconds, oldest) = (2 * within_us / (US_NS * US_NS), oldest);
+            let seconds = 2 * within_us / (US_NS * US_NS);
             self.end(Ending::BeyondLimits(format!(
                 "services have had events to handle for {seconds} s without a break, the oldest from {oldest}; a run ends \
                  only when they have none, so let their timers and their chains of events pause"

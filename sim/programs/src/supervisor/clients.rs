@@ -67,6 +67,7 @@ impl Client {
     pub(super) fn was_answered(&self) -> Option<bool> {
         match &self.incarnation.unsuccessful {
             _ if !self.incarnation.open.is_empty() => None,
+            // In a history, `Info` means that the outcome is unknown, and `f` is the name of the operation.
             Some(entry) => (entry.entry_type == EntryType::Info).then_some(false),
             None => (self.incarnation.succeeded > 0).then_some(true),
         }
@@ -81,7 +82,8 @@ impl Client {
             EntryType::Ok => self.failing_ns = 0,
             _ => self.failing_ns += now_ns - began_ns + (began_ns - self.ended_ns).min(rest_max_ns),
         }
-        (self.ended_ns, self.waits_since_ns) = (now_ns, (!self.incarnation.open.is_empty()).then_some(now_ns));
+        self.ended_ns = now_ns;
+        self.waits_since_ns = (!self.incarnation.open.is_empty()).then_some(now_ns);
     }
 
     fn is_doing(&self, entry: &Entry) -> bool {
@@ -196,6 +198,7 @@ impl Run<'_> {
     pub(super) fn warn_of_early_read(&mut self) -> io::Result<()> {
         let plan = &self.request.plan;
         let keys = self.clients.values().flat_map(|client| &client.filled);
+        // For each filled key, the last read of any client. It is early if it falls between the usual end of the faults and this one.
         let early = keys
             .filter_map(|key| self.clients.iter().filter_map(|(n, client)| Some((*client.read_us.get(key)?, *n))).max())
             .find(|(read_us, _)| (USUAL_RUN_US..plan.settings.duration_us).contains(read_us));

@@ -10,7 +10,8 @@ impl Run<'_> {
     pub(super) fn outlives_hosts(&self) -> bool {
         let circumstance = self.details.trial.as_ref().and_then(|trial| trial.circumstance());
         // A trunk does not know its circumstance.
-        circumstance.is_some_and(|it| it.host().is_some()) || self.specs.iter().any(|it| it.presence == Presence::Added)
+        let has_added_replica = || self.specs.iter().any(|it| it.presence == Presence::Added);
+        circumstance.is_some_and(|it| it.host().is_some()) || has_added_replica()
     }
 
     /// An added replica starts when the first is ready, as when a service is scaled up.

@@ -23,13 +23,16 @@ impl Run<'_> {
     /// Returns the command's exit code. Without a command, a shell is started. The run cannot continue afterwards.
     pub(super) fn exec(&mut self, n: usize, words: &[String], stdio: Vec<OwnedFd>) -> io::Result<u8> {
         let mut words = words.to_vec();
+        // Words such as `TERM=xterm` only set variables, and name no command.
         if words.iter().all(|word| word.contains('=')) {
             words.extend(shell(&self.specs[n])?);
         }
+        // The first command *spends* the run: nothing is reported from then on.
         if !std::mem::replace(&mut self.holding.is_spent, true) {
             self.leave_plan()?;
         }
         self.start_command(n, Code::Command(host::command(&words, &self.specs[n].variables), stdio))?;
+        // The hosts that run. The network adds those that they call.
         let mut awake = BTreeSet::from([n]);
         loop {
             let (network, world) = self.network();

@@ -14,18 +14,19 @@ const READY_WITHIN_NS: u64 = 90 * SECOND_NS;
 const SETTLES_NS: u64 = 3 * SECOND_NS;
 
 impl Run<'_> {
-    /// Starts the instances of a program, unless the conditions that they depend on are never met.
+    /// Starts the hosts of one program, given by their indices, unless the conditions that they depend on are never met.
     pub(super) fn start_first(&mut self, program: Range<usize>) -> io::Result<()> {
         let specs = self.specs;
         for (service, condition) in &specs[program.start].needs {
-            let mut instances = (0..program.start).filter(|n| specs[*n].service == *service);
-            self.await_ready(&instances.clone().collect::<Vec<_>>())?;
+            let mut dependencies = (0..program.start).filter(|n| specs[*n].service == *service);
+            self.await_ready(&dependencies.clone().collect::<Vec<_>>())?;
+            // A host that `is_done` needs no waiting for: it has ended with 0, or the plan leaves it out.
             let is_met = |n: usize| match condition {
                 Condition::Started => self.hosts[n].incarnation > 0 || self.starts[n].is_done,
                 Condition::Healthy => !self.starts[n].awaits_health || self.starts[n].is_done,
                 Condition::Completed => self.preparing.completed.contains(&n),
             };
-            if !instances.all(is_met) {
+            if !dependencies.all(is_met) {
                 return Ok(());
             }
         }
@@ -60,7 +61,8 @@ impl Run<'_> {
         let warning =
             format!("warning: the first start of {} failed, and was repeated: {how}, after {cause:?}\n", self.names[n]);
         self.preparing.warnings.entry(n).or_insert(warning);
-        if (spec.first_start.must_succeed || spec.restart == Restart::Never) && self.preparing.starting.contains(&n) {
+        let is_final = spec.first_start.must_succeed || spec.restart == Restart::Never;
+        if is_final && self.preparing.starting.contains(&n) {
             let (which, advice) = match spec.first_start.earlier_disk() {
                 Some(_) => ("second", "If it can start only once on a disk, give it `first_start: each_run`"),
                 None => ("first", "If it only has to try again, give it `may_exit: true`"),
@@ -79,8 +81,12 @@ impl Run<'_> {
     fn await_ready(&mut self, hosts: &[usize]) -> io::Result<()> {
         let is_ready = |run: &Self, n: usize| {
             let is_awaited = run.preparing.starting.contains(&n) && run.preparing.running.contains(&n);
-            !is_awaited || !run.starts[n].awaits_health && run.listens_outside(n)
+            if !is_awaited {
+                return true;
+            }
+            !run.starts[n].awaits_health && run.listens_outside(n)
         };
+        // The time that health checks have been granted, and have not used yet, is added.
         let within_ns = READY_WITHIN_NS + self.granted.until_ns.saturating_sub(self.now_ns);
         self.run_until(within_ns, |run| run.preparing.failure.is_some() || hosts.iter().all(|n| is_ready(run, *n)))?;
         self.preparing.starting.retain(|n| !hosts.contains(n));

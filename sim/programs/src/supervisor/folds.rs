@@ -29,13 +29,14 @@ impl Run<'_> {
         {
             self.end(Ending::EmittedLate(how));
         }
-        if self.request.audit != Audit::Detail || n >= self.specs.len() {
+        let is_program = n < self.specs.len();
+        if self.request.audit != Audit::Detail || !is_program {
             return Ok(());
         }
         self.report(&Line::Step(self.plan_us(), n, line))
     }
 
-    /// Processes the report of a fold.
+    /// Processes the report of a fold. A program must announce each cache of states with `Begun` before it reports about it.
     pub(super) fn take_fold(&mut self, n: usize, line: &str) -> io::Result<()> {
         let (Some(bus), Some(spec)) = (&mut self.bus, self.specs.get(n)) else { return Ok(()) };
         let flaw = match fold_report(line) {

@@ -33,7 +33,7 @@ pub(super) struct HealthCheck {
     schedule: Schedule,
     /// The number of its process, while it runs.
     running: Option<i32>,
-    /// When it runs next. While it is running, this is when it times out.
+    /// When it runs next. While it is running, this is when it times out. `u64::MAX` means that nothing is due.
     pub(super) due_ns: u64,
 }
 
@@ -59,6 +59,7 @@ struct Schedule {
 impl Run<'_> {
     /// Schedules the health check of a new incarnation, if the host is still awaited to become healthy.
     pub(super) fn plan_health_check(&mut self, n: usize, spec: &ProgramSpec) {
+        // A preparation only waits for the hosts whose first start it prepares.
         let is_wanted = !self.request.prepares() || spec.first_start.is_prepared;
         let Some(words) = spec.health.as_ref().filter(|_| self.starts[n].awaits_health && is_wanted) else { return };
         let (words, times) = if self.behaviour.health_times {
@@ -66,7 +67,8 @@ impl Run<'_> {
         } else {
             (words, HealthTimes::default())
         };
-        let (command, schedule) = (host::command(words, &spec.variables), Schedule::new(times, self.now_ns));
+        let command = host::command(words, &spec.variables);
+        let schedule = Schedule::new(times, self.now_ns);
         // A program that keeps exiting is not granted its time again with each incarnation.
         self.starts[n].grants_end_ns.get_or_insert(self.now_ns + schedule.requested_ns());
         self.hosts[n].health_check = Some(HealthCheck { command, schedule, running: None, due_ns: u64::MAX });
@@ -89,6 +91,7 @@ impl Run<'_> {
             check.running = Some(process.page.life().added_number());
             check.due_ns = self.now_ns.saturating_add(check.schedule.timeout_ns());
         } else {
+            // The host has no room for another process now.
             check.due_ns = self.now_ns + POLL_NS;
         }
         Ok(())
@@ -106,7 +109,8 @@ impl Run<'_> {
             return self.log_line(n, "is healthy".to_owned());
         }
         let Some(HealthCheck { schedule, .. }) = &mut self.hosts[n].health_check else { return Ok(()) };
-        if self.origin_ns.is_none() && schedule.record_failure(self.now_ns) {
+        let is_before_plan = self.origin_ns.is_none();
+        if is_before_plan && schedule.record_failure(self.now_ns) {
             let text =
                 "is unhealthy for Docker: its health check has used up its `retries`; give it a longer `start_period`";
             self.warn(n, Warning::Unhealthy, text.to_owned())?;
@@ -117,15 +121,17 @@ impl Run<'_> {
 
     /// Whether a server has yet to start while a check is using its granted time. Other programs may fail because it is missing.
     pub(super) fn is_start_held_by_check(&self) -> bool {
-        self.now_ns < self.granted.until_ns
-            && (0..self.starts.len())
-                .any(|n| self.hosts[n].incarnation == 0 && self.is_server(n) && !self.starts[n].is_done)
+        let has_yet_to_start =
+            |n: usize| self.hosts[n].incarnation == 0 && self.is_server(n) && !self.starts[n].is_done;
+        self.now_ns < self.granted.until_ns && (0..self.starts.len()).any(has_yet_to_start)
     }
 
+    /// Sets when the next check runs. Grants the time from the previous wait's start until then, unless the host is unhealthy.
     fn plan_next_check(&mut self, n: usize) {
         let host = &mut self.hosts[n];
         let Some(check) = &mut host.health_check else { return };
-        let wait_ns = if self.origin_ns.is_some() { POLL_NS } else { check.schedule.wait_ns(self.now_ns) };
+        let has_plan_begun = self.origin_ns.is_some();
+        let wait_ns = if has_plan_begun { POLL_NS } else { check.schedule.wait_ns(self.now_ns) };
         let due_ns = self.now_ns + wait_ns;
         (check.running, check.due_ns) = (None, due_ns);
         host.wakes_ns = host.wakes_ns.min(due_ns);
@@ -157,7 +163,8 @@ impl Schedule {
     /// How many failures make the host unhealthy. `None` if the check states nothing about the time after its start period.
     fn retries(&self) -> Option<u64> {
         let HealthTimes { interval_ns, timeout_ns, retries, .. } = self.times;
-        retries.or(interval_ns.or(timeout_ns).and(Some(USUAL_RETRIES)))
+        let states_times = interval_ns.is_some() || timeout_ns.is_some();
+        retries.or(states_times.then_some(USUAL_RETRIES))
     }
 
     fn is_unhealthy(&self) -> bool {
@@ -187,6 +194,7 @@ impl Schedule {
 
     /// Records a failed check. Returns whether it has just made the host unhealthy.
     fn record_failure(&mut self, now_ns: u64) -> bool {
+        // Failures within the start period do not count.
         let Some(late_ns) = now_ns.checked_sub(self.start_period_ends_ns()) else { return false };
         let was_unhealthy = self.is_unhealthy();
         // Polls are far more frequent than Docker's checks.

@@ -71,11 +71,13 @@ impl Run<'_> {
         loop {
             let horizon_ns = horizon_ns.min(self.hold_time_ns());
             let turn = self.hosts[n].run(self.now_ns, horizon_ns, std::mem::take(&mut has_mail));
-            match (self.hosts[n].process.as_ref().map(|it| it.page.life().take_pause()), self.holding.target) {
+            let pause = self.hosts[n].process.as_ref().map(|it| it.page.life().take_pause());
+            match (pause, self.holding.target) {
                 (Some(Pause::Prompt), _) => self.answer_prompt(n)?,
                 (Some(Pause::Crash), Some(Target::Violation { at_us, .. })) if at_us <= self.plan_us() => {
                     self.hold(format!("a process of {} crashes", self.names[n]))?;
                 }
+                // This is not the crash to be inspected, so the turn goes on.
                 (Some(Pause::Crash), _) => {}
                 _ => return Ok(turn),
             }
@@ -107,7 +109,7 @@ impl Run<'_> {
         self.out.flush()
     }
 
-    /// Serves the console until it resumes the run. Fails if the console has disconnected.
+    /// Serves the console until it resumes the run. `after` says what has just happened. Fails if the console has disconnected.
     fn hold(&mut self, after: String) -> io::Result<()> {
         self.holding.target = None;
         self.hosts.iter_mut().filter_map(|host| host.process.as_mut()).for_each(|it| it.may_be_traced = true);
@@ -133,6 +135,7 @@ impl Run<'_> {
             let mut processes = Vec::new();
             if let Some(life) = host.process.as_ref().map(|process| process.page.life()) {
                 processes.extend(life.processes());
+                // The process that has the turn comes first.
                 processes.sort_by_key(|process| *process != life.progress().0);
             }
             HeldHost { name: spec.name.to_string(), service: spec.service.to_string(), processes }

@@ -116,8 +116,12 @@ impl Host {
     ) -> io::Result<()> {
         self.incarnation += 1;
         self.failures = FailureScanner::default();
-        (self.stop_requested_ns, self.output, self.pending_items) = (None, LastOutput::default(), Vec::new());
-        (self.reported_calls, self.has_left_orphans, self.health_check) = ((0, 0), false, None);
+        self.stop_requested_ns = None;
+        self.output = LastOutput::default();
+        self.pending_items = Vec::new();
+        self.reported_calls = (0, 0);
+        self.has_left_orphans = false;
+        self.health_check = None;
         self.process = Some(Process::start(code, prepare)?);
         self.wakes_ns = now_ns;
         Ok(())
@@ -144,14 +148,15 @@ impl Host {
     /// A hash of all system calls of this incarnation, if it has made any since the previous call of this method.
     pub(super) fn new_calls_hash(&mut self) -> Option<u64> {
         let calls = self.process.as_ref()?.calls();
-        (std::mem::replace(&mut self.reported_calls, calls) != calls)
-            .then(|| digest_of(self.incarnation, &(self.name.as_str(), calls)))
+        let is_new = std::mem::replace(&mut self.reported_calls, calls) != calls;
+        is_new.then(|| digest_of(self.incarnation, &(self.name.as_str(), calls)))
     }
 
     /// Returns `true` if the caller must kill the process. For a graceful stop, sends the stop signal once instead.
     pub(super) fn request_stop(&mut self, down: Down, now_ns: u64) -> bool {
         let (Some(process), Role::Program(spec)) = (&self.process, &self.role) else { return false };
-        if down != Down::Leaving || spec.stop_signal == signal::KILL {
+        let is_graceful = down == Down::Leaving && spec.stop_signal != signal::KILL;
+        if !is_graceful {
             return true;
         }
         self.stop_requested_ns.get_or_insert_with(|| {
@@ -189,7 +194,7 @@ pub(super) fn build_code(spec: &CodeSpec, variables: &[(String, String)], behavi
     }
 }
 
-/// The executable of a [`CodeSpec::Command`].
+/// The executable of a [`CodeSpec::Command`]. Leading words of the form `NAME=value` set variables, as with `env`.
 pub(super) fn command(mut words: &[String], variables: &[(String, String)]) -> Executable {
     let mut variables = variables.to_vec();
     while let Some((name, value)) = words.first().and_then(|word| word.split_once('=')) {
@@ -223,6 +228,7 @@ pub(super) fn known_names<'a>(
     let is_hidden = |name: &str| extra.iter().any(|(own, _)| own == name);
     let mut known: Vec<_> = all_names(specs, hosts).filter(|(name, _)| !is_hidden(name)).collect();
     known.extend(linked_names(specs, host));
+    // The names of containers are added where they are not taken, and as long as there is room.
     for (n, spec) in specs.iter().enumerate().filter(|_| behaviour.compose_keys) {
         let Some(container) = spec.network.containers.first() else { continue };
         let is_free = !is_hidden(container) && known.iter().all(|(name, _)| name != container);
@@ -237,19 +243,18 @@ pub(super) fn known_names<'a>(
 /// Each name with its address: the names of hosts, of services (which resolve to all their instances), and aliases.
 /// The first name of an address is the name by which its host calls itself.
 fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> impl Iterator<Item = (&'a str, u32)> {
-    let (all, specs) = (specs, specs.iter().enumerate());
-    let own = specs.clone().filter_map(|(n, spec)| Some((spec.hostname.as_deref()?, n)));
-    let services = specs.clone().filter(|(_, spec)| spec.hostname.as_deref() != Some(spec.service.as_str()));
-    let services = services.filter(|(_, spec)| !spec.is_bus);
-    let aliases = specs.flat_map(|(n, spec)| spec.aliases.iter().map(move |alias| (alias.as_str(), n)));
+    let programs = specs.iter().enumerate();
+    let hostnames = programs.clone().filter_map(|(n, spec)| Some((spec.hostname.as_deref()?, n)));
+    let services = programs.clone().filter(|(_, spec)| spec.hostname.as_deref() != Some(spec.service.as_str()));
+    let services = services.filter(|(_, spec)| !spec.is_bus).map(|(n, spec)| (spec.service.as_str(), n));
+    let aliases = programs.flat_map(|(n, spec)| spec.aliases.iter().map(move |alias| (alias.as_str(), n)));
     // Nobody calls the customers, so a program may have one of their names.
+    let is_customer = move |n: usize| n >= specs.len();
     let is_taken =
-        |name: &str| all.iter().flat_map(|spec| spec.network_names()).any(|own| own.eq_ignore_ascii_case(name));
+        move |name: &str| specs.iter().flat_map(|spec| spec.network_names()).any(|own| own.eq_ignore_ascii_case(name));
     let hosts = hosts.iter().enumerate().map(|(n, host)| (host.as_str(), n));
-    own.chain(hosts.filter(move |(name, n)| *n < all.len() || !is_taken(name)))
-        .chain(services.map(|(n, spec)| (spec.service.as_str(), n)))
-        .chain(aliases)
-        .map(|(name, n)| (name, own_address(all, n)))
+    let hosts = hosts.filter(move |(name, n)| !(is_customer(*n) && is_taken(name)));
+    hostnames.chain(hosts).chain(services).chain(aliases).map(move |(name, n)| (name, own_address(specs, n)))
 }
 
 /// The names from this host's `links`, which only this host can resolve.

@@ -42,6 +42,7 @@ impl HttpEnd {
     /// The end that sends this request.
     pub(super) fn client(fd: OwnedFd, request: &Message) -> Self {
         let (mut parser, bytes) = (Parser::new(BODY_BYTES_MAX), encode(request));
+        // The parser must have seen the request in order to read its response.
         parser.feed(0, &bytes);
         let mut end = Self { fd, parser, direction: 1, unsent: bytes.into() };
         end.flush();
@@ -82,6 +83,7 @@ impl HttpEnd {
             let count = match recv(&self.fd, &mut buffer[..], RecvFlags::DONTWAIT) {
                 Ok((count, _)) => count,
                 Err(Errno::AGAIN) => return received,
+                // Any other error counts as the end of the stream.
                 Err(_) => 0,
             };
             if let Some(message) = self.parser.feed(self.direction, &buffer[..count]).into_iter().next() {
@@ -105,6 +107,7 @@ pub(super) fn post(host: &str, target: &str, body: Vec<u8>) -> Message {
 }
 
 fn encode(message: &Message) -> Vec<u8> {
+    // A request has no valid status.
     let mut lines = vec![match StatusCode::from_u16(message.status) {
         Ok(status) => format!("HTTP/1.1 {} {}", message.status, status.canonical_reason().unwrap_or("Unknown")),
         Err(_) => format!("{} {} HTTP/1.1", message.method, message.target),

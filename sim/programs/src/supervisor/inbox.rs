@@ -69,7 +69,8 @@ impl Inbox {
         let mut messages = vec![0; message_bytes - self.messages_read];
         self.messages.read_exact_at(&mut messages, self.messages_read as u64)?;
         // The memory of what was read is given back, a megabyte at a time.
-        if message_bytes >> 20 > self.messages_read >> 20 {
+        let has_passed_megabyte = message_bytes >> 20 > self.messages_read >> 20;
+        if has_passed_megabyte {
             let _ = fallocate(
                 &self.messages,
                 FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
@@ -77,11 +78,14 @@ impl Inbox {
                 message_bytes as u64,
             );
         }
-        let (mut messages, mut consumed, mut items) = (&messages[..], 0, Vec::new());
+        let mut messages = &messages[..];
+        let mut items = Vec::new();
+        // How many bytes of `output` have been split into lines.
+        let mut consumed = 0;
         while !messages.is_empty() {
             let damaged = || io::Error::other("a program has overwritten the simulator's messages");
             let (offset, message) = Message::<Vec<u8>>::decode(&mut messages).ok_or_else(damaged)?;
-            // Each message carries the length of the output at the time when it was written.
+            // Each message carries the length of the output at the time when it was written. That output goes before it.
             let before = (offset.saturating_sub(self.output_read) as usize).clamp(consumed, output.len());
             items.extend(self.lines.add(&output[consumed..before]).map(InboxItem::Line));
             consumed = before;
@@ -97,7 +101,8 @@ impl Inbox {
             }
         }
         items.extend(self.lines.add(&output[consumed..]).map(InboxItem::Line));
-        (self.output_read, self.messages_read) = (self.output_read + output.len() as u64, message_bytes);
+        self.output_read += output.len() as u64;
+        self.messages_read = message_bytes;
         Ok(items)
     }
 

@@ -32,6 +32,8 @@ const LEAP_MAX_NS: u64 = 30 * MINUTE_NS;
 
 /// After this many leaps, rare timers may fire late too.
 const EXACT_LEAPS_MAX: u32 = 60;
+/// One leap in this many may be cut very short for a frequent timer.
+const SHORT_LEAP_EVERY: u32 = 3;
 
 /// The times of day at which schedules are usually due, the roundest first.
 const ROUND_NS: [u64; 4] = [30 * MINUTE_NS, 5 * MINUTE_NS, MINUTE_NS, 10 * SECOND_NS];
@@ -106,8 +108,10 @@ impl Leaps {
 impl Run<'_> {
     /// Begins a wait of `us` in which the player sends nothing. That time does not count against the run's time limit.
     pub(super) fn begin_long_wait(&mut self, us: u64) -> io::Result<()> {
-        let (began_ns, next_event) = (self.now_ns, self.probe.as_ref().map_or(0, |it| it.journal.next_event()));
-        let (next_ns, ends_ns) = (began_ns + MARGIN_NS, began_ns + us * US_NS);
+        let began_ns = self.now_ns;
+        let next_event = self.probe.as_ref().map_or(0, |it| it.journal.next_event());
+        let next_ns = began_ns + MARGIN_NS;
+        let ends_ns = began_ns + us * US_NS;
         self.leaps.wait = Some(Wait { began_ns, ends_ns, next_ns, next_event, ..Wait::default() });
         self.until_ns += us * US_NS;
         self.record(&simulator(), What::Said { text: format!("lets up to {} pass in leaps", in_words(us)) })
@@ -118,12 +122,14 @@ impl Run<'_> {
         let Some(listener) = probe.journal.programs.get(packet.hosts[1]) else { return };
         wait.busy_until_ns = wait.busy_until_ns.max(self.now_ns + QUIET_NS);
         wait.calls.remove(&packet.connection);
-        // An empty packet closes the connection. Direction 0 is from the client, and 1 is from the server.
-        if packet.bytes.is_empty() {
-            self.leaps.waited.is_disturbed |= wait.used_connections.remove(&packet.connection) && packet.way == 1;
-        } else if packet.way == 0 && listener.is_provider {
+        let is_close = packet.bytes.is_empty();
+        let (is_from_client, is_from_server) = (packet.way == 0, packet.way == 1);
+        if is_close {
+            let was_used = wait.used_connections.remove(&packet.connection);
+            self.leaps.waited.is_disturbed |= was_used && is_from_server;
+        } else if is_from_client && listener.is_provider {
             wait.calls.insert(packet.connection, self.now_ns + CALL_TIMEOUT_NS);
-        } else if packet.way == 0 && wait.leaps > 0 {
+        } else if is_from_client && wait.leaps > 0 {
             wait.used_connections.insert(packet.connection);
         }
     }
@@ -148,6 +154,7 @@ impl Run<'_> {
         }
     }
 
+    /// If a leap is due, makes it or postpones it. Forgets the wait once it is over.
     pub(super) fn leap_if_due(&mut self) {
         let now_ns = self.now_ns;
         let Some(mut wait) = self.leaps.wait.take_if(|wait| wait.next_ns <= now_ns) else { return };
@@ -156,6 +163,7 @@ impl Run<'_> {
             return;
         }
         let latest_ns = self.next_planned_ns().min(wait.ends_ns).saturating_sub(MARGIN_NS);
+        // A trial holds a step, and will release it soon.
         let is_holding = self.release_ns().is_some_and(|release_ns| release_ns < now_ns + MINUTE_NS);
         if is_holding || latest_ns <= now_ns {
             wait.next_ns = wait.ends_ns.min(now_ns + MARGIN_NS);
@@ -210,6 +218,7 @@ impl Run<'_> {
         (0..self.specs.len()).filter(is_application).filter_map(|n| self.hosts[n].process.as_ref())
     }
 
+    /// When the threads of applications wake that are in a long sleep.
     fn far_timers(&self) -> Vec<u64> {
         self.applications().flat_map(|process| process.page.life().far_timers()).collect()
     }
@@ -228,16 +237,18 @@ impl Wait {
     }
 
     /// Chooses the time at which a leap from now ends. A leap never skips a rare timer.
-    /// Only one leap in three may be cut very short for a frequent timer.
     fn leap_target_ns(&mut self, now_ns: u64, wall_ns: u64, timers: &[u64]) -> u64 {
         let longest_ns = ((now_ns - self.began_ns) / 2).clamp(LEAP_MIN_NS, LEAP_MAX_NS);
         self.rare_timers.retain(|ns| *ns > now_ns && timers.contains(ns));
         self.rare_timers.extend(timers.iter().filter(|ns| **ns > now_ns + longest_ns));
-        let rare_ns = self.rare_timers.first().copied().filter(|_| self.leaps < EXACT_LEAPS_MAX).unwrap_or(u64::MAX);
-        let shortest_ns = if self.leaps.is_multiple_of(3) { MARGIN_NS } else { longest_ns / 2 };
-        let timer = timers.iter().filter(|ns| (now_ns + shortest_ns..=now_ns + longest_ns).contains(*ns)).max();
+        let is_exact = self.leaps < EXACT_LEAPS_MAX;
+        let next_rare_ns = self.rare_timers.first().copied().filter(|_| is_exact).unwrap_or(u64::MAX);
+        let shortest_ns = if self.leaps.is_multiple_of(SHORT_LEAP_EVERY) { MARGIN_NS } else { longest_ns / 2 };
+        let last_timer = timers.iter().filter(|ns| (now_ns + shortest_ns..=now_ns + longest_ns).contains(*ns)).max();
+        // Without a timer in reach, the leap ends at the last round time of day that it can reach.
         let round_ns = ROUND_NS.into_iter().find(|ns| *ns <= longest_ns).unwrap_or(LEAP_MIN_NS);
-        timer.copied().unwrap_or(now_ns + longest_ns - (wall_ns + longest_ns) % round_ns).min(rare_ns)
+        let last_round_ns = now_ns + longest_ns - (wall_ns + longest_ns) % round_ns;
+        last_timer.copied().unwrap_or(last_round_ns).min(next_rare_ns)
     }
 }
 

@@ -30,7 +30,8 @@ impl Run<'_> {
     /// Starts and stops hosts as the active faults require, and updates their clocks and impairments.
     pub(super) fn update_hosts(&mut self) -> io::Result<()> {
         let now_us = self.plan_us();
-        let has_changed = std::mem::replace(&mut self.changes, self.faults.changes()) != self.changes;
+        let changes_before = std::mem::replace(&mut self.changes, self.faults.changes());
+        let has_changed = changes_before != self.changes;
         for n in 0..self.specs.len() {
             // Checked first, because the fault that requested the stop may be over by now.
             if self.hosts[n].kill_deadline_ns().is_some_and(|ends_ns| ends_ns <= self.now_ns) {
@@ -56,6 +57,7 @@ impl Run<'_> {
                 None if self.hosts[n].starts_ns == u64::MAX && self.behaviour.idle_power_cuts => {
                     self.restore_power(n);
                 }
+                // It is running already, or its time to start has not come.
                 None if self.hosts[n].process.is_some() || self.hosts[n].starts_ns > self.now_ns => {}
                 None if self.may_start(n) => self.start(n)?,
                 None => {}
@@ -80,12 +82,13 @@ impl Run<'_> {
     pub(super) fn down(&self, n: usize, now_us: u64) -> Option<Down> {
         let neighbours = self.specs.iter().filter(|other| other.shares_power(&self.specs[n]));
         let mut downs = neighbours.map(|other| (self.faults.down(&other.name, now_us), other));
-        let has_power = !downs.clone().any(|(down, _)| down == Some(Down::Silent));
-        if has_power {
-            downs.find(|(_, other)| other.name == self.names[n]).and_then(|(down, _)| down).max(self.down_for_update(n))
-        } else {
-            Some(Down::Silent)
+        let has_lost_power = downs.clone().any(|(down, _)| down == Some(Down::Silent));
+        if has_lost_power {
+            return Some(Down::Silent);
         }
+        let by_fault = downs.find(|(_, other)| other.name == self.names[n]).and_then(|(down, _)| down);
+        // The harsher of the two applies: a kill goes before a graceful stop.
+        by_fault.max(self.down_for_update(n))
     }
 
     /// Applies the active faults to the disk of host `n` and to its DNS lookups.
@@ -99,6 +102,7 @@ impl Run<'_> {
         let sync_us = self.chance.between("sync", machine.as_str(), self.request.plan.settings.commit_us);
         let spec = &self.specs[n];
         let neighbours = self.specs.iter().filter(|other| other.machine == *machine);
+        // A host's `without` exempts its whole machine from drawn faults of those kinds.
         let is_left_out =
             |it: &Fault| !is_planned(it) && neighbours.clone().any(|host| host.without.contains(&it.family));
         let mut faults = DiskFaults::default();
@@ -143,7 +147,8 @@ impl Run<'_> {
         if neighbours.any(|(other, host)| other.machine == *machine && host.process.is_some()) {
             return Ok(());
         }
-        let (name, cut) = (self.names[n].clone(), self.faults.disk(&self.names[n]).cut);
+        let name = self.names[n].clone();
+        let cut = self.faults.disk(&name).cut;
         let is_noisy =
             self.faults.active().any(|(it, _)| it.family == Family::SectorNoise && it.what.takes_down(&name));
         self.reboot(machine);
@@ -166,6 +171,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Starts the next incarnation of the program of host `n`. The simulator's variables replace its own of the same name.
     pub(super) fn start(&mut self, n: usize) -> io::Result<()> {
         let mut spec = self.specs[n].program.clone();
         let mut variables = self.client_variables(n);
@@ -174,7 +180,8 @@ impl Run<'_> {
         );
         spec.variables.retain(|(name, _)| variables.iter().all(|(ours, _)| ours != name));
         spec.variables.extend(variables);
-        if self.request.prepares() && spec.first_start.is_prepared || self.compiles(n) {
+        let is_prepared_start = self.request.prepares() && spec.first_start.is_prepared;
+        if is_prepared_start || self.compiles(n) {
             // What is compiled now need not be compiled in each run.
             spec.variables.retain(|(name, _)| name != "PYTHONDONTWRITEBYTECODE");
         }
@@ -203,24 +210,29 @@ impl Run<'_> {
         }
     }
 
+    /// Starts `code` as the process of host `n`, and fills its shared page. The customers' process has no `spec`.
     pub(super) fn launch(&mut self, n: usize, code: Code) -> io::Result<()> {
         let (now_us, epoch_us) = (self.now_ns / US_NS, self.epoch_us());
-        let (name, incarnation) = (&self.names[n], self.hosts[n].incarnation + 1);
+        let name = &self.names[n];
+        let incarnation = self.hosts[n].incarnation + 1;
         let seed = self.chance.number("life", &(name.as_str(), incarnation));
-        let (mut clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.specs.get(n));
+        let mut clocks = self.faults.clocks(name, self.plan_us());
+        let spec = self.specs.get(n);
+        // The preparation takes place before the time of the runs.
         if self.request.prepares() && self.second_start.is_none() {
             clocks.wall_us -= preparation::earlier_us(self.specs);
         }
         let names = host::known_names(self.specs, &self.names, n, self.behaviour);
         let machine = spec.map_or("customers", |host| &host.machine);
         self.machines.renew(machine, name, incarnation)?;
-        let (machines, rules, system) = (&self.machines, self.rules(n), &self.request.system);
-        let only = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
+        let (machines, system) = (&self.machines, &self.request.system);
+        let rules = self.rules(n);
+        let only_variations = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
         self.hosts[n].start(code, self.now_ns, |page| {
             page.seed.store(seed, Relaxed);
             page.address.store(host::own_address(self.specs, n), Relaxed);
             let disk = machines.prepare(machine, name, page.life());
-            page.life().follows(rules, only);
+            page.life().follows(rules, only_variations);
             page.life().set_exceptions(&system.not_as_root.join("/"), &system.scratch_files.join("/"));
             if let Some(spec) = spec {
                 self.request.attendance.as_ref().inspect(|attendance| page.life().attend(attendance.console));

@@ -32,7 +32,9 @@ impl Run<'_> {
         let mut rules = Rules::default();
         let Some(spec) = self.specs.get(n) else { return rules };
         let user = spec.user.filter(|_| !self.preparing.is_compiling);
-        (rules.has_terminal, rules.user) = (spec.is_client, user.or(spec.root.as_ref().map(|_| [0; 2])));
+        rules.has_terminal = spec.is_client;
+        // In an image, a program without a user of its own has the user id and group id of root.
+        rules.user = user.or(spec.root.as_ref().map(|_| [0; 2]));
         rules.is_on = self.behaviour.linux_calls;
         rules.clock_moves = self.behaviour.clock_moves;
         rules.has_name_server = self.behaviour.name_server;
@@ -53,7 +55,8 @@ impl Run<'_> {
         rules.file_call_ns = u64::from(linux.file_call_us) * US_NS;
         rules.short_permille = linux.pieces_permille;
         rules.seed = digest_of(self.request.plan.seed, &("linux", &spec.machine));
-        Reboots { count: rules.reboots, uptime_lost_ns: rules.uptime_lost_ns } = self.hosts[n].reboots;
+        rules.reboots = self.hosts[n].reboots.count;
+        rules.uptime_lost_ns = self.hosts[n].reboots.uptime_lost_ns;
         rules
     }
 
@@ -79,15 +82,19 @@ impl Run<'_> {
                 }
                 _ => None,
             });
-            let is_reported = self.stops_at_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
-            process.page.life().stops_at(point, if is_reported { 1 } else { remaining.min().unwrap_or(0) });
+            // In a trial, each write, sync and rename of a program is a *moment*, at which a crash can be aimed.
+            let is_moment = self.stops_at_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
+            // 0 means that it never stops there.
+            process.page.life().stops_at(point, if is_moment { 1 } else { remaining.min().unwrap_or(0) });
         }
     }
 
     /// After a host's turn, begins the faults that waited for the calls that it has made.
     pub(super) fn trigger_at_calls(&mut self, n: usize) -> io::Result<()> {
         let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.watches_calls()) else { return Ok(()) };
-        let (life, now_us, mut begun) = (process.page.life(), self.plan_us(), Vec::new());
+        let (life, now_us) = (process.page.life(), self.plan_us());
+        let mut begun = Vec::new();
+        // Clear each stop, and take how often its point was reached in this turn.
         let reached = Point::ALL.map(|point| {
             life.stops_at(point, 0);
             life.take_reached(point)
@@ -98,6 +105,7 @@ impl Run<'_> {
             begun.extend(self.faults.reach_times(&self.names[n], point, times, now_us));
         }
         let cause = self.probe.as_ref().and_then(|probe| probe.journal.last_event(n));
+        // Report each call of this turn with its number among all of its kind.
         for ((name, times), sum) in POINTS.into_iter().zip(reached).zip(self.hosts[n].reached) {
             (sum - times + 1..=sum).try_for_each(|nth| self.report_moment(n, name, nth, cause))?;
         }

@@ -50,7 +50,8 @@ impl Machines {
 
     /// Fills each disk with the files that its programs start with.
     pub(super) fn populate(&mut self, request: &RunRequest) -> io::Result<()> {
-        let (prepared, behaviour) = (prepared_hosts(&request.system.hosts), request.plan.behaviour());
+        let prepared = prepared_hosts(&request.system.hosts);
+        let behaviour = request.plan.behaviour();
         let hosts = if request.prepares() { prepared } else { &request.system.hosts };
         // The disks are laid out as they were prepared, without an added replica.
         let regular = request.system.hosts.iter().take_while(|host| host.presence != Presence::Added).count();
@@ -60,6 +61,7 @@ impl Machines {
             // One preparation is shared by plans of all versions, so it uses the newest behaviour.
             disk.keeps_times = behaviour.kept_times || request.prepares();
             disk.has_pending_folders = behaviour.pending_folders || request.prepares();
+            // The saved disk to begin with: the result of the preparation, or else that of an earlier one.
             let saved = match &request.preparation {
                 Preparation::Made(result) if n < prepared.len() => Some(prepared::disk_in(result, &host.machine)),
                 _ => host.first_start.earlier_disk().cloned(),

@@ -41,6 +41,7 @@ impl Run<'_> {
             }
             let name = &self.names[n];
             match item {
+                // An input is a path of the real machine that was accessed. Those of a preparation or a compilation are kept apart.
                 InboxItem::Message(Message::Input(path)) if !self.request.prepares() && !self.compiles(n) => {
                     self.looked_at.entry(n).or_default().insert(text(&path).into());
                 }
@@ -48,6 +49,7 @@ impl Run<'_> {
                 InboxItem::Message(Message::Call(call)) => {
                     self.report(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;
                 }
+                // A step is a call for the access set of a request. A server's work on a fixture belongs to no request.
                 InboxItem::Message(Message::Step(_)) if self.tables.is_copying_at(n) => {}
                 InboxItem::Message(Message::Step(call)) if self.specs.get(n).is_some_and(|spec| spec.is_test) => {
                     self.handle_test_call(n, call)?;
@@ -136,6 +138,7 @@ impl Run<'_> {
                 self.hosts[n].has_left_orphans = true;
                 self.log_line(n, "its first process has ended, and the others end with it".to_owned())
             }
+            // A health check has ended. The loader has already intercepted the end of its own process.
             Message::AddedEnded(status) => self.health_check_ended(n, status == 0),
             Message::Observed(call) => self.report_observation(Observation::Call(n, call)),
             Message::Step(call) => self.report_hook_writer(&call),

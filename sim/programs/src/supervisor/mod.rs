@@ -159,6 +159,7 @@ fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
 fn serve_request(socket: UnixStream) -> io::Result<()> {
     let request = read_request(&socket)?;
     let (trunk, request) = (crate::script::trunk::start(&request), request.with_allowed_exits());
+    // A run with a *trunk* (a beginning that it shares with others) gets the rest of its request at its branch points.
     let mut run = Run::new(trunk.as_ref().unwrap_or(&request), socket)?;
     if trunk.is_some() {
         run.branching.follow(&request);
@@ -234,7 +235,7 @@ struct Run<'a> {
     probe: Option<crate::observe::access_set::Probe>,
     aim_state: Option<aim_state::AimState>,
     leaps: leaps::Leaps,
-    /// The number of records so far.
+    /// The number of records so far. These are the steps of the trace, and not the passes of [`Self::step`].
     step: u64,
     /// How many changes of the fault table have been applied.
     changes: u64,
@@ -413,6 +414,7 @@ impl<'a> Run<'a> {
         if self.mail.iter().any(|n| self.hosts[*n].process.is_some() && !is_paused(&self.hosts[*n])) {
             return self.now_ns + US_NS;
         }
+        // A host whose first start is due starts before any time passes.
         let is_due = |n: usize| self.hosts[n].incarnation == 0 && self.may_start(n) && self.down(n, now_us).is_none();
         if !self.request.prepares() && (0..self.starts.len()).any(is_due) {
             return self.now_ns;
@@ -429,12 +431,8 @@ impl<'a> Run<'a> {
                 Some(until) if until.0 > now_us => host.wakes_ns.max(origin_ns + until.0 * US_NS),
                 _ => host.wakes_ns,
             };
-            let starts =
-                if host.process.is_none() && matches!(host.role, Role::Program(_)) && host.starts_ns > self.now_ns {
-                    host.starts_ns
-                } else {
-                    u64::MAX
-                };
+            let is_down = host.process.is_none() && matches!(host.role, Role::Program(_));
+            let starts = if is_down && host.starts_ns > self.now_ns { host.starts_ns } else { u64::MAX };
             next = next.min(wakes).min(starts).min(host.kill_deadline_ns().unwrap_or(u64::MAX));
         }
         next
@@ -503,6 +501,7 @@ impl<'a> Run<'a> {
         for news in std::mem::take(&mut self.network.news) {
             match news {
                 News::Message { from, to, line } => {
+                    // A response begins with `HTTP/`, or with its status.
                     let is_response = line.starts_with("HTTP/") || line.starts_with(char::is_numeric);
                     self.starts.get_mut(from).into_iter().for_each(|start| start.has_spoken_http |= is_response);
                     self.record(

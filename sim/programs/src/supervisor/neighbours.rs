@@ -11,12 +11,13 @@ impl Run<'_> {
     /// After the turn of host `n`, wakes its linked neighbours if it has used one of its descriptors.
     pub(super) fn notify_neighbours(&mut self, n: usize) {
         let Some((spec, life)) = self.specs.get(n).zip(self.life(n)) else { return };
-        if !life.take_touch() {
+        let has_used_descriptor = life.take_touch();
+        if !has_used_descriptor {
             return;
         }
         let mut others = self.neighbours(n).filter_map(|other| self.life(other));
         let is_caller = life.has_called_neighbour();
-        let is_linked = is_caller || life.has_named_pipe() && others.any(Life::has_named_pipe);
+        let is_linked = is_caller || (life.has_named_pipe() && others.any(Life::has_named_pipe));
         drop(others);
         if is_linked {
             self.linked_machines.insert(&spec.machine);

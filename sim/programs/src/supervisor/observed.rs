@@ -14,15 +14,19 @@ impl Run<'_> {
         let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
         let is_asked = self.request.audit == Audit::Detail
             || self.probe.as_ref().is_some_and(|probe| probe.journal.wants_stacks_of(n));
-        let is_application = !spec.is_bus && spec.network.public_names.is_empty();
+        let is_mock = !spec.network.public_names.is_empty();
+        let is_application = !spec.is_bus && !is_mock;
         process.page.life().read_stacks(is_asked && is_application && self.origin_ns.is_some());
     }
 
+    /// Resolves the stack of an encoded call of host `n`. Gives it to the probe, and reports the stacks that are new.
     fn forward_stack(&mut self, n: usize, call: &[u8]) -> io::Result<()> {
         let Some((call, process)) = Call::decode(call).zip(self.hosts[n].process.as_mut()) else { return Ok(()) };
         let reader = process.stacks.get_mut();
-        let (stack, new) = (reader.stack(call.stack), reader.take_new());
-        if reader.take_node() {
+        let stack = reader.stack(call.stack);
+        let new = reader.take_new();
+        let has_found_node = reader.take_node();
+        if has_found_node {
             self.report_observation(Observation::RunsNode(n))?;
         }
         if let Some((stack, probe)) = stack.zip(self.probe()) {
@@ -43,6 +47,7 @@ impl Run<'_> {
         if !matches!(self.ending, Some(Ending::Stuck(_))) {
             return Ok(());
         }
+        // Each wait has the time of the plan at which it began, which is 0 if the plan had not begun.
         let origin_ns = self.origin_ns.unwrap_or(u64::MAX);
         for host in 0..self.specs.len() {
             let waits = self.hosts[host].process.iter().flat_map(|process| process.page.life().waits());

@@ -32,10 +32,12 @@ impl LastOutput {
     /// frames in those of Node and Java.
     pub(super) fn likely_cause(&self) -> String {
         let moment = self.0.back().map(|(at_ns, _)| *at_ns);
+        // Only the lines that were written at the last moment are searched, the latest first.
         let last = self.0.iter().rev().take_while(|(at_ns, _)| Some(*at_ns) == moment).map(|(_, line)| line.trim());
         let last = last.filter(|line| !line.starts_with("at ") && !line.starts_with("note: run with `RUST_BACKTRACE"));
         let find_marked =
             |marks: &[&str]| last.clone().find(|line| marks.iter().any(|mark| line.to_lowercase().contains(mark)));
+        // The last search has an empty mark, which matches any line.
         let line = find_marked(&["error:", "error [", "exception:", "panic: "])
             .or_else(|| find_marked(&["error", "fatal"]))
             .or_else(|| find_marked(&[""]));
@@ -70,7 +72,10 @@ impl Run<'_> {
         self.record_sign(n, super::rest::Sign::Line { words: line.split_whitespace().count() });
         let failure = self.hosts[n].failures.scan_line(self.now_ns, &line);
         self.log_line(n, line)?;
-        failure.filter(|_| n < self.specs.len()).map_or(Ok(()), |(kind, line)| self.judge_failure(n, kind, line))
+        match failure {
+            Some((kind, line)) if n < self.specs.len() => self.judge_failure(n, kind, line),
+            _ => Ok(()),
+        }
     }
 
     /// Handles a line in the file of assertions. It may hold any JSON, such as the events of an SDK.
@@ -97,7 +102,8 @@ impl Run<'_> {
     /// program writes assertions, the line is also kept as output, because invariants may be meant to see it.
     fn handle_assertion(&mut self, n: usize, line: &str) -> io::Result<bool> {
         let Some(spec) = self.specs.get(n).filter(|_| self.behaviour.assertions) else { return Ok(false) };
-        let (all, shown) = (assertions::parse(line), || line.chars().take(LINE_CHARS_MAX).collect::<String>());
+        let all = assertions::parse(line);
+        let shown = || line.chars().take(LINE_CHARS_MAX).collect::<String>();
         let is_whole = !all.is_empty() && !all.contains(&assertions::Line::Damaged);
         for one in all {
             match one {
@@ -115,7 +121,9 @@ impl Run<'_> {
                 ))),
             }
         }
-        Ok(is_whole && spec.variables.iter().all(|(name, _)| name != assertions::VARIABLES[0].0))
+        let (output_variable, _) = assertions::VARIABLES[0];
+        let has_own_output = spec.variables.iter().any(|(name, _)| name == output_variable);
+        Ok(is_whole && !has_own_output)
     }
 }
 
@@ -125,6 +133,7 @@ fn without_colours(line: &str) -> String {
     let mut rest = line;
     while let Some((before, code)) = rest.split_once("\u{1b}[") {
         text.push_str(before);
+        // A sequence ends with its first character from `@` to `~`.
         rest = code.trim_start_matches(|c: char| !('@'..='~').contains(&c));
         rest = rest.get(1..).unwrap_or_default();
     }

@@ -51,6 +51,7 @@ impl Run<'_> {
         self.begin_probe();
         self.network.mocks = (0..self.specs.len()).filter(|n| self.specs[*n].mock.is_some()).collect();
         self.until_ns = self.request.plan.ready_within().as_nanos() as u64;
+        // A plan that allows no time for the start begins at once.
         if self.until_ns == 0 {
             return self.begin_plan();
         }
@@ -84,7 +85,9 @@ impl Run<'_> {
     }
 
     fn enter(&mut self, phase: Phase, duration_ns: u64) {
-        (self.phase, self.until_ns, self.attempts.progress_ns) = (phase, self.now_ns + duration_ns, self.now_ns);
+        self.phase = phase;
+        self.until_ns = self.now_ns + duration_ns;
+        self.attempts.progress_ns = self.now_ns;
     }
 
     /// How long the customers may go without any response once all faults have ended.
@@ -125,17 +128,18 @@ impl Run<'_> {
     /// Restarts the liveness bound, so that a service that is slow but makes progress does not count as stuck.
     pub(super) fn record_progress(&mut self) {
         if matches!(self.phase, Phase::Healed | Phase::Inspecting) {
-            (self.until_ns, self.attempts.progress_ns) =
-                (self.until_ns.max(self.now_ns + self.bound_ns()), self.now_ns);
+            self.until_ns = self.until_ns.max(self.now_ns + self.bound_ns());
+            self.attempts.progress_ns = self.now_ns;
         }
     }
 
     /// Whether a slow response may still come. A customer waits for its long timeout, and then for twice as long.
     fn may_be_slow(&self) -> bool {
         let Attempts { in_flight, slow_ns, progress_ns } = &self.attempts;
-        let is_slow = in_flight.values().any(|began_ns| began_ns + SLOW_NS <= self.now_ns)
-            || slow_ns.is_some_and(|slow_ns| self.now_ns < slow_ns + 3 * SLOW_NS);
-        is_slow && self.now_ns < progress_ns + self.bound_ns() + 3 * Patience::of(&self.request.plan).long_us() * US_NS
+        let has_slow_attempt = in_flight.values().any(|began_ns| began_ns + SLOW_NS <= self.now_ns);
+        let has_just_given_up = || slow_ns.is_some_and(|slow_ns| self.now_ns < slow_ns + 3 * SLOW_NS);
+        let both_timeouts_ns = || 3 * Patience::of(&self.request.plan).long_us() * US_NS;
+        (has_slow_attempt || has_just_given_up()) && self.now_ns < progress_ns + self.bound_ns() + both_timeouts_ns()
     }
 
     /// Moves to the next phase, extends the current one, or ends the run, if it is time for that.
@@ -156,29 +160,18 @@ impl Run<'_> {
             Phase::Settling => is_late,
             _ => false,
         };
+        // The phase could end, but services still have work, or the run goes on until their next timer.
         let awaits_services = could_advance
             && (self.has_work_on_bus()
                 || self.updates.has_hosts_left()
                 || self.mocks.is_working(self.now_ns)
                 || self.await_next_timer()?);
         match self.phase {
+            // A client waits for a job, which may take longer than the start is allowed to.
             Phase::Starting if self.awaits_job() && (!is_late || self.has_job_time_left()) => {
                 self.until_ns += if is_late { SECOND_NS } else { 0 };
             }
-            Phase::Starting
-                if is_late || !(self.starts.iter().any(Start::is_awaited) || self.server_wait_ns().is_some()) =>
-            {
-                self.never_started().filter(|_| is_late).into_iter().for_each(|ending| self.end(ending));
-                let late = self.starts.iter().zip(&self.names).filter(|(start, _)| start.is_awaited());
-                let not_ready = late.map(|(_, name)| name.to_string()).collect();
-                if self.now_ns > 0 {
-                    self.record(
-                        &simulator(),
-                        What::Program(InProgram::Begun { after_us: self.now_ns / US_NS, not_ready }),
-                    )?;
-                }
-                self.begin_plan()?;
-            }
+            Phase::Starting if is_late || self.are_all_ready() => self.end_starting(is_late)?,
             Phase::Faults if self.request.is_test_run() => self.end_if_finished_or_late(),
             Phase::Faults if is_late => {
                 let (ended, never) = self.faults.heal(self.plan_us());
@@ -204,6 +197,7 @@ impl Run<'_> {
             // All arms below apply only after the phase's deadline.
             _ if !is_late => {}
             _ if is_failing || self.may_be_slow() => self.until_ns = self.now_ns + SECOND_NS,
+            // Only clients are left, and they are not stuck.
             Phase::Healed if customers_done && self.stuck_client().is_none() && self.never_started().is_none() => {
                 self.until_ns = self.now_ns + SECOND_NS;
             }
@@ -214,19 +208,39 @@ impl Run<'_> {
                 self.enter(Phase::Inspecting, self.bound_ns());
             }
             _ if self.may_recover() => self.until_ns = self.now_ns + SECOND_NS,
-            _ => {
-                let origin_ns = self.origin_ns.unwrap_or_default();
-                (0..self.starts.len()).for_each(|n| self.check_history(n));
-                let dead = self.starts.iter().zip(&self.hosts).filter(|(start, _)| start.is_dead);
-                let dead = dead.map(|(_, Host { name, output, .. })| {
-                    format!("{name} has ended with an error, and has `restart: no` ({:?})", output.likely_cause())
-                });
-                let locks = self.hosts.iter().filter_map(|host| host.describe_lock_wait(origin_ns));
-                let causes: Vec<String> = self.stuck_client().into_iter().chain(dead).chain(locks).collect();
-                let unusable = self.listens_elsewhere().map(Ending::Unusable).or_else(|| self.never_started());
-                self.end(unusable.or_else(|| self.relapsed()).unwrap_or_else(|| Ending::Stuck(causes.join("; "))));
-            }
+            _ => self.end_stuck(),
         }
         Ok(())
+    }
+
+    fn are_all_ready(&self) -> bool {
+        !self.starts.iter().any(Start::is_awaited) && self.server_wait_ns().is_none()
+    }
+
+    /// Records which programs are not ready yet, and begins the plan.
+    fn end_starting(&mut self, is_late: bool) -> io::Result<()> {
+        if let Some(ending) = self.never_started().filter(|_| is_late) {
+            self.end(ending);
+        }
+        let late = self.starts.iter().zip(&self.names).filter(|(start, _)| start.is_awaited());
+        let not_ready = late.map(|(_, name)| name.to_string()).collect();
+        if self.now_ns > 0 {
+            self.record(&simulator(), What::Program(InProgram::Begun { after_us: self.now_ns / US_NS, not_ready }))?;
+        }
+        self.begin_plan()
+    }
+
+    /// Ends a run that makes no progress. It counts as stuck, unless a program is unusable or has relapsed.
+    fn end_stuck(&mut self) {
+        let origin_ns = self.origin_ns.unwrap_or_default();
+        (0..self.starts.len()).for_each(|n| self.check_history(n));
+        let dead = self.starts.iter().zip(&self.hosts).filter(|(start, _)| start.is_dead);
+        let dead = dead.map(|(_, Host { name, output, .. })| {
+            format!("{name} has ended with an error, and has `restart: no` ({:?})", output.likely_cause())
+        });
+        let locks = self.hosts.iter().filter_map(|host| host.describe_lock_wait(origin_ns));
+        let causes: Vec<String> = self.stuck_client().into_iter().chain(dead).chain(locks).collect();
+        let unusable = self.listens_elsewhere().map(Ending::Unusable).or_else(|| self.never_started());
+        self.end(unusable.or_else(|| self.relapsed()).unwrap_or_else(|| Ending::Stuck(causes.join("; "))));
     }
 }

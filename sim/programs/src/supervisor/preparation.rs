@@ -34,6 +34,9 @@ const LISTENS_WITHIN_NS: u64 = 10 * SECOND_NS;
 /// The extra wait once a program listens, because a database listens a moment before it accepts clients.
 const WARM_UP_NS: u64 = SECOND_NS;
 
+/// The wait before a restart doubles at most this many times.
+const BACKOFF_DOUBLINGS_MAX: u64 = 10;
+
 /// The state of a preparation in progress.
 #[derive(Debug, Default)]
 pub(super) struct Preparing {
@@ -67,6 +70,7 @@ impl Run<'_> {
     /// Runs all steps, and saves their result in this folder.
     pub(super) fn prepare(&mut self, result: &Path) -> io::Result<Ending> {
         let hosts = prepared_hosts(self.specs);
+        // Each program is the range of the indices of its hosts.
         let mut started: Vec<Range<usize>> = Vec::new();
         for instances in hosts.chunk_by(|one, other| one.service == other.service) {
             let first = started.last().map_or(0, |program| program.end);
@@ -76,11 +80,13 @@ impl Run<'_> {
                 hosts[n].first_start.compiler.iter().try_for_each(|compiler| self.run_step(n, compiler).map(drop))?;
             }
             self.preparing.is_compiling = false;
+            // A program's steps may need the programs before it.
             if !hosts[first].steps.is_empty()
                 && let Some(why) = self.await_first_starts()?
             {
                 return Ok(Ending::Unusable(why));
             }
+            // Instances on the machine of the first one share its disk, so they do not repeat the steps.
             for n in program.clone().filter(|n| *n == first || hosts[*n].machine != hosts[first].machine) {
                 for step in &hosts[n].steps {
                     if let Some(how) = self.run_step(n, step)? {
@@ -99,7 +105,8 @@ impl Run<'_> {
         // These two ends depend on real time, so their result must not be saved for later campaigns.
         let has_stalled =
             failure.is_some() && self.preparing.ends.values().any(|end| matches!(end, End::Hung(_) | End::Strayed));
-        if !has_stalled && solo_host(hosts).is_some_and(|n| !self.has_started_by_itself(n)) {
+        let has_failed_alone = !has_stalled && solo_host(hosts).is_some_and(|n| !self.has_started_by_itself(n));
+        if has_failed_alone {
             // A result without a disk marks this case. The preparation of the whole system then reports what is wrong.
             return self.preparing.inputs.save(result).map(|()| Ending::Done);
         }
@@ -117,7 +124,8 @@ impl Run<'_> {
     /// Handles the end of a process during preparation. A program is restarted with exponential backoff.
     pub(super) fn handle_preparation_exit(&mut self, n: usize, end: &End) {
         if self.preparing.running.contains(&n) {
-            self.hosts[n].starts_ns = self.now_ns + (SECOND_NS << self.hosts[n].incarnation.min(10)) / 2;
+            let doublings = self.hosts[n].incarnation.min(BACKOFF_DOUBLINGS_MAX);
+            self.hosts[n].starts_ns = self.now_ns + (SECOND_NS << doublings) / 2;
             if self.specs[n].first_start.is_prepared {
                 self.first_start_ended(n, end);
             }

@@ -17,12 +17,18 @@ use crate::{
     system::HostSpec,
 };
 
+/// From this revision on, trials count the meetings of racers, and end a request of a PostgreSQL pipeline at its flush.
+const MEETINGS_REVISION: u32 = 2;
+
+/// The index in `Part::Tried` of the second request of a race.
+const RIVAL: usize = 1;
+
 impl Run<'_> {
     /// Gives a run its probe, before any program starts. Trials of revision 0 have none.
     pub(super) fn begin_probe(&mut self) {
-        if !matches!(self.request.task, Task::Play(_))
-            || self.details.trial.as_ref().is_none_or(|trial| trial.revision == 0)
-        {
+        let plays_script = matches!(self.request.task, Task::Play(_));
+        let has_probe = self.details.trial.as_ref().is_some_and(|trial| trial.revision > 0);
+        if !plays_script || !has_probe {
             return;
         }
         let program = |spec: &HostSpec| Program {
@@ -32,12 +38,13 @@ impl Run<'_> {
             is_server: spec.is_bus,
         };
         let probe = self.probe.insert(Probe::new(self.specs.iter().map(program).collect(), true));
-        if self.details.trial.as_ref().is_some_and(|trial| trial.revision < 2) {
+        if self.details.trial.as_ref().is_some_and(|trial| trial.revision < MEETINGS_REVISION) {
             probe.pipelines = Pipelines::EndAtSync;
         }
         self.network.sent.get_or_insert_default();
-        // A trunk reads everything, since any of its branches may need that.
-        if self.branching.whole.is_none() {
+        // A trunk is the beginning that several runs share. It reads everything, since any of its branches may need that.
+        let is_trunk = self.branching.whole.is_some();
+        if !is_trunk {
             self.configure_probe();
         }
     }
@@ -48,7 +55,7 @@ impl Run<'_> {
         self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
         self.aim_state = super::aim_state::AimState::of(script);
         let is_race = |step: &Move| matches!(step, Move::Meet(_) | Move::Together([(Part::Tried(_), _), _], _));
-        let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 2);
+        let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= MEETINGS_REVISION);
         probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
         let leaps = script.0.iter().any(|step| matches!(step, Move::Pass(_)));
         probe.journal.keeps_periodic = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
@@ -84,7 +91,9 @@ impl Run<'_> {
     pub(super) fn set_step_reporting(&self, n: usize) {
         let Some(Probe { journal, reads_all: true, .. }) = &self.probe else { return };
         let Some((program, process)) = journal.programs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
-        process.page.life().tell_steps(if program.is_provider || (program.is_server && !journal.fronts.contains(&n)) {
+        // A server that customers call directly (a *front*) is an application all the same.
+        let is_only_server = program.is_server && !journal.fronts.contains(&n);
+        process.page.life().tell_steps(if program.is_provider || is_only_server {
             Telling::Nothing
         } else if journal.counts_steps() {
             Telling::Steps
@@ -136,10 +145,10 @@ impl Run<'_> {
             probe.journal.end_request(part);
         }
         if let (Some(race), Part::Tried(place)) = (self.race(), part) {
-            race.on_racer_answered(place == 1);
+            race.on_racer_answered(place == RIVAL);
             self.hand_over_locks(false);
         }
-        if part == Part::Tried(1) {
+        if part == Part::Tried(RIVAL) {
             self.on_rival_answered(id);
         }
     }
@@ -150,7 +159,8 @@ impl Run<'_> {
         if probe.journal.counts_steps() {
             let targets = fault.what.hosts();
             let hosts: Vec<usize> = (0..self.specs.len()).filter(|n| targets.contains(&&self.names[*n])).collect();
-            probe.calls.record_fault(&hosts, !matches!(fault.what, Harm::Reset { .. }));
+            let kills = !matches!(fault.what, Harm::Reset { .. });
+            probe.calls.record_fault(&hosts, kills);
         }
     }
 
@@ -181,6 +191,7 @@ impl Run<'_> {
         let waited = std::mem::take(&mut self.leaps.waited);
         let (accesses, moments) = if self.tried.is_traced { sieve.finish(moments_max) } else { Default::default() };
         let frames = sieve.frames();
+        // Whether the step that the trial aims at was held or failed. `None` if it aims at none.
         let is_hit = self.aim_state.as_ref().map(|_| hit.as_ref().is_some_and(|hit| !hit.is_given_up));
         let encounter = probe.race.as_ref().map(|race| race.finish(is_hit));
         let calls = probe.calls.finish(&self.network.arrived_bytes);

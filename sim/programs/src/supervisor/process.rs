@@ -39,6 +39,15 @@ use super::{
 };
 use crate::{disk::SharedDisk, hold::wire, observe::stacks::reader::Reader};
 
+/// The bits of the shared page's `ended` that hold the exit code or the signal.
+const CODE_OR_SIGNAL: u32 = 0xff;
+
+/// The exit code of a Rust program that has panicked.
+const PANICKED: i32 = 101;
+
+/// The exit code with which a shell reports a command that it cannot find.
+const NOT_EXECUTED: i32 = 127;
+
 /// What an incarnation runs.
 pub(crate) enum Code {
     /// A function of this very program, with its variables.
@@ -230,13 +239,15 @@ impl Process {
             if let Some(end) = self.wait_for_turn(&mut effort) {
                 let until_ns = self.page.now_ns.load(Relaxed);
                 self.pending_end = Some(end.clone());
+                // If it ended while it was ahead of the run, it rests until the run has caught up.
                 return if until_ns > now_ns { Turn::Rests { until_ns } } else { Turn::Ended(end) };
             }
+            // If a process has exited, the others go on once it is reaped, unless the whole host has ended.
             let Some(leaving) = life.take_leaving() else { break };
             reap(leaving, WaitOptions::empty());
             if let status @ 1.. = self.page.ended.load(SeqCst) {
                 self.kill();
-                let number = (status & 0xff) as i32;
+                let number = (status & CODE_OR_SIGNAL) as i32;
                 return Turn::Ended(if status & ABORTED == 0 { End::Code(number) } else { End::Signal(number) });
             }
             is_running = life.pass_turn();
@@ -257,7 +268,9 @@ impl Process {
             if life.serve_stack(|stop| self.stacks.borrow_mut().handle_stop(life.progress().0, stop)) {
                 continue;
             }
-            if !life.serve_pending(fill)? {
+            // With no request for a pending file either, the host has passed the turn back.
+            let is_filled = life.serve_pending(fill)?;
+            if !is_filled {
                 // The disk's error ends the run before this end is reported.
                 self.kill();
                 return Some(End::Strayed);
@@ -265,6 +278,7 @@ impl Process {
         }
     }
 
+    /// Waits until the host sets `rests`. Kills it, and returns how it ended, if its running process dies, hangs or is blocked.
     fn wait_for_wakeup(&self, effort: &mut Effort) -> Option<End> {
         while self.page.rests.swap(0, SeqCst) == 0 {
             let pace = Pace::of(self.page.life().has_spun(), self.location_queries.get());
@@ -381,6 +395,7 @@ fn is_traced(process: u32) -> bool {
 
 fn processor_time(process: u32) -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // Linux's `MAKE_PROCESS_CPUCLOCK`: the inverted pid, above three bits for the kind of clock. 2 is `CPUCLOCK_SCHED`.
     // SAFETY: `clock_gettime` writes one `timespec` to the local `time`; if the process is gone, it fails and writes nothing.
     unsafe { libc::clock_gettime(!(process as i32) << 3 | 2, &raw mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
@@ -394,6 +409,7 @@ pub(super) fn signal(process: u32, signal: i32) {
     }
 }
 
+/// Waits for a child, and returns how it has ended. `None` if it has not.
 pub(super) fn reap(process: u32, options: WaitOptions) -> Option<End> {
     let (_, status) = match waitpid(Some(Pid::from_raw(process as i32)?), options) {
         Err(Errno::CHILD) => return super::snapshot::reap_through_keeper(process, options),
@@ -406,6 +422,7 @@ pub(super) fn reap(process: u32, options: WaitOptions) -> Option<End> {
 fn code_location(process: u32, address: usize) -> Option<String> {
     let mappings = std::fs::read_to_string(format!("/proc/{process}/maps")).ok()?;
     mappings.lines().find_map(|line| {
+        // A line begins with `start-end permissions offset`.
         let mut numbers = line.split(['-', ' ']).filter_map(|word| usize::from_str_radix(word, 16).ok());
         let (start, end, offset) = (numbers.next()?, numbers.next()?, numbers.next()?);
         let file = line.find('/').map(|at| &line[at..]);
@@ -454,7 +471,7 @@ fn run_child(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
             unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
             // Use a new thread, so that no random state of the supervisor's thread is inherited.
             let main = std::thread::Builder::new().name("main".to_owned()).spawn(main);
-            let code = main.ok().and_then(|main| main.join().ok()).unwrap_or(101);
+            let code = main.ok().and_then(|main| main.join().ok()).unwrap_or(PANICKED);
             // SAFETY: this is the process's only call of `exit`, unless a thread of the program makes one too, as it
             // could after any `main`. The exit handlers are the program's own, since the supervisor registers none.
             unsafe { libc::exit(code) }
@@ -469,7 +486,7 @@ fn run_child(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
             // `_exit` takes a number.
             unsafe {
                 libc::fexecve(LIBRARY_FD, list(&arguments).as_ptr(), list(&variables).as_ptr());
-                libc::_exit(127)
+                libc::_exit(NOT_EXECUTED)
             }
         }
     }

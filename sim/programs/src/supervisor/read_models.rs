@@ -102,7 +102,8 @@ impl Run<'_> {
             return self.handle_report(n, line);
         };
         let Some(bus) = &mut self.bus else { return Ok(()) };
-        let (id, incarnation) = ((n, report.service.clone(), report.name.clone()), self.hosts[n].incarnation);
+        let id = (n, report.service.clone(), report.name.clone());
+        let incarnation = self.hosts[n].incarnation;
         let previous = bus.read_models.running.remove(&id).filter(|previous| previous.incarnation == incarnation);
         if report.stopped {
             return Ok(());

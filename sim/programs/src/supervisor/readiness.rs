@@ -21,12 +21,10 @@ impl Run<'_> {
         if self.request.prepares() {
             return self.preparing.running.contains(&n);
         }
-        let is_early = (self.clients.contains_key(&n)
-            || self.specs[n].is_test
-            || self.awaits_bus(n)
-            || self.awaits_first_replica(n))
-            && self.origin_ns.is_none();
-        self.hosts[n].incarnation > 0 || !(is_early || self.starts[n].is_done || self.unmet_need(n).is_some())
+        let waits_for_plan = !self.is_server(n) || self.awaits_bus(n) || self.awaits_first_replica(n);
+        let is_early = waits_for_plan && self.origin_ns.is_none();
+        let is_held_back = || is_early || self.starts[n].is_done || self.unmet_need(n).is_some();
+        self.hosts[n].incarnation > 0 || !is_held_back()
     }
 
     /// A dependency that still blocks the first start of host `n`: the other host, and the condition that it must meet.
@@ -50,6 +48,7 @@ impl Run<'_> {
     pub(super) fn server_wait_ns(&self) -> Option<u64> {
         let servers = (0..self.starts.len()).filter(|n| self.is_server(*n));
         let has_clients = !self.clients.is_empty() || self.request.is_test_run();
+        // For a server that is not running, there is no deadline yet.
         let ends = servers.filter(|n| !self.starts[*n].is_settled()).map(|n| match self.hosts[n].process {
             Some(_) => self.starts[n].began_ns + LISTENS_WITHIN_NS,
             None => u64::MAX,
@@ -81,6 +80,7 @@ impl Run<'_> {
     pub(super) fn never_started(&self) -> Option<Ending> {
         let waiting = (0..self.starts.len()).filter(|n| self.hosts[*n].incarnation == 0 && !self.starts[*n].is_done);
         let mut waiting = waiting.filter_map(|n| Some((n, self.unmet_need(n)?)));
+        // In a chain of hosts that wait, the cause is the dependency that has started.
         let (n, (other, condition)) = waiting.find(|(_, (other, _))| self.hosts[*other].incarnation > 0)?;
         let why = match &self.specs[other].health {
             Some(check) if condition == Condition::Healthy => {

@@ -49,7 +49,9 @@ impl Run<'_> {
     /// Cancels all back-offs when a fault ends, since it may have caused those exits. They must not use up the recovery time.
     pub(super) fn end_back_off(&mut self) {
         for (host, start) in self.hosts.iter_mut().zip(&mut self.starts) {
-            if std::mem::take(&mut start.exits_in_fault) > 0 && host.starts_ns != u64::MAX {
+            let has_backed_off = std::mem::take(&mut start.exits_in_fault) > 0;
+            let will_restart = host.starts_ns != u64::MAX;
+            if has_backed_off && will_restart {
                 host.starts_ns = host.starts_ns.min(self.now_ns + RESTART_NS);
             }
         }

@@ -36,6 +36,7 @@ impl Run<'_> {
         let first_ns = if count == 0 { self.now_ns } else { first_ns };
         let how = format!("it ended with code {code}{}{cause}", if cause.is_empty() { "" } else { ": " });
         self.starts[n].relapses = Relapses { count: count + 1, first_ns, last_ns: self.now_ns, lived_ns, how };
+        // The delay begins at a tenth of a second, and quadruples with each relapse.
         self.hosts[n].starts_ns = self.now_ns + ((SECOND_NS / 10) << (2 * count).min(8)).min(WAIT_MAX_NS);
     }
 
@@ -57,7 +58,7 @@ impl Run<'_> {
         self.warn(n, Warning::CrashLoop, format!("has not worked since a fault stopped it; {count} times {how}"))
     }
 
-    /// The hosts that have relapsed more than once, and whose current incarnation has done no better.
+    /// The hosts that have relapsed more than once, that are still restarted, and whose current incarnation has done no better.
     fn relapsing(&self) -> impl Iterator<Item = (usize, &Relapses)> {
         self.starts.iter().map(|start| &start.relapses).enumerate().filter(|&(n, relapses)| {
             let has_outlived = || self.now_ns > self.starts[n].began_ns + 2 * relapses.lived_ns + 3 * SECOND_NS;

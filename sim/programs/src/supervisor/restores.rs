@@ -73,6 +73,7 @@ impl Restores {
         let restoring = move || {
             // A host must not free memory of the supervisor's heap, whose state depends on the real machine.
             let restored = ManuallyDrop::new(restored);
+            // If the files cannot be written, the bus exits with 1.
             if write_durably(Path::new(&restored.0), &restored.1).is_ok() { main() } else { 1 }
         };
         Code::Function(variables, Box::new(restoring))

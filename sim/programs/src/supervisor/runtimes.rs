@@ -121,7 +121,8 @@ impl FailureScanner {
             self.go_error = Some((shown(), STACK_WITHIN_LINES));
         }
         if let Some((error, lines @ 1..)) = self.go_error.take() {
-            if line.contains("goroutine ") && line.contains("]:") || has(&["runtime stack:", "runtime/panic.go"]) {
+            let is_goroutine_head = line.contains("goroutine ") && line.contains("]:");
+            if is_goroutine_head || has(&["runtime stack:", "runtime/panic.go"]) {
                 return Some((Failure::Fatal, error));
             }
             self.go_error = Some((error, lines - 1));
@@ -129,14 +130,16 @@ impl FailureScanner {
         // Python also calls it fatal if it cannot read its own files at the start.
         let failure = if has(&FATAL) && !line.contains("error: init_") {
             Some(Failure::Fatal)
-        } else if has(&ASSERTIONS) && !line.starts_with("    ") || begins(&INDENTED_ASSERTIONS) {
+        } else if (has(&ASSERTIONS) && !line.starts_with("    ")) || begins(&INDENTED_ASSERTIONS) {
             Some(Failure::Assertion)
         } else {
             EXCEPTIONS.iter().any(|begin| line.starts_with(begin)).then_some(Failure::Exception)
         };
         let in_thread_report = self.in_thread_report || line.starts_with("Exception in thread ");
+        // The report goes on after its heading and its indented frames. Any other line is the exception.
         self.in_thread_report = in_thread_report && (line.starts_with("  ") || line.ends_with(':'));
         let failure = failure?;
+        // A recent failure is kept if it is more informative than this one.
         if self.cause(now_ns).is_none_or(|(known, _)| known <= failure) {
             self.last = Some((failure, now_ns, shown()));
         }

@@ -101,13 +101,13 @@ impl Start {
         let is_called = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
         let is_tried =
             request.plan.trial().is_some_and(|trial| trial.requests.iter().any(|it| it.service == spec.service));
-        let is_called = is_called || is_tried || spec.is_bus || request.is_test_run() && !spec.published.is_empty();
+        let is_published_to_test = request.is_test_run() && !spec.published.is_empty();
+        let is_called = is_called || is_tried || spec.is_bus || is_published_to_test;
+        let is_left_out = spec.is_client && !request.plan.details().clients.contains_key(&spec.name);
         Self {
             awaits_health: spec.health.is_some() && !spec.is_client,
             awaits_setup: spec.awaits_setup && !spec.is_client,
-            is_done: spec.is_client && !request.plan.details().clients.contains_key(&spec.name)
-                || spec.presence == Presence::Absent
-                || crate::prepared::has_completed(request, spec),
+            is_done: is_left_out || spec.presence == Presence::Absent || crate::prepared::has_completed(request, spec),
             is_awaited: is_called || spec.probe.is_some(),
             must_listen: (is_called && request.system.client.is_none()) || spec.probe.is_some(),
             awaits_probe: spec.probe.is_some(),
@@ -183,6 +183,7 @@ impl Run<'_> {
         let was_up = std::mem::take(&mut start.is_up);
         start.has_exited = true;
         start.was_up |= was_up;
+        // An excused signal gets a shell's exit code. Any other is kept as a panic, which `check_starts` reports, and has no code.
         let code = match end {
             End::Code(code) => *code,
             End::Signal(signal) if is_excused => 128 + signal,
@@ -197,11 +198,12 @@ impl Run<'_> {
         };
         let restart = spec.restart;
         // A program that customers call, and that exits before it listens, is retried so that the error can say so.
-        start.is_done =
-            code == 0 && start.panic.is_none() && restart != Restart::Always && (was_up || !start.must_listen);
+        let is_success = code == 0 && start.panic.is_none();
+        start.is_done = is_success && restart != Restart::Always && (was_up || !start.must_listen);
         start.is_dead = code != 0 && restart == Restart::Never;
         if start.is_done || start.is_dead {
-            (start.failing, self.hosts[n].starts_ns) = (None, u64::MAX);
+            start.failing = None;
+            self.hosts[n].starts_ns = u64::MAX;
             return self.handle_final_exit(n, code, was_up, cause);
         }
         if was_up {
@@ -281,14 +283,19 @@ impl Run<'_> {
             }
         }
         (0..self.starts.len()).for_each(|n| self.count_failure(n, is_fault_on));
-        let mut failing = self.starts.iter().filter_map(|start| start.failing.as_ref()).peekable();
-        let is_hopeless = |failing: &Failing| self.now_ns > failing.since_ns + FAILING_MAX_NS;
-        let allowed_ns = if self.has_had_fault { self.request.system.recovery_us * US_NS } else { 0 };
-        if failing.peek().is_some_and(|it| self.now_ns >= it.since_ns + allowed_ns)
-            && (failing.clone().all(|it| it.counted > RETRIES_NS.len()) || failing.any(is_hopeless))
-        {
+        if self.are_starts_hopeless() {
             if self.outlives_hosts() { self.give_up_starts() } else { self.end(self.cannot_start()) }
         }
+    }
+
+    /// Whether all failing hosts have used up their retries, or one has failed for too long. Faults earn time to recover first.
+    fn are_starts_hopeless(&self) -> bool {
+        let mut failing = self.starts.iter().filter_map(|start| start.failing.as_ref()).peekable();
+        let allowed_ns = if self.has_had_fault { self.request.system.recovery_us * US_NS } else { 0 };
+        let has_had_time = failing.peek().is_some_and(|first| self.now_ns >= first.since_ns + allowed_ns);
+        let has_no_retries = |it: &Failing| it.counted > RETRIES_NS.len();
+        let has_failed_too_long = |it: &Failing| self.now_ns > it.since_ns + FAILING_MAX_NS;
+        has_had_time && (failing.clone().all(has_no_retries) || failing.any(has_failed_too_long))
     }
 
     /// The hosts that cannot start stay down, and nothing waits for them.
@@ -311,7 +318,7 @@ impl Run<'_> {
         if start.failing.take().is_some() {
             self.record_progress();
         }
-        // Others may have waited for this one.
+        // If it listens now, others may have waited for it, so they are retried soon.
         for (host, start) in self.hosts.iter_mut().zip(&mut self.starts).filter(|_| listens) {
             if let Some(failing) = &mut start.failing {
                 failing.counted = 0;
@@ -347,12 +354,14 @@ impl Run<'_> {
         self.assumed_up_ns(n).filter(|_| self.hosts[n].process.is_some() && !self.starts[n].is_up)
     }
 
+    /// Counts the latest failed start of host `n`, unless something explains it, and sets when the host is retried.
     fn count_failure(&mut self, n: usize, is_fault_on: bool) {
         if !self.starts[n].is_failing() {
             return;
         }
         let is_starting = |other: usize| {
             let start = &self.starts[other];
+            // A program that has never listened has been starting since the run began, apart from the time of health checks.
             let since_ns = if start.has_listened { start.began_ns } else { self.granted.sum_ns };
             other != n
                 && !self.clients.contains_key(&other)
@@ -382,6 +391,7 @@ impl Run<'_> {
     /// The ending that describes the programs that cannot start.
     fn cannot_start(&self) -> Ending {
         let failing = (0..self.starts.len()).filter_map(|n| Some((n, self.starts[n].failing.as_ref()?)));
+        // Hosts that fail to start `again` after they have run, and those that fail at their `first` start. The latter go first.
         let (again, first): (Vec<_>, Vec<_>) =
             failing.partition(|(n, _)| self.starts[*n].was_up || self.starts[*n].was_stopped);
         if let (true, Some((n, Failing { how, tries, .. }))) = (first.is_empty(), again.first()) {

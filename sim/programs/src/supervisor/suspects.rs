@@ -63,10 +63,11 @@ impl Run<'_> {
             return Ok(());
         }
         let line = line.trim_start_matches("HTTP/1.0 ");
-        if !line.starts_with(char::is_numeric) {
+        let is_request = !line.starts_with(char::is_numeric);
+        if is_request {
             let (count, request) = self.suspects.requests.entry((from, to)).or_default();
-            (*count, *request) =
-                (*count + 1, (*count == 0 || request.as_deref() == Some(line)).then(|| line.to_owned()));
+            *request = (*count == 0 || request.as_deref() == Some(line)).then(|| line.to_owned());
+            *count += 1;
             return Ok(());
         }
         let (count, request) = self.suspects.requests.entry((to, from)).or_default();
@@ -86,6 +87,7 @@ impl Run<'_> {
         match failure {
             _ if failure != Failure::Panic && !self.behaviour.runtime_failures => {}
             Failure::Panic | Failure::Fatal => _ = self.starts[n].panic.get_or_insert(line),
+            // What is left is a failed assertion. It counts only in a client that must not exit.
             _ if spec.may_exit || !spec.is_client => {}
             _ if self.is_assertion_excused(n) || self.may_have_cleaned_up(n) => {
                 let text = format!("failed an assertion after a fault had made an exchange fail: {line}");
@@ -126,7 +128,7 @@ impl Run<'_> {
             && self.has_had_fault
             && matches!(failures.cause(self.now_ns), Some((Failure::Assertion, _)))
             && self.specs[n].is_client
-            && (!self.was_answered(n) || failures.is_test_runner && self.network.exchanges.failed_ns(n).is_some())
+            && (!self.was_answered(n) || (failures.is_test_runner && self.network.exchanges.failed_ns(n).is_some()))
     }
 
     /// Whether the last exchanges of a client may be clean-up in a `finally`, after a fault has made its assertion fail. The
@@ -138,7 +140,7 @@ impl Run<'_> {
             && self.clients.get(&n).and_then(super::Client::was_answered) != Some(true)
     }
 
-    /// Whether the last exchange of a client has succeeded.
+    /// Whether the last exchange of a client has succeeded: the network or its history says so, and neither denies it.
     fn was_answered(&self, n: usize) -> bool {
         let has_failed = self.network.exchanges.has_failed(n, self.now_ns);
         let was_answered = self.clients.get(&n).and_then(super::Client::was_answered);

@@ -71,14 +71,14 @@ impl Run<'_> {
     pub(super) fn forward_localhost(&self, n: usize, notice: &mut Told) {
         let listens =
             |n: usize, is_own| self.network.ports(n).any(|(port, is_open)| port == notice.port && (is_open || is_own));
-        if !self.specs.get(n).is_some_and(|it| it.is_test)
-            || !matches!(notice.address >> 24, 0 | 127)
-            || listens(n, true)
-        {
+        let is_test = self.specs.get(n).is_some_and(|it| it.is_test);
+        let is_localhost = matches!(notice.address >> 24, 0 | 127);
+        if !is_test || !is_localhost || listens(n, true) {
             return;
         }
         let published = |n: usize| Some((n, self.specs[n].port_behind(notice.port as u16)?.into()));
         let listening = |n: usize| listens(n, false).then_some((n, notice.port));
+        // The services are the hosts before the test. `SHORT` is the address family IPv4.
         if let Some((to, port)) = (0..n).find_map(published).or_else(|| (0..n).find_map(listening)) {
             (notice.address, notice.port, notice.families) = (host::address(to), port, SHORT);
         }
@@ -111,14 +111,15 @@ impl Run<'_> {
 
     /// Tracks which hosts the request reaches. A message between two programs is a moment of its sender.
     pub(super) fn count_message(&mut self, packet: &Packet, cause: Option<EventId>) {
-        let (from, to, programs) = (packet.hosts[packet.way], packet.hosts[1 - packet.way], self.specs.len());
-        if !self.is_trying() || packet.bytes.is_empty() || from == to || to >= programs {
+        let (from, to) = (packet.hosts[packet.way], packet.hosts[1 - packet.way]);
+        let (is_from_program, is_to_program) = (from < self.specs.len(), to < self.specs.len());
+        if !self.is_trying() || packet.bytes.is_empty() || from == to || !is_to_program {
             return;
         }
-        if from >= programs || self.tried.reached.contains(&from) {
+        if !is_from_program || self.tried.reached.contains(&from) {
             self.tried.reached.insert(to);
         }
-        if from < programs {
+        if is_from_program {
             let nth = *self.tried.messages.entry([from, to]).and_modify(|nth| *nth += 1).or_insert(1);
             self.tried.pending_points.push((from, intern(&format!("{MESSAGE}{}", self.names[to])), nth, cause));
         }

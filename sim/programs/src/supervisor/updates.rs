@@ -99,6 +99,7 @@ impl Updates {
                 continue;
             };
             let down = if *killed { Down::Killed } else { Down::Leaving };
+            // The replacements are spread evenly over the duration of the fault.
             for (name, earlier) in hosts.iter().zip(0_u64..) {
                 let at_us = us + fault.duration_us / hosts.len() as u64 * earlier;
                 turns.extend(names.iter().position(|it| it == name).map(|host| Replacement { host, at_us, down }));
@@ -144,7 +145,7 @@ impl Updates {
                 let Some((service, entry)) = self.services.get(&connection).zip(log.at(nack.position)) else { return };
                 let lane = (service.clone(), entry.event.key.clone());
                 let handler = (service.clone(), entry.event.event_type.clone());
-                if self.current.is_none() {
+                if !self.has_begun() {
                     self.failed_before.insert(handler);
                 } else if is_former && !self.failed_before.contains(&handler) {
                     let reason = readable(nack.text()).into_owned();
@@ -239,6 +240,7 @@ impl Run<'_> {
         !self.updates.runs_former_release(n) && self.starts[n].is_settled()
     }
 
+    /// Whether the next replacement must wait: for the previous host, or because its own host's former release is failing.
     fn must_wait(&self, next: Replacement) -> bool {
         let Some(Replacement { host: previous, .. }) = self.updates.current else { return false };
         let has_overlapped = self.updates.replaced_us.is_some_and(|us| self.plan_us() >= us + SIDE_BY_SIDE_US);

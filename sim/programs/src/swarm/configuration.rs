@@ -98,6 +98,7 @@ impl Configuration {
         })
     }
 
+    /// Adds a setting, with the hosts that it mentions. `label` is the name of its variable, or its flag.
     fn add(&mut self, label: &str, text: &str, origin: Origin, known: &BTreeSet<&str>) {
         let is_host = |word: &&str| known.contains(word) || word.parse::<std::net::Ipv4Addr>().is_ok();
         for name in host_names(text).filter(is_host) {
@@ -139,8 +140,8 @@ pub(super) fn names_of(host: &HostSpec) -> impl Iterator<Item = &str> {
 
 /// The first word of a command that is not a launcher, flag or assignment. In a shell script, the last command counts.
 fn software(words: &[String]) -> String {
-    let script = words.windows(3).find(|it| it[0].ends_with("sh") && it[1].starts_with('-') && it[1].ends_with('c'));
-    let words: Vec<&str> = match script {
+    let is_shell_call = |it: &&[String]| it[0].ends_with("sh") && it[1].starts_with('-') && it[1].ends_with('c');
+    let words: Vec<&str> = match words.windows(3).find(is_shell_call) {
         Some(call) => {
             let last = match call[2].rsplit_once("exec ") {
                 Some((_, command)) => command,
@@ -183,6 +184,7 @@ fn files<'a>(host: &'a HostSpec, words: &'a [String]) -> Vec<(&'a Path, String)>
     found.extend(binds.iter().filter_map(|(target, source)| Some((*target, read(source)?))));
     let directory = host.directory.as_deref().unwrap_or(Path::new("/"));
     for word in words {
+        // Any word, or the value after its `=`, may name a file: in a bind mount, or else in the image or on the real machine.
         let named = Path::new(word.rsplit('=').next().unwrap_or(word));
         let path = directory.join(named);
         let bound = binds.iter().find_map(|(target, source)| Some(source.join(path.strip_prefix(target).ok()?)));

@@ -44,11 +44,13 @@ impl FaultTargets {
         let clients = cast_of(scenario, |name| clients.contains(name) && !spared.contains(name)).instances();
         let customers = (0..plan.settings.customers).map(cast::customer);
         let customers = customers.filter(|_| clients.is_empty() || !plan.operations.is_empty());
-        let (has_bus, callers) = (scenario.has_programs_on_bus(), customers.chain(clients.clone()).collect());
+        let has_bus = scenario.has_programs_on_bus();
+        let callers = customers.chain(clients.clone()).collect();
         let clusters = peers::clusters(hosts);
         let mut all =
             Self { programs, has_bus, callers, clients, clusters, inner_links: Vec::new(), outer_links: Vec::new() };
         let servers = all.servers();
+        // The links from these callers to all servers, for which `calls(caller, server)` holds.
         let links_from = |callers: &[NodeName], calls: &dyn Fn(&HostSpec, &HostSpec) -> bool| {
             let among = |names: &[NodeName]| hosts.iter().filter(|it| names.contains(&it.name)).collect::<Vec<_>>();
             let (callers, servers) = (among(callers), among(&servers));
@@ -59,6 +61,7 @@ impl FaultTargets {
         // Any program may call the bus and external services, since it has their names in its code.
         let is_for_all = |server: &HostSpec| server.is_bus || !server.network.public_names.is_empty();
         all.inner_links = links_from(&servers, &|caller, server| is_for_all(server) || names(caller, server));
+        // If the settings show no link, any service may call any other.
         if all.inner_links.is_empty() {
             all.inner_links = links_from(&servers, &|caller, server| caller.service != server.service);
         }
@@ -66,8 +69,9 @@ impl FaultTargets {
         let others =
             |server: &ServiceName| hosts.iter().filter(|it| !it.is_client && it.service != *server).collect::<Vec<_>>();
         let is_front = |server: &HostSpec| !others(&server.service).iter().any(|other| names(other, server));
+        let names_nobody = |client: &HostSpec| !hosts.iter().any(|it| !it.is_client && names(client, it));
         all.outer_links = links_from(&all.clients, &|client, server| {
-            names(client, server) || is_front(server) && !hosts.iter().any(|it| !it.is_client && names(client, it))
+            names(client, server) || (is_front(server) && names_nobody(client))
         });
         for operation in &plan.operations {
             for server in hosts.iter().filter(|it| it.service == operation.service && servers.contains(&it.name)) {

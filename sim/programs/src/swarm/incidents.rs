@@ -122,7 +122,8 @@ impl<'a> Incidents<'a> {
         let (start_us, end_us) = (span_ms.start * MS, span_ms.end * MS);
         self.push(family, Trigger::At { us: start_us }, end_us - start_us, slow);
         for _ in 0..self.drawing.stream.between(3, 7) {
-            let (us, (_, reset)) = (self.drawing.ms(span_ms.start, span_ms.end), self.harm(Family::Reset, link));
+            let us = self.drawing.ms(span_ms.start, span_ms.end);
+            let (_, reset) = self.harm(Family::Reset, link);
             self.push(Family::Reset, Trigger::At { us }, 0, reset);
         }
     }
@@ -156,7 +157,8 @@ impl<'a> Incidents<'a> {
         if self.faults.len() == FEW_MAX || !self.chance(750) {
             return;
         }
-        let (server, (_, _, mut what)) = (self.drawing.instance(), self.drawing.fault(Family::ClockStep));
+        let server = self.drawing.instance();
+        let (_, _, mut what) = self.drawing.fault(Family::ClockStep);
         let back_us = self.faults.iter().filter(|it| stops(it, &server)).map(end_us).max().unwrap_or_default();
         let latest_ms = self.drawing.settings.duration_us / MS / 20 * 19;
         let us = self.drawing.ms((back_us / MS).min(latest_ms), latest_ms);
@@ -229,8 +231,10 @@ impl<'a> Incidents<'a> {
     fn add_at_recovery(&mut self, previous: &Fault, link: &Link) {
         let over_us = end_us(previous);
         if stops(previous, &link.server) && self.chance(200) {
-            let (family, soon_ms) = (self.draw_kind(RESTARTS), 1 << self.drawing.stream.between(2, 9));
-            let (us, (duration_us, what)) = (over_us + self.drawing.ms(1, soon_ms), self.harm(family, link));
+            let family = self.draw_kind(RESTARTS);
+            let soon_ms = 1 << self.drawing.stream.between(2, 9);
+            let us = over_us + self.drawing.ms(1, soon_ms);
+            let (duration_us, what) = self.harm(family, link);
             return self.push(family, Trigger::At { us }, duration_us, what);
         }
         let (family, later) = (self.draw_kind(AT_RECOVERY), self.drawing.stream.between(1, MESSAGES_MAX));
@@ -240,6 +244,7 @@ impl<'a> Incidents<'a> {
             return self.push(family, previous.trigger.clone(), previous.duration_us + duration_us, what);
         }
         let mut trigger = previous.trigger.clone();
+        // After an instant fault at a message, the count of messages goes on. Otherwise it begins when `previous` is over.
         match &mut trigger {
             Trigger::On { nth, .. } if previous.duration_us == 0 => *nth += later,
             _ => trigger = self.message(link, over_us, later),

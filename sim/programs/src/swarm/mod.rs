@@ -140,14 +140,16 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
     plan.settings.store = StoreKind::Disk;
     plan.add_planned(scenario);
     plan.mask = swarm::mask(seed, profile);
-    let (mut details, cast) = (plan.details(), &FaultTargets::of(&plan, scenario, hosts));
+    let mut details = plan.details();
+    let cast = &FaultTargets::of(&plan, scenario, hosts);
     details.revision = REVISION;
     let clients = hosts::cast_of(scenario, |name| scenario.clients().contains(name)).instances();
     let each = profile.operations.div_ceil(clients.len().max(1)) as u64;
     details.clients = clients.into_iter().map(|client| (client, each)).collect();
     details.whole_sectors = true;
     // A power cut that is asked for, by its kind or as a planned fault, does all that POSIX allows.
-    details.unordered_names = profile.family_permille >= 1_000
+    let has_named_kinds = profile.family_permille >= 1_000;
+    details.unordered_names = has_named_kinds
         || plan.mask.contains_key(&Family::UnorderedNames)
         || plan.faults.iter().any(|planned| matches!(planned.what, Harm::PowerCut { .. }));
     details.linux = Some(Linux::draw(plan.seed, !profile.families.is_empty()));
@@ -158,6 +160,7 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
             && (family != Family::RollingRestart || !cast.programs.services.is_empty())
     };
     plan.mask.retain(|family, _| can_begin(*family) && !cast.servers().is_empty());
+    // Some seeds split a cluster. If no split is left once spared hosts are left out, the seed is drawn like any other.
     if !cast.clusters.is_empty() && style::nth_split(seed).is_some() {
         let mut split = with_splits(plan.clone(), cast, profile);
         leave_out(&mut split, hosts);
@@ -185,9 +188,8 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
     // If all faults that make up the style were left out, the run would be calm. Use the mixed style then.
     let interrupts =
         |fault: &Fault| !planned::is_planned(fault) && (is_outage(&fault.what) || fault.family == Family::Reset);
-    Ok(Some(in_style(style))
-        .filter(|plan| plan.faults.iter().any(interrupts))
-        .unwrap_or_else(|| in_style(Style::Mixed)))
+    let styled = in_style(style);
+    Ok(if styled.faults.iter().any(interrupts) { styled } else { in_style(Style::Mixed) })
 }
 
 /// Whether the end of the faults may be postponed. Planned faults, time jumps and late requests rely on that end.
@@ -234,6 +236,7 @@ fn draw_by_mask(plan: &Plan, cast: &FaultTargets) -> Vec<Fault> {
         let mut harsher = Drawing { stream, cast, settings: &plan.settings };
         for n in 0..*count {
             let (at_us, duration_us, what) = drawing.fault(*family);
+            // Each kind has a hundred ids, whose upper half is for aimed copies.
             let (id, trigger) = (*family as u32 * 100 + n + 1, Trigger::At { us: at_us });
             let fault = Fault { id, family: *family, trigger, duration_us, what };
             faults.extend(harsher.aimed_copy(&fault).filter(|_| *count < AIMED_ID));

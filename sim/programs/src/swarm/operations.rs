@@ -51,6 +51,7 @@ pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec]
 /// Adds these faults to a plan that already has its other faults.
 pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) {
     let mut mask: BTreeMap<Family, u32> = swarm::mask(plan.seed, profile);
+    // Whatever the mask says, a plan has one rolling update, unless it has a planned one.
     mask.remove(&Family::RollingUpdate);
     if !plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. })) {
         mask.insert(Family::RollingUpdate, 1);
@@ -74,6 +75,7 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
         if fault.family == Family::Restore {
             aim_at_request(&mut fault, plan);
         }
+        // This takes spared hosts out of the fault, and returns whether anything is left of it.
         if left_out::narrow(&mut fault, hosts) {
             *plan.mask.entry(fault.family).or_default() += 1;
             plan.faults.push(fault);

@@ -164,6 +164,7 @@ impl<'a> Servers<'a> {
         // Their code may have the name of any server that calls nobody.
         let may_have_database = others.iter().any(|other| self.called[*other].is_empty());
         let share_files = alike.iter().all(|member| self.hosts[*member].machine == host.machine);
+        // Servers that each have a caller of their own are separate stores.
         let has_own_caller =
             |member: &usize| others.iter().any(|other| self.called[*other].intersection(&alike).eq([member]));
         if may_have_database || share_files || alike.iter().all(has_own_caller) { BTreeSet::new() } else { alike }

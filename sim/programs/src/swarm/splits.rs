@@ -70,6 +70,7 @@ pub(super) fn draw(plan: &mut Plan, cast: &FaultTargets, kinds: &[Family], may_l
     let members = stream.pick(&cast.clusters).clone();
     let mut splits = Splits { stream, cast, members, faults: Vec::new() };
     let run_ms = plan.settings.duration_us / MS;
+    // In a run of fixed length, faults begin within its first sixth, and are over before its last tenth.
     let latest_ms = if may_lengthen { LATEST_MS } else { run_ms / 10 * 9 };
     // Few faults have to cover a very long run.
     let between_max_ms = (latest_ms / 4).min(BETWEEN_MS.1).max(latest_ms / FAULTS_MAX as u64 * 2);
@@ -107,9 +108,10 @@ pub(super) fn spread_work(plan: &mut Plan, scenario: &dyn Scenario, profile: &Pr
         plan.set_details(&details);
     }
     let mut stream = Stream::new(plan.seed, "workload");
-    let (drawn, mut details) =
-        (scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, run_us)?, plan.details());
-    (plan.operations, details.actions) = (drawn.operations, drawn.actions);
+    let drawn = scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, run_us)?;
+    let mut details = plan.details();
+    plan.operations = drawn.operations;
+    details.actions = drawn.actions;
     plan.set_details(&details);
     Ok(())
 }

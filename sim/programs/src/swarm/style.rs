@@ -43,7 +43,8 @@ const BETWEEN_US: u64 = 5_000 * MS;
 
 /// Whether the profile is the default one, of any size and perhaps without some kinds.
 pub(super) fn has_styles(profile: &Profile) -> bool {
-    is_default(&profile.name) && profile.family_permille < 1_000
+    let has_named_kinds = profile.family_permille >= 1_000;
+    is_default(&profile.name) && !has_named_kinds
 }
 
 /// If this seed splits a cluster, returns how many lower seeds do.
@@ -76,6 +77,7 @@ impl Style {
             Self::Few => incidents.add_few(),
             Self::Links => incidents.add_link_faults(stream.between(3, 8)),
             Self::Long if may_lengthen => {
+                // One outage is short, and the other may be long. Either may come first.
                 let most_ms = *stream.pick(&[OUTAGE_MS.1 / 4, OUTAGE_MS.1]);
                 let mut lengths_us =
                     [most_ms, OUTAGE_MS.1 / 8].map(|most_ms| stream.between(OUTAGE_MS.0, most_ms) * MS);

@@ -22,6 +22,7 @@ use crate::script::databases::{Catalogue, Counter, Counters, DatabaseId};
 const POSTGRES_LAG_US: u64 = 10_500_000;
 
 /// Each row names a field of [`Catalogue`], then its values. The SQL parser takes a name with `pg_` for a system table.
+/// Objects with an `oid` below 12000 are built in, and language 12 is `internal`.
 const POSTGRES_CATALOGUE: &str = "
     with own as (select * from pg_class where oid >= 12000 and relkind in ('r', 'p', 'm', 'v', 'f')
         and relnamespace not in ('pg_catalog'::regnamespace, 'information_schema'::regnamespace))
@@ -80,6 +81,7 @@ impl Visit<'_> {
         catalogue.lag_us = catalogue.lag_us.max(lag_us);
         for (folder, name) in server.product.dialect().databases(self.files, &server.folder) {
             match name.map_or_else(|| self.query_name(&mut logins, &folder), Ok) {
+                // A folder whose name is empty belongs to no database.
                 Ok(name) if name.is_empty() => {}
                 Ok(name) => {
                     match self.in_session(&mut logins, Some(&name), &|session| session.execute(sql)) {

@@ -111,6 +111,7 @@ impl Dump {
         }
         let database = self.database.clone();
         let small = fixtures(FixtureQuery { database: database.clone(), selection: Selection::SmallTables })?;
+        // Tables that were skipped as large there, but not here, are read from the fixtures with the same conditions.
         let mut large = BTreeMap::new();
         for name in small.skipped.difference(&self.skipped) {
             match self.scans.get(name) {

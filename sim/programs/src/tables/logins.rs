@@ -41,9 +41,10 @@ impl Credentials {
         }
     }
 
+    /// Takes a password or a user by its name. A `PWD` with a path is the working directory. Root's password is tried first.
     fn add_named(&mut self, name: &str, value: &str) {
         let name = name.to_ascii_lowercase();
-        if name.contains("pass") || name.ends_with("pwd") && !value.starts_with('/') {
+        if name.contains("pass") || (name.ends_with("pwd") && !value.starts_with('/')) {
             let index = if name.contains("root") { 0 } else { self.passwords.len() };
             self.passwords.insert(index, value.to_owned());
         } else if name.contains("user") {
@@ -64,8 +65,9 @@ pub(crate) struct Accounts {
 impl Accounts {
     /// The logins to try, the likeliest first.
     pub(super) fn logins(&self, administrator: &str) -> Vec<Login> {
-        let (Self { of_server, of_others, caller }, none) = (self, String::new());
-        let own_passwords = of_server.passwords.iter().chain([&none]);
+        let Self { of_server, of_others, caller } = self;
+        let no_password = String::new();
+        let own_passwords = of_server.passwords.iter().chain([&no_password]);
         let mut pairs: Vec<(&str, &String)> = own_passwords.clone().map(|it| (administrator, it)).collect();
         pairs.extend(of_server.pairs.iter().chain(&of_others.pairs).map(|(user, password)| (user.as_str(), password)));
         for user in of_server.users.iter().chain(&of_others.users).map(String::as_str).chain([administrator]) {

@@ -287,6 +287,7 @@ impl Session<'_> {
                 Some(condition) => condition.clone().map_or(Extent::All, Extent::Where),
                 None => Extent::Nothing,
             },
+            // A small table is read whole, and so is one whose file cannot show what has changed.
             (_, FileState::Missing | FileState::Opened { bytes: ..=SMALL_BYTES_MAX, .. }) => Extent::All,
             (Selection::SmallTables, _) if !files.original(&path).as_ref().is_some_and(is_large) => Extent::All,
             (Selection::SmallTables, _) | (Selection::Changed, FileState::Untouched) => Extent::Nothing,

@@ -143,7 +143,8 @@ impl<S: Scenario> TrialRunner<S> {
         if services.is_empty() {
             return None;
         }
-        let (mut hooked, mut calls) = (RunRequest { attendance: None, ..request.clone() }, Calls::default());
+        let mut hooked = RunRequest { attendance: None, ..request.clone() };
+        let mut calls = Calls::default();
         for host in hooked.system.hosts.iter_mut().filter(|host| services.contains(&&host.service)) {
             let option = node::add_hook(&mut host.program);
             hooks::prepend(&mut host.program, "NODE_OPTIONS", &option, ' ');
@@ -178,6 +179,7 @@ impl<S: Scenario> TrialRunner<S> {
     ) -> (Vec<Judged>, Option<Finding>) {
         let Some(trial) = plan.trial() else { return (Vec::new(), None) };
         let evidence = &run.evidence;
+        // The judge's story of a finding, `None` if there is none, or an error if a baseline has failed.
         let story = match &run.ending {
             Some(Ending::Done) => self.baseline_runs().and_then(|runs| judge::judge(&runs, plan, trial, evidence)),
             Some(Ending::BeyondLimits(why) | Ending::Unusable(why)) => {
@@ -197,6 +199,7 @@ impl<S: Scenario> TrialRunner<S> {
             }
             _ => return (Vec::new(), None),
         };
+        // A baseline that has failed may be a finding too.
         let story = story.or_else(|why| judge::unfinished(trial, &why).map(Some).ok_or(why));
         if let Some(encounter) = evidence.encounter {
             let is_violated = matches!(&story, Ok(Some(story)) if story.finding.severity == Severity::Violation);
@@ -226,6 +229,7 @@ impl<S: Scenario> TrialRunner<S> {
                 recorder.accuse(phases::beyond_limits(step, format!("a baseline run has failed: {why}")));
             }
         }
+        // A trial whose circumstance has missed its step has checked nothing.
         let is_missed = trial.circumstance().is_some()
             && found.as_ref().is_some_and(|it: &Finding| it.verdict == Verdict::StepIsMissed);
         let judged = |((name, sentence), is_checked)| Judged {

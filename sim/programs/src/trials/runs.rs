@@ -91,7 +91,8 @@ impl Runs {
         *self.stores.lock().unwrap_or_else(PoisonError::into_inner) = stores.map(Arc::new);
     }
 
-    /// Runs the test. Returns its exchanges, and notes.
+    /// Runs the test, and returns its exchanges and notes. It is run again if it refuses the flags that make it serial, or if it
+    /// needs the disk of a service.
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Remarks), String> {
         let plan = ParsedPlan::new(Plan { seed: RECORDING_SEED, ..blank.clone() });
         let mut host = recording::host(&self.test, &self.hosts);
@@ -186,16 +187,17 @@ impl Runs {
         let play = || {
             let run = self.play(plan, script)?;
             let mut cache = lock();
-            // A receipt holds the plan, with all its fixtures.
-            cache.1 += run.receipt.as_ref().map_or(0, |_| text.len());
-            cache.1 += run.responses.iter().map(|response| response.answer.body.len() + 1_024).sum::<usize>();
-            cache.1 += run.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
-            cache.1 += run.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
+            let (_, bytes) = &mut *cache;
+            // A receipt holds the plan, with all its fixtures. The numbers are rough overheads of each item.
+            *bytes += run.receipt.as_ref().map_or(0, |_| text.len());
+            *bytes += run.responses.iter().map(|response| response.answer.body.len() + 1_024).sum::<usize>();
+            *bytes += run.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
+            *bytes += run.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
             for table in run.readings.iter().flat_map(|reading| &reading.tables) {
                 let values = table.added.iter().chain(&table.removed).flatten();
-                cache.1 += values.map(|value| value.as_str().map_or(0, str::len) + 64).sum::<usize>();
+                *bytes += values.map(|value| value.as_str().map_or(0, str::len) + 64).sum::<usize>();
             }
-            if cache.1 > CACHE_BYTES_MAX {
+            if *bytes > CACHE_BYTES_MAX {
                 *cache = Default::default();
             }
             Ok(Arc::new(run))
@@ -229,7 +231,8 @@ impl Runs {
         visible
     }
 
-    /// Adds the baseline confirmation to the script of a plan that tries one request. The judge reports it if that run fails.
+    /// Tells the script of a plan that tries one request which response confirms that request: the one that its baseline gets.
+    /// The judge reports it if that run fails. Trials of revision 0, and bursts, expect none.
     pub(crate) fn expect_confirmation(&self, plan: &ParsedPlan, script: &mut Script) {
         if let Some(trial) = plan.trial().filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
             && trial.circumstance() != Some(&Circumstance::Burst)

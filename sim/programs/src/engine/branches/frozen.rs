@@ -108,6 +108,7 @@ impl Transcript {
         let mut clock = SystemClock::default();
         while let length @ 1.. = lines.read_line(&mut self.0)? {
             let start = self.0.len() - length;
+            // These two kinds of lines are cut out of the transcript. Taking the clock restarts it for the next point.
             if self.0[start..].starts_with(POINT_PREFIX)
                 && let Line::BranchPoint(point) = Line::decode(&self.0.split_off(start))?
             {

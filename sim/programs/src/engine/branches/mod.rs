@@ -8,6 +8,9 @@
 //! * The first sampled branch is the first that follows a rollback and has no fault, whose restart would be paid for twice.
 //! * A finding is confirmed once, while workers with an equal one wait. The cold run also supplies its story and its page.
 //! * After one difference, all runs start cold. If an unchecked branch was used until then, the campaign cannot pass.
+//!
+//! A [`Transcript`] is the output of a run. `Audit::Hash` marks a run that is to be verified, which is requested twice.
+//! A *mark* is a number that identifies a finding. A request without `allows_exits` is that of a trial.
 
 mod frozen;
 mod pool;
@@ -95,13 +98,14 @@ impl Branches {
         let checked = |cold: Transcript| (cold.0, None);
         match request.audit {
             Audit::None => self.cached_run(request).map(checked).or_else(|| self.branch(&start, request)),
+            // The first request gets the branch. The second gets the cold run with which that branch was compared.
             Audit::Hash if !self.state().matched.contains(&request_key(request)) => self.branch(&start, request),
             Audit::Hash => self.state().second_runs.remove(&request_key(request)).map(checked),
             // A run that only reports stacks must not cast doubt on branches, or use up the memory for their snapshots.
             Audit::Detail if request.system.hosts.iter().any(node::has_hook) => self.in_detail(request).map(checked),
             Audit::Detail if self.state().branched > 0 => {
-                let is_cold = self.cached_run(request).is_some() || self.state().verifies_all;
-                let branch = if is_cold { None } else { self.branch(&start, request) };
+                let must_be_cold = self.cached_run(request).is_some() || self.state().verifies_all;
+                let branch = if must_be_cold { None } else { self.branch(&start, request) };
                 branch.or_else(|| self.in_detail(request).map(checked))
             }
             _ => None,
@@ -127,6 +131,7 @@ impl Branches {
         self.state().detailed_runs.get(&key).cloned()
     }
 
+    /// Runs a request from a snapshot. Returns the unchecked branch with a receipt, or else a checked output, as `run` does.
     fn branch(&self, start: &RunRequest, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
         let (keys, is_verified) = (point_keys(start, request), request.audit == Audit::Hash);
         let mut frozen = self.take_snapshot(request, &keys, is_verified)?;
@@ -153,12 +158,14 @@ impl Branches {
         // Receipts are kept for long, and parsed fixtures are large.
         let request = RunRequest { plan: ParsedPlan::new(Plan::clone(&request.plan)), ..request };
         let receipt = BranchRecord { request, digest: branch.digest(Audit::None) };
-        if !is_verified && !is_sampled && branch.is_done() {
+        let needs_check = is_verified || is_sampled || !branch.is_done();
+        if !needs_check {
             self.state().has_used_unchecked = true;
             return Some((branch.0, Some(Box::new(receipt))));
         }
         let with_calls = (receipt.request.audit != Audit::None).then(|| branch.digest(Audit::Hash));
         let cold = self.compare(&receipt, with_calls)?;
+        // If the two are equal, the cold run is kept as the second run of the verification.
         if is_verified && with_calls == Some(cold.digest(Audit::Hash)) {
             cache_run(&mut self.state().second_runs, request_key(&receipt.request), cold);
             return Some((branch.0, None));
@@ -180,6 +187,7 @@ impl Branches {
             if !self.are_trusted() || self.state().matched.contains(&key) {
                 continue;
             }
+            // A trial's finding needs a detailed cold run anyway, so that is tried first.
             let is_trial = !receipt.request.allows_exits;
             if is_trial && self.in_detail(&receipt.request).is_some_and(|it| it.digest(Audit::None) == receipt.digest) {
                 self.state().matched.insert(key);
@@ -213,10 +221,11 @@ impl Branches {
 
     /// Returns labels and lines that say how snapshots were used.
     pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
-        let (state, mut lines) = (self.state(), Vec::new());
+        let state = self.state();
+        let mut lines = Vec::new();
         if state.branched > 0 {
-            let (branched, equal, megabytes) =
-                (state.branched, state.matched.len(), state.pool.peak_bytes.div_ceil(1 << 20));
+            let (branched, equal) = (state.branched, state.matched.len());
+            let megabytes = state.pool.peak_bytes.div_ceil(1 << 20);
             let line =
                 format!("{branched} runs from snapshots of {megabytes} MiB; {equal} repeated from cold, and equal");
             lines.push(("branches", line));
@@ -285,6 +294,7 @@ impl Branches {
             self.state().distrust("the cold run that was to check a branch has failed");
             return None;
         };
+        // A difference is blamed on the branch only if a second cold run does not contradict the first.
         let repeats =
             |audit| Transcript::run_cold(&receipt.request).is_none_or(|it| it.digest(audit) == cold.digest(audit));
         if cold.digest(Audit::None) != receipt.digest {

@@ -6,6 +6,8 @@
 //! * In a campaign, a run that has to start the programs anyway leaves a snapshot of that start, if there is room to spare.
 //! * A campaign cycles through its routes, so the least recently used snapshot is the next one needed. It is therefore evicted
 //!   only for a point that runs have passed twice since that snapshot was last used.
+//!
+//! A point's *key* is the digest of all that a run does before it. A run's *base* is the last of its points with an idle snapshot.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -48,6 +50,7 @@ pub(super) struct Pool<T> {
     demands: BTreeMap<u64, Demand>,
     /// The points at which runs cannot be frozen, by key, each with the reason.
     refused: BTreeMap<u64, String>,
+    /// The failed attempts to freeze a run, minus the successful ones.
     failures: i64,
 }
 
@@ -116,11 +119,13 @@ impl<T> Pool<T> {
         }
         self.now += 1;
         let base = keys.iter().rposition(|key| self.idle.iter().any(|idle| idle.key == *key));
+        // A needed snapshot is made at the last point, and may evict any idle one.
         let needed = (is_needed && base.is_none()).then_some((keys.len() - 1, self.now));
         let mut offer = Offer::Nothing;
         if let Some((point, last_at)) = self.count_demand(keys, base).or(needed) {
             match self.make_room(keys[point], last_at) {
                 Ok(()) => {
+                    // The demand for the points up to here is met, and is counted anew from this run.
                     for key in &keys[..=point] {
                         self.demands.entry(*key).or_default().runs = 1;
                     }
@@ -154,13 +159,15 @@ impl<T> Pool<T> {
         for (point, key) in keys.iter().enumerate() {
             let demand = self.demands.entry(*key).or_default();
             from_start_us += demand.cost_us.unwrap_or(1);
-            if Some(point) <= base {
+            if base.is_some_and(|base| point <= base) {
                 continue;
             }
             from_base_us += demand.cost_us.unwrap_or(1);
             let saving = demand.runs * from_base_us;
             if saving >= from_start_us {
-                best = best.max(Some((!self.refused.contains_key(key), saving, point, demand.last_at)));
+                // A point that was not refused wins, then the greater saving, then the later point.
+                let can_freeze = !self.refused.contains_key(key);
+                best = best.max(Some((can_freeze, saving, point, demand.last_at)));
             }
             (demand.runs, demand.last_at) = (demand.runs + 1, self.now);
         }
@@ -197,7 +204,9 @@ impl<T> Pool<T> {
             }
             self.drop_oldest();
         }
-        (self.count, self.bytes, self.failures) = (self.count + 1, self.bytes + bytes, self.failures - 1);
+        self.count += 1;
+        self.bytes += bytes;
+        self.failures -= 1;
         self.peak_bytes = self.peak_bytes.max(self.bytes);
         true
     }
@@ -208,7 +217,10 @@ impl<T> Pool<T> {
 
     /// Writes off a snapshot that failed while in use.
     pub(super) fn discard(&mut self, key: u64, bytes: u64, why: &str) {
-        (self.count, self.bytes, self.failures) = (self.count - 1, self.bytes - bytes, self.failures + 1);
+        self.count -= 1;
+        self.bytes -= bytes;
+        // This takes back the success that `admit` has counted.
+        self.failures += 1;
         self.refuse(key, why);
     }
 
@@ -251,7 +263,9 @@ fn memory_bytes() -> u64 {
     let own = Path::new(groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default());
     let files = own.ancestors().map(|group| group.join("memory.max")).chain(["memory/memory.limit_in_bytes".into()]);
     let limits = files.filter_map(|file| first_number(&Path::new("/sys/fs/cgroup").join(file)));
-    limits.fold(first_number("/proc/meminfo".as_ref()).unwrap_or(0) * 1_024, u64::min)
+    // The first number of that file is `MemTotal`, in KiB.
+    let machine_bytes = first_number("/proc/meminfo".as_ref()).unwrap_or(0) * 1_024;
+    limits.fold(machine_bytes, u64::min)
 }
 
 #[cfg(test)]

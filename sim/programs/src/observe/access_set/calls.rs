@@ -2,6 +2,8 @@
 //!
 //! A call is *in doubt* if its sender may be unable to record that it made the call. This applies to the call that a trial fails or
 //! slows, the last one before a fault, and one made after a fault by a host that has not yet noticed its broken connection.
+//!
+//! A packet's `hosts` are the caller and the listener. Its `way` is 0 if the caller has sent it, and 1 if the listener has.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -71,7 +73,11 @@ impl Calls {
         if let Some(tracked) = self.all.last_mut().filter(|tracked| matches!(tracked.call.request.0, Part::Tried(_))) {
             tracked.call.is_in_doubt = true;
         }
-        let is_broken = |[caller, listener]: &[usize; 2]| hosts.contains(listener) && hosts.contains(caller) != kills;
+        // A killed caller has no broken connection to notice. A reset needs both ends.
+        let is_broken = |[caller, listener]: &[usize; 2]| {
+            let includes_caller = hosts.contains(caller);
+            hosts.contains(listener) && if kills { !includes_caller } else { includes_caller }
+        };
         self.unaware = self.peers.iter().copied().filter(is_broken).collect();
     }
 
@@ -95,6 +101,7 @@ impl Calls {
         self.unaware.remove(&hosts);
     }
 
+    /// Records a new call, and returns its index. Calls before the first request or after the script are not recorded.
     fn begin(&mut self, packet: &Packet, journal: &mut Journal) -> Option<usize> {
         let request = journal.requests.last().filter(|_| journal.ended_ns.is_none())?.name;
         if self.all.len() == CALLS_MAX {
@@ -133,11 +140,13 @@ impl CallReader {
     pub(super) fn detect(first: &Packet, journal: &mut Journal) -> Option<Self> {
         let listener = &mut journal.programs[first.hosts[1]];
         let wire = match (first.way, &first.bytes[..]) {
+            // An SMTP server greets first, with the code 220.
             (1, [b'2', b'2', b'0', b' ' | b'-', ..]) => {
                 listener.is_server |= first.hosts[0] != first.hosts[1];
                 Wire::Smtp(Box::default())
             }
             _ if !listener.is_provider => return None,
+            // An HTTP/1 request begins with its method. `PRI *` begins HTTP/2.
             (0, [b'A'..=b'Z', ..]) if !first.bytes.starts_with(b"PRI *") => {
                 Wire::Http(Box::new(Parser::new(BODY_BYTES_MAX)))
             }
@@ -160,6 +169,7 @@ impl CallReader {
         let mut event = None;
         match &mut self.wire {
             _ if packet.way == 1 && calls.cut_off == Some(packet.connection) => {}
+            // A *foreign* connection has turned out to speak another protocol.
             Wire::Http(parser) if parser.is_foreign() => note_unreadable(packet, journal),
             Wire::Smtp(smtp) if smtp.is_foreign => note_unreadable(packet, journal),
             Wire::Http(parser) => {

@@ -49,13 +49,15 @@ impl Files {
             _ => false,
         };
         if let Some(step) = &mut step {
+            // A stop is noted. A lock takes the step of its thread's last stop, so that the thread is paused without a lock.
             if is_stop {
                 self.stops.insert(thread, (step.clone(), call.at_ns));
             } else if let Some((stop, _)) = self.stops.get(&thread).filter(|_| call.kind == StepKind::Lock) {
                 step.clone_from(stop);
             }
         }
-        if !self.databases.on_call(host, &file, call, step.as_ref(), journal) {
+        let is_of_sqlite = self.databases.on_call(host, &file, call, step.as_ref(), journal);
+        if !is_of_sqlite {
             add(host, &file, call, step, journal);
         }
     }
@@ -78,6 +80,7 @@ fn add(host: usize, file: &FileCall<'_>, call: &StepCall<'_>, step: Option<Step>
     if !event.reads.is_empty() || call.kind == StepKind::Sync {
         journal.data_files.insert(Resource::File(file.path.to_string()));
     }
+    // A thread that goes on reading the same file adds no event.
     let continues = |last: &Entry| last.thread == thread && last.reads.contains(&event.reads[0]);
     let (verb, words) = match event.operation {
         Operation::Read if journal.last_event(host).is_some_and(|last| continues(&journal.events[last])) => return,

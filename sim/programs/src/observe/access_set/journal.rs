@@ -1,4 +1,6 @@
 //! The journal: everything that the programs of a run have done since its first request, in order.
+//!
+//! A *tried* request is one that a trial interferes with. A *step* names the nth time that a host reaches a point during it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -85,6 +87,7 @@ pub(super) struct Stamp {
 
 /// One sending of a request.
 pub(super) struct Request {
+    /// The part of the script that sends it, and its id.
     pub(super) name: (Part, u32),
     /// When the last bytes of its response were sent, and how many events came before.
     pub(super) response: Option<(u64, EventId)>,
@@ -146,21 +149,20 @@ impl Target {
 
 impl Entry {
     pub(super) fn new(host: usize, target: Target, name: String, event: &Event) -> Self {
-        let (shape, kind, verb) = (digest_of(0, &name) ^ event.shape, AccessKind::Control, event.verb.clone());
         let (thread, reads, writes, step, is_empty, transaction, stamp) = Default::default();
-        let (clarity, names, is_in_transaction) = (event.clarity, None, false);
+        let shape = digest_of(0, &name) ^ event.shape;
         let mut entry = Self {
             host,
             thread,
             target,
             name,
-            verb,
-            kind,
+            verb: event.verb.clone(),
+            kind: AccessKind::Control,
             reads,
             writes,
-            clarity,
-            names,
-            is_in_transaction,
+            clarity: event.clarity,
+            names: None,
+            is_in_transaction: false,
             step,
             shape,
             is_empty,
@@ -173,7 +175,8 @@ impl Entry {
 
     /// An event counts as a read of all that it names, until its outcome says that it has changed something.
     pub(super) fn update(&mut self, event: &Event) {
-        (self.is_empty, self.transaction) = (event.outcome != Outcome::Done, event.transaction);
+        self.is_empty = event.outcome != Outcome::Done;
+        self.transaction = event.transaction;
         self.is_in_transaction = event.is_pending;
         if event.has_written() {
             (self.reads, self.writes) = (event.reads.as_slice().into(), event.writes.clone());
@@ -249,7 +252,9 @@ impl Journal {
         let Some(request) = self.requests.last_mut().filter(|request| !request.is_answered) else { return };
         let [caller, listener] = packet.hosts;
         let is_of_customer = caller >= self.programs.len();
-        if packet.way == 0 && !packet.bytes.is_empty() && (is_of_customer || self.asked.contains(&caller)) {
+        let is_from_caller = packet.way == 0;
+        let carries_request = is_of_customer || self.asked.contains(&caller);
+        if is_from_caller && !packet.bytes.is_empty() && carries_request {
             self.asked_by.entry(listener).or_default().insert(request.name.1);
             self.asked.insert(listener);
             self.fronts.extend(is_of_customer.then_some(listener));
@@ -268,7 +273,9 @@ impl Journal {
     /// Records that a connection between these hosts has closed. `last` is its last event.
     pub(super) fn close_after(&mut self, last: EventId, hosts: [usize; 2]) {
         let stamp = self.events[last].stamp;
-        if self.now_ns < stamp.at_ns + KEEP_ALIVE_NS && self.late_us(last).is_none_or(|us| us * 1_000 < KEEP_ALIVE_NS) {
+        // It was the request's own if it closes soon after its last event, and that came no later than soon after the response.
+        let closes_soon = self.now_ns < stamp.at_ns + KEEP_ALIVE_NS;
+        if closes_soon && self.late_us(last).is_none_or(|us| us * 1_000 < KEEP_ALIVE_NS) {
             self.closed.insert((stamp.request, hosts));
         }
     }

@@ -11,6 +11,9 @@
 //! | `timers` | what applications write while they handle no request |
 //! | `roles` | which hosts are applications, and which are their stores |
 //! | `sieve` | which of the events belong to an access set |
+//!
+//! A packet's `hosts` are the caller and the listener, and its `way` is the index of its sender among them. An empty packet
+//! closes the sender's end. A host without a program is a customer.
 
 mod calls;
 mod files;
@@ -56,6 +59,7 @@ struct Connection {
     reader: Reader,
     /// How many bytes the caller has sent.
     sent_bytes: usize,
+    /// Whether the caller and the listener have closed their ends.
     is_closed: [bool; 2],
     last_event: Option<EventId>,
 }
@@ -84,7 +88,8 @@ impl Probe {
     pub(crate) fn on_packet(&mut self, packet: &Packet) -> Option<EventId> {
         self.journal.follow(packet);
         if let Some(race) = &mut self.race {
-            race.on_packet(packet, packet.hosts[0] >= self.journal.programs.len());
+            let is_called_by_customer = packet.hosts[0] >= self.journal.programs.len();
+            race.on_packet(packet, is_called_by_customer);
         }
         if packet.hosts.iter().any(|host| *host >= self.journal.programs.len()) {
             return None;

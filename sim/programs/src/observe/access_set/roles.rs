@@ -8,22 +8,27 @@ use crate::script::HostRole;
 impl Probe {
     pub(crate) fn role_of(&self, host: usize, listens: bool) -> HostRole {
         let (journal, program) = (&self.journal, &self.journal.programs[host]);
-        let calls = || journal.events.iter().filter(|event| event.target.host() == Some(host) && event.host != host);
+        let incoming = || journal.events.iter().filter(|event| event.target.host() == Some(host) && event.host != host);
         let has_state = |it: Target| matches!(it, Target::Database(_) | Target::Provider(_) | Target::Sqlite);
-        if program.is_provider || calls().any(|event| event.target == Target::Provider(host)) {
+        if program.is_provider || incoming().any(|event| event.target == Target::Provider(host)) {
+            // It stands in for a public host, or receives mails.
             HostRole::Other
         } else if self.is_proxy(host) {
             HostRole::Proxy
         } else if journal.fronts.contains(&host) {
+            // Customers send requests to it.
             HostRole::Application
         } else if program.is_server {
+            // It serves SQL or Redis.
             HostRole::Store
         } else if !listens || self.targets_of(host).any(has_state) {
+            // It is a worker without a port, or uses a database or a provider itself.
             HostRole::Application
-        } else if calls().next().is_some() {
+        } else if incoming().next().is_some() {
             let is_behind_proxy = self.callers_of(host).into_iter().any(|caller| self.is_proxy(caller));
             if is_behind_proxy { HostRole::Application } else { HostRole::Store }
         } else if self.calls.peers.iter().any(|[caller, listener]| *caller == host && *listener != host) {
+            // It has connected to another host.
             HostRole::Application
         } else {
             HostRole::Other

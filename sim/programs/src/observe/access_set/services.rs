@@ -21,20 +21,28 @@ use crate::{
 
 /// Processes a packet, and returns the main event that it begins.
 pub(super) fn on_packet(session: &mut Session<()>, packet: &Packet, journal: &mut Journal) -> Option<EventId> {
-    let (&Packet { hosts, way, ref bytes, .. }, conversation) = (packet, &mut session.conversation);
+    let &Packet { hosts, way, ref bytes, .. } = packet;
+    let ([caller, listener], is_from_caller) = (hosts, way == 0);
+    let conversation = &mut session.conversation;
     let was_sql = conversation.protocol == Protocol::Sql;
     let messages = if bytes.is_empty() { conversation.end(way) } else { conversation.feed(way, bytes) };
-    let (protocol, listener) = (conversation.protocol, &mut journal.programs[hosts[1]]);
-    listener.is_server |= matches!(protocol, Protocol::Sql | Protocol::Redis) && hosts[0] != hosts[1];
-    let link = Link { hosts, protocol, peer: Peer { service: listener.service.clone(), is_provider: false } };
-    journal.sql_servers.extend((protocol == Protocol::Sql && hosts[0] != hosts[1]).then_some(hosts[1]));
-    let is_upkeep =
-        journal.sql_servers.contains(&hosts[1]) && (is_tls_overhead(bytes) || was_sql && asks_for_tls(bytes));
+    let protocol = conversation.protocol;
+    let program = &mut journal.programs[listener];
+    program.is_server |= matches!(protocol, Protocol::Sql | Protocol::Redis) && caller != listener;
+    let link = Link { hosts, protocol, peer: Peer { service: program.service.clone(), is_provider: false } };
+    if protocol == Protocol::Sql && caller != listener {
+        journal.sql_servers.insert(listener);
+    }
+    // Setting up or closing TLS with a database accesses no data.
+    let is_about_tls = is_tls_overhead(bytes) || (was_sql && asks_for_tls(bytes));
+    let is_upkeep = journal.sql_servers.contains(&listener) && is_about_tls;
+    // A message that is *alone* is no part of a call-and-reply pair.
     let messages = messages.into_iter().filter(|message| !message.is_alone);
-    match (matches!(protocol, Protocol::Sql | Protocol::Redis | Protocol::Http), way) {
-        (true, 0) => link.add_calls(session, messages, journal),
-        (true, _) => messages.fold(None, |renewed, reply| link.add_reply(session, &reply, journal).or(renewed)),
-        (false, 0) if !bytes.is_empty() => link.add_unknown(bytes.len() as u64, is_upkeep, journal),
+    let is_understood = matches!(protocol, Protocol::Sql | Protocol::Redis | Protocol::Http);
+    match (is_understood, is_from_caller) {
+        (true, true) => link.add_calls(session, messages, journal),
+        (true, false) => messages.fold(None, |renewed, reply| link.add_reply(session, &reply, journal).or(renewed)),
+        (false, true) if !bytes.is_empty() => link.add_unknown(bytes.len() as u64, is_upkeep, journal),
         (false, _) => None,
     }
 }
@@ -43,12 +51,16 @@ pub(super) fn on_packet(session: &mut Session<()>, packet: &Packet, journal: &mu
 const fn is_tls_overhead(bytes: &[u8]) -> bool {
     /// The size of a log-out and of the alert that closes the connection, together.
     const CLOSING_BYTES: usize = 51;
-    matches!(bytes, [20..=22, 3, 0..=3, ..])
-        || matches!(bytes, [23, 3, 3, 0, ..=22, ..]) && bytes.len() <= CLOSING_BYTES
+    // A record begins with its type, two bytes of version, and two of length. The types 20 to 22 are a change of cipher, an
+    // alert and a handshake; 23 is data.
+    let is_handshake = matches!(bytes, [20..=22, 3, 0..=3, ..]);
+    let is_short_data = matches!(bytes, [23, 3, 3, 0, ..=22, ..]) && bytes.len() <= CLOSING_BYTES;
+    is_handshake || is_short_data
 }
 
 /// Whether a client of `MySQL` answers the greeting with the short packet that begins TLS.
 const fn asks_for_tls(bytes: &[u8]) -> bool {
+    // The header: a length of 32 in three bytes, and the sequence number 1.
     matches!(bytes, [32, 0, 0, 1, ..])
 }
 
@@ -83,7 +95,9 @@ impl Link {
 
     /// Records a reply. A Redis command that has blocked since before the last request, as for a job, gets a new event: returns that.
     fn add_reply(&self, session: &mut Session<()>, reply: &Message, journal: &mut Journal) -> Option<EventId> {
-        let (command, mut renewed) = (session.calls.front_mut()?.1.first_mut()?, None);
+        let ((), oldest_call) = session.calls.front_mut()?;
+        let command = oldest_call.first_mut()?;
+        let mut renewed = None;
         let has_waited = command.id.is_none_or(|id| journal.events[id].stamp.request + 1 < journal.requests.len());
         if has_waited && reply.outcomes == [Outcome::Done] && self.protocol == Protocol::Redis {
             renewed = journal.add(self.entry(command, &reply.body));

@@ -43,6 +43,7 @@ enum Class {
     Access,
     /// The event is done for a request, but cannot affect another request.
     Private,
+    /// Periodic work, or what follows the end of background work.
     Idle,
 }
 
@@ -121,10 +122,12 @@ impl<'a> Sieve<'a> {
             reached.insert((event.stamp.request, event.host));
             reached.extend(event.target.host().map(|host| (event.stamp.request, host)));
         }
+        // Of each moment that is kept, `indices` has its place in the journal. `own_moments` has the first one of each cause.
         let (mut moments, mut indices, mut own_moments) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (place, CausedMoment { moment, host, cause, stamp }) in self.journal.moments.iter().enumerate() {
             let is_work = cause.map_or(!moment.is_late, |cause| self.classes[cause] != Class::Idle);
-            if is_work && (stamp.is_asked || reached.contains(&(stamp.request, *host))) && moments.len() < moments_max {
+            let is_reached = || stamp.is_asked || reached.contains(&(stamp.request, *host));
+            if is_work && is_reached() && moments.len() < moments_max {
                 own_moments.entry(*cause).or_insert(moments.len());
                 indices.push(place);
                 moments.push(moment.clone());
@@ -160,7 +163,7 @@ impl<'a> Sieve<'a> {
             .collect()
     }
 
-    /// Names the access that was paused, and the one before it.
+    /// Names the access that was paused, and an earlier one of its host: the last that read the same data, or else the last.
     pub(crate) fn hit(&self, held: HeldStep) -> Hit {
         let (host, before, event) = match held {
             HeldStep::Message(id) => (self.journal.events[id].host, id, Some(&self.journal.events[id])),
@@ -177,6 +180,7 @@ impl<'a> Sieve<'a> {
         let used =
             event.map_or(&[][..], |event| if event.writes.is_empty() { &event.reads[..] } else { &event.writes[..] });
         let read = earlier.iter().rfind(|other| other.reads.iter().any(|resource| used.contains(resource)));
+        // SQLite's read of all tables only begins a transaction, so its name says nothing.
         let named = event.filter(|event| (event.target, event.kind) != (Target::Sqlite, AccessKind::Read));
         Hit {
             access: named.map_or_else(|| "next statement".to_owned(), |event| event.name.clone()),
@@ -224,6 +228,7 @@ impl<'a> Sieve<'a> {
         access
     }
 
+    /// Describes what an event may do in a store beyond its known reads and writes.
     fn unseen(&self, event: &Entry) -> HiddenUse {
         let (host, is_sql) = match event.target {
             Target::Database(host) => (host, event.names.is_some()),
@@ -265,6 +270,7 @@ impl<'a> Sieve<'a> {
         }
     }
 
+    /// Applies rule 3. `Insert` creates a file, `Change` writes to one, and the other operations rename or delete one.
     fn leave_out_code_and_logs(&mut self) {
         let journal = self.journal;
         let (mut changed, mut created) = (BTreeSet::new(), BTreeSet::new());
@@ -297,6 +303,7 @@ impl<'a> Sieve<'a> {
             let is_ambiguous = matches!(event.target, Target::File(_) | Target::Sqlite | Target::Opaque(_));
             let mut is_work = !periodic.contains(&event.pattern()) || (is_ambiguous && journal.late_us(id).is_none());
             if event.kind != AccessKind::Control && self.classes[id] == Class::Access {
+                // The walk goes backwards. A read that finds something just before work for the same request is the poll that found a job.
                 let next = next_work.insert(event.host, is_work.then_some(event.stamp.request)).flatten();
                 is_work |= event.kind == AccessKind::Read && !event.is_empty && next == Some(event.stamp.request);
             }
@@ -311,6 +318,7 @@ impl<'a> Sieve<'a> {
         }
     }
 
+    /// Applies rule 5. The walk goes backwards, so background work is idle until its last use of data is met.
     fn end_background_work(&mut self) {
         let (journal, mut working) = (self.journal, BTreeSet::new());
         for (id, event) in journal.events.iter().enumerate().rev() {

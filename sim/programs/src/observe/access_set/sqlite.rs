@@ -62,6 +62,7 @@ impl Databases {
                 let read = database.begin(call, step, journal);
                 database.transactions.insert(call.process, read);
             }
+            // A transaction writes pages when it commits, or earlier if they spill from its cache.
             Some(Progress::Spills | Progress::Ends(_)) => database.write(call, journal),
             _ => {}
         }
@@ -74,7 +75,9 @@ impl Databases {
 
 impl Database {
     fn begin(&mut self, call: &StepCall<'_>, step: Option<&Step>, journal: &mut Journal) -> Option<EventId> {
-        journal.requests.last()?;
+        if journal.requests.is_empty() {
+            return None;
+        }
         let entry = self.entry(call, AccessKind::Read, format!("read of {}", self.file_name()));
         journal.add(Entry { reads: self.tables(), step: step.cloned(), ..entry })
     }

@@ -80,14 +80,8 @@ impl Conversation {
     pub(crate) fn on_read(&mut self, way: usize) -> Vec<Message> {
         let is_whole =
             !self.has_line_ends && as_text(&self.unread[way]).is_some_and(|it| !it.is_empty() && !it.contains(" /"));
-        if is_whole
-            && matches!(self.protocol, Protocol::Undecided | Protocol::Lines)
-            && !may_begin_request(&self.unread[way])
-        {
-            self.end(way)
-        } else {
-            Vec::new()
-        }
+        let may_be_lines = matches!(self.protocol, Protocol::Undecided | Protocol::Lines);
+        if is_whole && may_be_lines && !may_begin_request(&self.unread[way]) { self.end(way) } else { Vec::new() }
     }
 
     /// Called when one direction has closed. Returns the messages that this completes.
@@ -110,15 +104,19 @@ impl Conversation {
         *self = Self { protocol: Protocol::Opaque, ..Self::default() };
     }
 
+    /// Chooses the reader by the first bytes. An arm that returns waits for more bytes.
     fn recognise(&mut self, way: usize) {
         let bytes = &self.unread[way][..];
         let line = bytes.iter().position(|byte| *byte == b'\n').map(|end| bytes[..end].trim_ascii_end());
         let (protocol, reader): (_, Box<dyn Reader>) = match (way, bytes, line) {
+            // PostgreSQL: a length, and then version 3, or the code of a request for encryption or cancellation.
             (0, [0, 0, _, _, 0, 3, ..] | [0, 0, 0, _, 4, 210, ..], _) => {
                 (Protocol::Sql, Box::new(Postgres::new(self.pipelines)))
             }
             (0, [0, ..], _) if bytes.len() < 6 => return,
+            // Redis: an array.
             (0, [b'*', b'1'..=b'9', ..], _) => (Protocol::Redis, Box::<Redis>::default()),
+            // `MySQL`: the server greets with a length, the sequence number 0, and version 10.
             (1, [_, 0, 0, 0, 10, ..], _) => (Protocol::Sql, Box::<MySql>::default()),
             (1, [_] | [_, 0, ..], _) if bytes.len() < 5 => return,
             (0, _, Some(line)) if line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0") => {

@@ -50,6 +50,7 @@ struct Stream {
 enum Awaits {
     #[default]
     Head,
+    /// This many bytes are left. `Body(0)` also stands for any message that is complete.
     Body(u64),
     ChunkSize,
     Chunk(u64),
@@ -79,6 +80,7 @@ impl Message {
         let packed = self.body.as_slice();
         let reader: Box<dyn Read> = match self.header("content-encoding").map(str::to_ascii_lowercase).as_deref() {
             Some("gzip" | "x-gzip") => Box::new(flate2::read::MultiGzDecoder::new(packed)),
+            // `deflate` may come with zlib's header, which begins with this byte, or without.
             Some("deflate") if packed.first() == Some(&0x78) => Box::new(flate2::read::ZlibDecoder::new(packed)),
             Some("deflate") => Box::new(flate2::read::DeflateDecoder::new(packed)),
             Some("br") => Box::new(brotli_decompressor::Decompressor::new(packed, 4_096)),
@@ -124,8 +126,10 @@ impl Parser {
         while !self.is_foreign {
             if self.ways[way].awaits == Awaits::Body(0) {
                 let Stream { message, .. } = std::mem::take(&mut self.ways[way]);
+                // 101 switches to another protocol.
                 self.is_foreign = message.status == 101;
-                complete.extend((!matches!(message.status, 100 | 102..200)).then_some(message));
+                let is_interim = matches!(message.status, 100 | 102..200);
+                complete.extend((!is_interim).then_some(message));
                 continue;
             }
             match self.read(way, &unread[at..]) {

@@ -34,6 +34,7 @@ pub(crate) enum Progress {
 pub(crate) struct Smtp {
     lines: [Vec<u8>; 2],
     mail: Mail,
+    /// The content so far, from when the server has asked for it until the line with only a dot.
     content: Option<Vec<u8>>,
     awaits_reply: bool,
     /// Whether the client has switched to TLS or to chunks (`BDAT`), which cannot be read.
@@ -44,7 +45,8 @@ impl Smtp {
     pub(crate) fn feed(&mut self, way: usize, bytes: &[u8]) -> Vec<Progress> {
         let mut progress = Vec::new();
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            if way == 0 && self.lines[0].is_empty() && self.content.as_ref().is_some_and(Vec::is_empty) {
+            let awaits_first_byte = self.lines[0].is_empty() && self.content.as_ref().is_some_and(Vec::is_empty);
+            if way == 0 && awaits_first_byte {
                 progress.push(Progress::Begun);
             }
             if self.lines[way].len() < MAIL_BYTES_MAX {
@@ -85,6 +87,7 @@ impl Smtp {
 
     fn server_line(&mut self, line: &[u8]) -> Option<Progress> {
         let (code, text) = str::from_utf8(line).ok()?.split_at_checked(3)?;
+        // With this code, the server asks for the content.
         if code == "354" {
             self.content = Some(Vec::new());
         }
@@ -146,6 +149,7 @@ fn from_base64(text: &str) -> Vec<u8> {
     BASE64_STANDARD.decode(text.replace(char::is_whitespace, "")).unwrap_or_else(|_| text.into())
 }
 
+/// Decodes quoted-printable text, by turning its `=XX` into the `%XX` of a URL.
 fn from_quoted(text: &str) -> Vec<u8> {
     percent_encoding::percent_decode_str(&text.replace("=\n", "").replace('%', "%25").replace('=', "%")).collect()
 }
@@ -159,7 +163,8 @@ fn decoded_words(header: &str) -> String {
             ["=", _, "q" | "Q", text, "="] => Some(from_quoted(&text.replace('_', " "))),
             _ => None,
         };
-        if !(bytes.is_empty() || follows_encoded && decoded.is_some()) {
+        let continues_encoded = follows_encoded && decoded.is_some();
+        if !bytes.is_empty() && !continues_encoded {
             bytes.push(b' ');
         }
         follows_encoded = decoded.is_some();

@@ -22,6 +22,21 @@ const MORE_RESULTS: u64 = 8;
 /// A flag in the type of a value.
 const UNSIGNED: u32 = 0x8000;
 
+/// The first byte of a command.
+const COM_QUIT: u64 = 0x01;
+const COM_INIT_DB: u64 = 0x02;
+const COM_QUERY: u64 = 0x03;
+const COM_PING: u64 = 0x0e;
+const COM_STMT_PREPARE: u64 = 0x16;
+const COM_STMT_EXECUTE: u64 = 0x17;
+const COM_STMT_SEND_LONG_DATA: u64 = 0x18;
+const COM_STMT_CLOSE: u64 = 0x19;
+
+/// The first byte of a packet in a reply.
+const OK_PACKET: u8 = 0;
+const EOF_PACKET: u8 = 0xfe;
+const ERR_PACKET: u8 = 0xff;
+
 #[derive(Default)]
 pub(super) struct MySql {
     offered: Option<u64>,
@@ -69,14 +84,17 @@ enum Stage {
 
 impl Reader for MySql {
     fn read(&mut self, way: usize, mut bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
+        // A packet begins with its length and its sequence number, which is 0 for a command and 1 where a reply begins.
         let Some((length, sequence)) = number(&mut bytes, 3).zip(number(&mut bytes, 1)) else { return Some(0) };
         let Some(mut body) = bytes.get(..length as usize) else { return Some(0) };
         match (way, self.offered, self.capabilities) {
             (1, None, _) => {
+                // The greeting: a version, 13 other bytes, the low half of the capabilities, 3 other bytes, and their high half.
                 take_text(&mut body)?;
                 self.offered = Some(number(&mut body.get(13..)?, 2)? | number(&mut body.get(18..)?, 2)? << 16);
             }
             (0, Some(offered), None) => {
+                // The log-in: the capabilities, 28 other bytes, and the user.
                 let both = Some(number(&mut body, 4)? & offered).filter(|it| it & (TLS | COMPRESS) == 0)?;
                 out.push(Message::request(Body::LogIn(take_text(&mut body.get(28..)?)?), Effect::Session));
                 self.capabilities = Some(both);
@@ -98,19 +116,19 @@ impl MySql {
     fn read_command(&mut self, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let (body, has_names) = (&mut body, self.supports(ATTRIBUTES));
         let (request, call) = match number(body, 1)? {
-            0x03 => {
+            COM_QUERY => {
                 if has_names {
                     let (count, _) = (packed(body)?, packed(body)?);
                     parameters(body, count as usize, &mut Vec::new(), true)?;
                 }
                 (Body::Execute(vec![Query::new(String::from_utf8_lossy(body).into(), Vec::new(), true)]), Call::Query)
             }
-            0x16 => {
+            COM_STMT_PREPARE => {
                 self.last_prepared = String::from_utf8_lossy(body).into_owned();
                 let query = Query::new(self.last_prepared.clone(), Vec::new(), true);
                 (Body::Prepare(query), Call::Prepare(self.last_prepared.clone()))
             }
-            0x17 => {
+            COM_STMT_EXECUTE => {
                 let (id, _) = (number(body, 4)?, number(body, 5)?);
                 // MariaDB executes the last statement before its id is known.
                 let (sql, count) = (self.last_prepared.clone(), self.last_prepared.matches('?').count());
@@ -120,10 +138,10 @@ impl MySql {
                 let values = parameters(body, count, &mut statement.types, has_names).unwrap_or_default();
                 (Body::Execute(vec![Query::new(statement.sql.clone(), values, true)]), Call::Execute(id))
             }
-            // `COM_QUIT`, `COM_STMT_SEND_LONG_DATA` and `COM_STMT_CLOSE` have no reply.
-            0x01 | 0x18 | 0x19 => return Some(()),
-            0x02 => (Body::Text(format!("USE {}", value(body))), Call::Other),
-            0x0e => (Body::Ping, Call::Other),
+            // These have no reply.
+            COM_QUIT | COM_STMT_SEND_LONG_DATA | COM_STMT_CLOSE => return Some(()),
+            COM_INIT_DB => (Body::Text(format!("USE {}", value(body))), Call::Other),
+            COM_PING => (Body::Ping, Call::Other),
             other => (Body::UnknownCommand(other), Call::Other),
         };
         out.push(Message::request(request, Effect::Session));
@@ -134,10 +152,12 @@ impl MySql {
     fn read_reply(&mut self, sequence: u64, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let (first, mut rest) = body.split_first().map(|(first, rest)| (*first, rest))?;
         let after_columns = if self.supports(NO_EOF) { Stage::Rows } else { Stage::EndOfColumns };
+        // An OK packet has the number of changed rows, the last inserted id, and the status. This returns the first and the last.
         let status = |rest: &mut &[u8]| Some((packed(rest)?, packed(rest).and(number(rest, 2))?));
         match (self.stage, self.pending.front(), first) {
-            (.., 0xff) => {
+            (.., ERR_PACKET) => {
                 let code = number(&mut rest, 2)?;
+                // `#` and the five characters of the SQL state may precede the text.
                 let message = String::from_utf8_lossy(rest.get(if rest.starts_with(b"#") { 6 } else { 0 }..)?);
                 self.finish(SqlResult::Error(format!("ERROR {code}: {message}")), 0, out);
             }
@@ -146,7 +166,7 @@ impl MySql {
                 self.stage = if left > 1 { Stage::Columns(left - 1) } else { after_columns };
             }
             (Stage::EndOfColumns, ..) => self.stage = Stage::Rows,
-            (Stage::Rows, _, 0xfe) => {
+            (Stage::Rows, _, EOF_PACKET) => {
                 let status = if self.supports(NO_EOF) { status(&mut rest)?.1 } else { number(&mut rest, 4)? >> 16 };
                 self.outcomes.push(Outcome::of(self.rows.count == 0));
                 let rows = SqlResult::Rows(std::mem::take(&mut self.rows));
@@ -158,23 +178,26 @@ impl MySql {
             }
             (Stage::Prepared(id, 0), ..) if sequence != 1 => self.statements.get_mut(&id)?.columns.extend(column(body)),
             (Stage::Prepared(id, left), ..) if sequence != 1 => self.stage = Stage::Prepared(id, left - 1),
-            (_, Some(Call::Login), 0) => self.finish(SqlResult::Changed(0), 0, out),
+            (_, Some(Call::Login), OK_PACKET) => self.finish(SqlResult::Changed(0), 0, out),
+            // These are steps of the authentication, or the rest of a reply that is finished already.
             (_, None | Some(Call::Login), _) => {}
             _ if sequence != 1 && self.results.is_empty() => {}
             (_, Some(Call::Other), _) => self.finish(SqlResult::Changed(0), 0, out),
             (_, Some(Call::Prepare(sql)), _) => {
+                // The id is followed by the numbers of columns and of parameters, in two bytes each.
                 let (id, parameters) = (number(&mut rest, 4)?, number(&mut rest, 4)? >> 16);
                 let statement = Statement { sql: sql.clone(), parameters: parameters as usize, ..Statement::default() };
                 self.statements.insert(id, statement);
                 self.finish(SqlResult::Changed(0), 0, out);
                 self.stage = Stage::Prepared(id, parameters);
             }
-            (.., 0) => {
+            (.., OK_PACKET) => {
                 let (changed, status) = status(&mut rest)?;
                 self.outcomes.push(Outcome::of(changed == 0));
                 self.finish(SqlResult::Changed(changed), status, out);
             }
             (_, call, _) => {
+                // A result with rows begins with its number of columns.
                 (self.stage, self.columns) = (Stage::Columns(packed(&mut body)?), Vec::new());
                 // MariaDB does not repeat the columns of a prepared statement.
                 if let (Some(Call::Execute(id)), [0]) = (call, body) {
@@ -220,6 +243,7 @@ fn bytes<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
     body.split_off(..length)
 }
 
+/// Reads the definition of a column. Its fifth string is the name. Near its end are the type and flags, where 0x20 is unsigned.
 fn column(mut body: &[u8]) -> Option<Column> {
     let name = value((0..5).map_while(|_| bytes(&mut body)).nth(4)?);
     let [kind, flags, ..] = *body.last_chunk::<6>()?;
@@ -230,10 +254,12 @@ fn row(mut body: &[u8], columns: &[Column], is_binary: bool) -> Option<Vec<Optio
     if !is_binary {
         return Some(columns.iter().map(|_| bytes(&mut body).map(value)).collect());
     }
+    // A binary row begins with a zero byte, and a bitmap of nulls whose first two bits are unused.
     let nulls = &body.split_off(..=(columns.len() + 2).div_ceil(8))?[1..];
     values(&mut body, nulls, (2..).zip(columns.iter().map(|(_, kind)| *kind)))
 }
 
+/// Reads a bitmap of nulls, a byte that is 1 if new `types` follow (each with a name if `has_names`), and the values.
 fn parameters(body: &mut &[u8], count: usize, types: &mut Vec<u32>, has_names: bool) -> Option<Vec<Option<String>>> {
     let nulls = body.split_off(..count.div_ceil(8))?;
     if count > 0 && number(body, 1)? == 1 {
@@ -252,6 +278,8 @@ fn values(body: &mut &[u8], nulls: &[u8], all: impl Iterator<Item = (usize, u32)
 }
 
 fn binary(body: &mut &[u8], kind: u32) -> Option<String> {
+    // The types: 1 `TINY`, 2 `SHORT`, 13 `YEAR`, 3 `LONG`, 9 `INT24`, 8 `LONGLONG`, 4 `FLOAT`, 5 `DOUBLE`, 7 `TIMESTAMP`,
+    // 10 `DATE` and 12 `DATETIME`. The others are read as strings.
     let length = match kind & 0xff {
         1 => 1,
         2 | 13 => 2,

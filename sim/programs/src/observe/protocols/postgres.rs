@@ -65,16 +65,18 @@ enum Reply {
 
 impl Reader for Postgres {
     fn read(&mut self, way: usize, bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
+        // The server answers a request for encryption with one byte. After anything but `N`, for no, the rest is unreadable.
         if way == 1 && std::mem::take(&mut self.asks_for_encryption) {
             return (bytes[0] == b'N').then_some(1);
         }
+        // A message is a tag (except before the start), a length that includes itself, and a body.
         let tag_bytes = usize::from(way == 1 || self.has_started);
         let mut rest = &bytes[tag_bytes..];
         let Some(length) = number(&mut rest, 4) else { return Some(0) };
         let Some(body) = rest.get(..length.checked_sub(4).filter(|it| *it < 1 << 30)?) else { return Some(0) };
         match (way, tag_bytes) {
             (0, 0) => self.start(body, out),
-            // A `Sync` that follows at once ends the request.
+            // A `Flush` does not count if a `Sync` follows at once, since that ends the request.
             (0, _) if bytes[0] == b'H' && rest.first() == Some(&b'S') => Some(()),
             (0, _) => self.read_frontend(bytes[0], body, out),
             _ => self.read_backend(bytes[0], body, out),
@@ -105,6 +107,7 @@ impl Postgres {
 
     fn read_frontend(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let body = &mut body;
+        // `Q`uery, `P`arse, `B`ind, `D`escribe, `E`xecute, `p`assword, `H` for `Flush`, `S`ync and `F`unction call. The rest are ignored.
         match tag {
             b'Q' => self.batch.push(Query::new(take_text(body)?, Vec::new(), false)),
             b'P' => {
@@ -161,6 +164,8 @@ impl Postgres {
 
     fn read_backend(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let body = &mut body;
+        // `t` describes parameters, `T` columns, and `n` no columns. `D` is a row. `C`, `I` (empty) and `s` (suspended) end a result.
+        // `E` is an error, `A` a notification, and `Z` is `ReadyForQuery`, whose body is `I` outside a transaction.
         match (tag, self.pending.front()) {
             (b't', Some(Reply::Description(name))) => {
                 self.statements.entry(name.clone()).or_default().types = numbers(body, 4)?;
@@ -239,13 +244,14 @@ fn numbers(body: &mut &[u8], bytes: usize) -> Option<Vec<usize>> {
     (0..number(body, 2)?).map(|_| number(body, bytes)).collect()
 }
 
+/// Reads the name and type of each column. Of the 18 bytes after a name, the type begins at the seventh.
 fn columns(body: &mut &[u8]) -> Option<Vec<Column>> {
     (0..number(body, 2)?)
         .map(|_| Some((take_text(body)?, number(&mut &body.split_off(..18)?[6..], 4)? as u32)))
         .collect()
 }
 
-/// Reads the values of a row, or parameters. If there is only one format, it applies to all.
+/// Reads the values of a row, or parameters. A length of -1 is null. Format 1 is binary; a single format applies to all.
 fn values(
     body: &mut &[u8],
     formats: &[usize],
@@ -263,7 +269,8 @@ fn values(
     (0..count).map(one).collect()
 }
 
-/// Decodes a value in the binary format. `oid` is the number of its type in `pg_type`.
+/// Decodes a value in the binary format. `oid` is the number of its type in `pg_type`: 16 is `bool`, 1114 and 1184 are
+/// timestamps, 2950 is `uuid`, and 3802 is `jsonb`, which begins with a version.
 fn binary(oid: usize, mut bytes: &[u8]) -> Option<String> {
     const YEAR_2000_US: u64 = 946_684_800_000_000;
     Some(match oid {
@@ -277,7 +284,8 @@ fn binary(oid: usize, mut bytes: &[u8]) -> Option<String> {
             let us = YEAR_2000_US.checked_add_signed(i64::from_be_bytes(bytes.try_into().ok()?))?;
             (us < 100 * YEAR_2000_US).then(|| calendar::show(WallTime(us)))?
         }
-        // A `numeric` has digits to the base 10,000.
+        // A `numeric` is a count of digits, the power of the first, a sign, a number of decimals, and the digits, to the base
+        // 10,000. It is written out with 16 such digits, or 64 decimals, after the point.
         1700 => {
             let all: Vec<usize> = std::iter::from_fn(|| number(&mut bytes, 2)).collect();
             let &[0..=32, weight, sign @ (0 | 0x4000), scale @ 0..=64, ref digits @ ..] = &all[..] else { return None };

@@ -34,7 +34,7 @@ pub(super) struct Redis {
 /// A message that is being read. Nested lists are flattened.
 #[derive(Default)]
 struct Partial {
-    /// Its first byte.
+    /// The first byte of a list, where `>` is a push from the server. Every single value has `+`.
     kind: u8,
     values: Vec<String>,
     count: usize,
@@ -50,6 +50,8 @@ impl Reader for Redis {
         };
         let Some((&kind, line)) = bytes[..end].trim_ascii_end().split_first() else { return Some(end + 1) };
         let number = || Some(str::from_utf8(line).ok()?.parse::<u32>().ok()? as usize);
+        // Each item gives its text if it is a value, how many members follow it, and the bytes that it takes after this line.
+        // `$`, `=` and `!` are strings with a length; `*`, `~` and `>` lists; `%` maps; `|` attributes. `-` and `!` are errors.
         let (text, members, length) = match (kind, line) {
             (b'$' | b'*', b"-1") | (b'_', _) => (Some("nil".to_owned()), 0, 0),
             (b'$' | b'=' | b'!', _) => match bytes[end + 1..].get(..number()? + 2) {
@@ -92,11 +94,12 @@ impl Redis {
             *script = dacapo_picture::words::clipped(script, if name == "EVAL" { 40 } else { 8 });
         }
         self.open.push_back(effect == Effect::Read && whole.values.iter().any(|it| is_secret_column(it)));
-        let secrets = whole.mask(match name.as_str() {
+        let first_masked = match name.as_str() {
             "AUTH" | "HELLO" | "ACL" | "MIGRATE" => 1,
             _ if !is_script && whole.values.get(1).is_some_and(|key| is_secret_column(key)) => 2,
             _ => usize::MAX,
-        });
+        };
+        let secrets = whole.mask(first_masked);
         Some(Message { secrets, ..Message::request(Body::Command(words, whole.shown()), effect) })
     }
 
@@ -104,7 +107,8 @@ impl Redis {
         let first = whole.values.first().map_or("", String::as_str);
         let is_alone = (whole.kind == b'>' && !first.ends_with("subscribe"))
             || (self.has_subscribed && matches!(first, "message" | "pmessage" | "smessage"));
-        let hides = !is_alone && self.open.pop_front() == Some(true) && !whole.is_error && whole.values != ["nil"];
+        let reads_secret = !is_alone && self.open.pop_front() == Some(true);
+        let hides = reads_secret && !whole.is_error && whole.values != ["nil"];
         let outcomes = vec![whole.outcome()];
         let secrets = whole.mask(if hides { 0 } else { usize::MAX });
         let body = if whole.kind == b'+' { Body::Text(whole.shown().concat()) } else { Body::List(whole.shown()) };
@@ -130,8 +134,8 @@ impl Partial {
     /// Masks the values from the index `from` on, and those that follow the name of a secret. Returns the original values.
     fn mask(&mut self, from: usize) -> Vec<Vec<u8>> {
         let names_secret = |name: &str| is_secret_column(name) || matches!(name, "requirepass" | "masterauth");
-        let indices: Vec<_> =
-            (0..self.values.len()).filter(|n| *n >= from || *n > 0 && names_secret(&self.values[n - 1])).collect();
+        let follows_secret_name = |n: usize| n > 0 && names_secret(&self.values[n - 1]);
+        let indices: Vec<_> = (0..self.values.len()).filter(|n| *n >= from || follows_secret_name(*n)).collect();
         indices.into_iter().map(|n| std::mem::replace(&mut self.values[n], MASK.to_owned()).into()).collect()
     }
 

@@ -39,6 +39,7 @@ fn message(mut http: http::Message) -> Message {
     http.decompress(BODY_BYTES_MAX);
     let secret_headers = http.headers.iter().filter(|(name, _)| is_secret(name));
     let secrets = secret_headers.map(|(_, value)| value.clone().into()).collect();
+    // A request has the status 0. A response of 400 or more counts as having changed nothing.
     if let status @ 1.. = http.status {
         let outcomes = vec![Outcome::of(status >= 400)];
         return Message { secrets, outcomes, ..Message::reply(Body::Http(http), status >= 500) };

@@ -10,6 +10,7 @@ const CELLS_MAX: usize = 64;
 
 type Tokens<'a> = &'a [&'a Token<'a>];
 
+/// Sets the event's values. `if_empty` is `Unchanged` unless the statement writes inside a `WITH`, or truncates.
 pub(super) fn add(tokens: Tokens<'_>, outline: &Outline, event: &mut Event) {
     let (head, tail) = tokens.split_at(outline.condition.unwrap_or(tokens.len()));
     let values = event.values.insert(Values { conditions: conditions(tail), ..Values::default() });
@@ -31,6 +32,7 @@ pub(super) fn add(tokens: Tokens<'_>, outline: &Outline, event: &mut Event) {
 
 /// Returns the values after `=` and `IN`, each with the last column before it. With an `OR`, none identifies the rows.
 fn conditions(mut tokens: Tokens<'_>) -> Vec<Cell> {
+    // `is_equal` says whether the next value is one that `column` must equal. A `-` after a value ends that.
     let (mut cells, mut column, mut previous, mut is_equal) = (Vec::new(), "", "", false);
     while let [token, rest @ ..] = tokens {
         if let Some((value, after)) = value_at(tokens) {

@@ -8,17 +8,17 @@ use crate::observe::protocols::secrets::{MASK, is_secret_column};
 
 /// Returns the masked text, and adds the masked values to `secrets`.
 pub(super) fn render(tokens: &[Token<'_>], outline: &Outline, secrets: &mut Vec<Vec<u8>>) -> String {
+    // `names_secret`: the current expression has a secret's name. `selects_secret`: a `SELECT` fills an `INSERT`'s secret column.
     let (mut text, mut index, mut names_secret, mut selects_secret) = (String::new(), 0, false, false);
-    // Whether each column of an `INSERT` is secret, and where its values are.
+    // Whether each column of an `INSERT` is secret, and the index of the column that the current value is for.
     let (mut columns, mut column, mut depth, mut in_values) = (Vec::new(), 0, 0_usize, false);
     let mut is_insert = false;
     for token in tokens {
         let is_secret = if in_values { columns.get(column) == Some(&true) } else { names_secret || selects_secret };
+        // A placeholder without a parameter has nothing to hide.
+        let has_value = token.kind == Kind::Value && (token.parameter.is_some() || !token.text.starts_with(['$', '?']));
         match token.parameter {
-            _ if is_secret
-                && token.kind == Kind::Value
-                && (token.parameter.is_some() || !token.text.starts_with(['$', '?'])) =>
-            {
+            _ if is_secret && has_value => {
                 let sent = token.parameter.and_then(Option::as_deref);
                 secrets.push(sent.unwrap_or(token.text.trim_matches(['\'', '"'])).into());
                 text.extend(["'", MASK, "'"]);
@@ -37,6 +37,7 @@ pub(super) fn render(tokens: &[Token<'_>], outline: &Outline, secrets: &mut Vec<
             (";", _) => (is_insert, columns, in_values, names_secret, selects_secret) = Default::default(),
             ("and" | "or" | "where" | "from" | "limit", _) => names_secret = false,
             (word, Some(name)) => {
+                // The name of the table does not make its values secret.
                 names_secret |=
                     (is_secret_column(name) || word == "identified") && !outline.first_table.contains(&index);
                 selects_secret |= word == "select" && columns.contains(&true);

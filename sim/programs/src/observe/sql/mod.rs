@@ -82,14 +82,15 @@ fn statement(code: &[&Token<'_>], anything: &Resource) -> (Event, Outline) {
             (event.shape, outline) = (digest_of(0, &names), tables::walk(code, &mut event));
             match event.verb.as_str() {
                 "DELETE" | "TRUNCATE" => Operation::Delete,
+                // An upsert is no plain insert, and neither is one inside a `WITH`, for which `if_empty` is `Unknown`.
                 "INSERT" if outline.update.is_none() && event.if_empty == IfEmpty::Unchanged => Operation::Insert,
                 _ if event.writes.is_empty() => Operation::Read,
                 _ => Operation::Change,
             }
         }
         "call" | "do" | "execute" | "create" | "alter" | "drop" | "refresh" | "load" => {
-            (event.shape, event.writes, event.if_empty) =
-                (digest_of(0, &names), vec![anything.clone()], IfEmpty::Unknown);
+            event.shape = digest_of(0, &names);
+            (event.writes, event.if_empty) = (vec![anything.clone()], IfEmpty::Unknown);
             Operation::Unknown
         }
         _ => Operation::Unknown,

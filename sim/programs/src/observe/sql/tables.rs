@@ -43,7 +43,11 @@ pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
             ")" => scope = outer.pop().unwrap_or_default(),
             "," => scope.expects_table = scope.list.is_some(),
             _ if previous == "." => {
-                outline.first_table.extend(outline.first_table.last().filter(|it| *it + 2 == at).and(Some(at)));
+                // This continues the first table's name, as in `schema.table`, if the last part of that is two tokens back.
+                let is_continued = outline.first_table.last().is_some_and(|last| last + 2 == at);
+                if is_continued {
+                    outline.first_table.push(at);
+                }
             }
             "select" | "with" | "values" => scope = Scope { from: Some(Use::Read), ..Scope::default() },
             "only" | "lateral" | "ignore" | "low_priority" | "high_priority" | "delayed" | "into" | "table"
@@ -52,6 +56,7 @@ pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
                 if at == 0 || (tokens[0].word() == "with" && begins_statement(previous, rest)) =>
             {
                 event.verb = verb.to_uppercase();
+                // The count of rows in the reply says nothing about a nested write, or about a `TRUNCATE`.
                 if !outer.is_empty() || verb == "truncate" {
                     event.if_empty = IfEmpty::Unknown;
                 }

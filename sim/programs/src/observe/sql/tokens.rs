@@ -39,6 +39,7 @@ impl<'a> Token<'a> {
             if dollar_quote.is_some() {
                 dollar_quote.take_if(|quote| text.contains(*quote));
             } else if first == '$' {
+                // `$tag$` opens a quote, unless the same piece closes it again. `$1` is a parameter.
                 let quote = text[1..].find('$').map(|end| &text[..end + 2]);
                 dollar_quote = quote.filter(|quote| !text[quote.len()..].contains(quote));
                 parameter = text[1..].parse::<usize>().ok().and_then(|nth| query.parameters.get(nth.checked_sub(1)?));

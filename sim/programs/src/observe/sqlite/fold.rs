@@ -52,6 +52,7 @@ pub(crate) fn database_of(path: &str) -> &str {
 impl Fold {
     pub(in crate::observe) fn on_call(&mut self, call: &FileCall<'_>) -> Option<Progress> {
         let (suffix, bytes) = (&call.path[database_of(&call.path).len()..], usize::try_from(call.result).ok()?);
+        // A call on a whole page gives its number by its offset and size. The database itself has an empty `suffix`.
         let page = call.offset.and_then(|offset| offset.checked_div(bytes as u64)).map_or(0, |n| n as u32 + 1);
         match (suffix, call.verb) {
             (_, Verb::LockShared) if call.is_first_lock || suffix == "-shm" => return Some(Progress::Begins),
@@ -69,6 +70,7 @@ impl Fold {
             }
             ("", Verb::Write) if !self.has_log && bytes > 0 => self.write(page, call.data),
             ("-journal", Verb::Read) if is_page_size(bytes) => self.is_undoing = true,
+            // Only a write at offset 0, to the header, can invalidate the journal.
             ("-journal", Verb::Write) if call.offset > Some(0) => {
                 self.is_undoing = false;
                 return Some(Progress::Spills);

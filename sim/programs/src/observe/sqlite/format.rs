@@ -13,7 +13,8 @@ const TABLE_INTERIOR: u8 = 5;
 const INDEX_LEAF: u8 = 10;
 const TABLE_LEAF: u8 = 13;
 
-/// A page of a b-tree.
+/// A page of a b-tree. Its header has 8 bytes, with the number of cells at offset 3, and the offsets of the cells follow it.
+/// On an interior page, the header ends with 4 more bytes for the last child, and each cell begins with 4 for its child.
 #[derive(Clone, Copy)]
 pub(crate) struct Page<'a> {
     bytes: &'a [u8],
@@ -86,6 +87,7 @@ impl<'a> Page<'a> {
         Some(Cell { rowid, local, record_bytes, overflow })
     }
 
+    /// Returns how much of a record is stored on its page. The formulas are those of the file format.
     const fn local_bytes(self, record_bytes: usize) -> usize {
         let usable = self.bytes.len();
         let most = if self.kind == TABLE_LEAF { usable - 35 } else { (usable - 12) * 64 / 255 - 23 };
@@ -110,6 +112,7 @@ pub(crate) fn fields(record: &[u8]) -> Vec<Field<'_>> {
     std::iter::from_fn(|| field(varint(&mut types)? as usize, &mut body)).collect()
 }
 
+/// Reads a value. The types 1 to 6 are signed integers, 8 and 9 are 0 and 1, and those from 12 on encode a length.
 fn field<'a>(serial_type: usize, body: &mut &'a [u8]) -> Option<Field<'a>> {
     const FIXED_BYTES: [usize; 12] = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
     let length = FIXED_BYTES.get(serial_type).copied().unwrap_or_else(|| (serial_type - 12) / 2);

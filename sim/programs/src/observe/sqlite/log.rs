@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, fs::File, os::unix::fs::FileExt as _};
 use super::format::is_page_size;
 use crate::observe::values::big_endian;
 
+/// The header has a magic number (odd if checksums are big-endian) at 0, a salt at 16, and its own checksum at 24.
 pub(super) const HEADER_BYTES: usize = 32;
 
-/// The head of a frame.
+/// The head of a frame. It has `page` at 0, `page_count` at 4, the salt at 8, and the running checksum at 16.
 #[derive(Clone, Copy)]
 pub(super) struct Frame {
     pub(super) page: u32,

@@ -38,7 +38,7 @@ impl Object {
 
 /// A source of pages. Its methods return `None` where pages are missing or damaged.
 pub(crate) trait Pages {
-    /// The beginning of the first page.
+    /// The file's header. It has the reserved bytes of each page at offset 20, and the encoding (2 or 3 for UTF-16) at 56.
     fn header(&self) -> &[u8];
 
     /// A page without its reserved space.
@@ -67,7 +67,7 @@ pub(crate) trait Pages {
         Tree { inner, leaves, is_whole }
     }
 
-    /// Returns all objects of the schema, in order of creation. `None` stands for a part that cannot be read.
+    /// Returns all objects of the schema, whose root is page 1, in order of creation. `None` stands for an unreadable part.
     fn catalogue(&self) -> Vec<Option<Object>> {
         let mut objects = Vec::new();
         for number in self.tree(1).leaves {
@@ -87,7 +87,7 @@ pub(crate) trait Pages {
         Some(Object { kind: text(kind), name: text(name), table: text(table), root, sql: text(sql) })
     }
 
-    /// The whole record of a cell, and its overflow pages.
+    /// The whole record of a cell, and its overflow pages. Each of those begins with 4 bytes for the number of the next.
     fn record(&self, cell: &Cell<'_>) -> Option<(Vec<u8>, BTreeSet<u32>)> {
         let (mut record, mut pages, mut next) = (cell.local.to_vec(), BTreeSet::new(), cell.overflow);
         while record.len() < cell.record_bytes {

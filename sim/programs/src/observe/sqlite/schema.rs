@@ -76,6 +76,7 @@ impl Definition {
         let mut definition = Self { has_rowid, ..Self::default() };
         for ColumnDefinition { mut column, type_name, default } in all {
             column.is_key = index_in_key(&column).is_some();
+            // A lone `INTEGER PRIMARY KEY` is the rowid, which SQLite issues.
             if has_rowid && column.is_key && key.len() == 1 && type_name == "integer" {
                 definition.rowid_column = Some(definition.columns.len());
                 if column.role == Role::Plain {

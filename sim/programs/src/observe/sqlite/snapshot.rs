@@ -54,6 +54,7 @@ impl Snapshot {
     }
 
     fn load(file: File, header: Vec<u8>, journal: &[u8], log: Option<PathBuf>, checks_sums: bool) -> Option<Self> {
+        // The page size is at offset 16, where 1 stands for 65,536.
         let page_bytes = match big_endian::<2>(&header, 16)? {
             1 => 1 << 16,
             bytes if is_page_size(bytes) => bytes,
@@ -73,6 +74,8 @@ impl Snapshot {
     }
 
     /// Undoes a transaction that is still open, or whose process was killed. The first invalid record ends the journal.
+    /// Each segment begins with a sector that has the count of records at 8, a nonce at 12, the former count of pages at 16, and
+    /// the sector size at 20. A record is a page's number, the page, and a checksum: the nonce plus every 200th byte from the end.
     fn roll_back(&mut self, journal: &[u8]) -> Option<()> {
         let sector_bytes = big_endian::<4>(journal, 20).filter(|bytes| *bytes > 0)?;
         let mut at = 0;
@@ -113,7 +116,8 @@ impl Snapshot {
         let (mut own, mut others) = (vec![0; PIECE_BYTES], vec![0; PIECE_BYTES]);
         let pages_in_piece = PIECE_BYTES / self.page_bytes;
         for first in (1..=common).step_by(pages_in_piece) {
-            if self.read(first, &mut own).and(other.read(first, &mut others)).is_none() || own != others {
+            let are_read = self.read(first, &mut own).and(other.read(first, &mut others)).is_some();
+            if !are_read || own != others {
                 suspects.extend((first..=common).take(pages_in_piece));
             }
         }
@@ -125,7 +129,9 @@ impl Snapshot {
     pub(crate) fn whole_tree(&self, root: u32) -> Option<Vec<u32>> {
         let tree = self.tree(root);
         let pages = [tree.inner, tree.leaves].concat();
-        (tree.is_whole && *pages.iter().max()?.max(&(pages.len() as u32)) <= self.page_count).then_some(pages)
+        let highest = *pages.iter().max()?;
+        let fits = highest <= self.page_count && pages.len() as u32 <= self.page_count;
+        (tree.is_whole && fits).then_some(pages)
     }
 
     /// Returns the table names in lower case. With `pages`, only of tables that have one of those, themselves or in an index.
@@ -140,6 +146,7 @@ impl Snapshot {
         objects.iter().map(|object| object.table.to_lowercase()).collect()
     }
 
+    /// Follows the free list from offset 32 of the header. Each trunk page has the next trunk, a count, and the leaves.
     pub(crate) fn free_pages(&self) -> Option<BTreeSet<u32>> {
         let (mut free, mut trunk) = (BTreeSet::new(), big_endian::<4>(&self.header, 32)? as u32);
         while trunk != 0 && free.insert(trunk) {

@@ -21,7 +21,7 @@ pub(super) struct Elf {
     pub(super) symbols: BTreeMap<&'static str, u64>,
 }
 
-/// Returns the files with code that a process has mapped.
+/// Returns the files with code that a process has mapped. Each begins at its mapping of offset 0, and has an executable one.
 pub(super) fn mapped_by(process: u32) -> Vec<CodeMapping> {
     let maps = std::fs::read(format!("/proc/{process}/maps")).unwrap_or_default();
     let (mut all, mut last) = (Vec::new(), None);
@@ -49,6 +49,7 @@ impl CodeMapping {
         let data = ReadCache::new(File::open(format!("/proc/{}/root{}", self.process, self.path)).ok()?);
         let file = ElfFile64::<Endianness, _>::parse(&data).ok()?;
         let first = file.segments().next()?;
+        // The distance between the addresses in the file and those in the process.
         let shift = self.start.checked_sub(first.address().checked_sub(first.file_range().0)?)?;
         let mut elf = Elf { sections: BTreeMap::new(), symbols: BTreeMap::new() };
         for section in file.sections() {

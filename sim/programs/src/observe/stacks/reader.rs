@@ -54,11 +54,13 @@ impl Reader {
     pub(crate) fn handle_stop(&mut self, process: u32, stop: Stop) -> Answer {
         let mut answer = Answer::default();
         let memory = Memory::open(process);
+        // The process remembers its `runtime` from an earlier answer: an index into `programs` plus 1, or 0 if it has none yet.
         let known = (stop.runtime as usize).checked_sub(1);
         let Some(index) = known.or_else(|| self.find_runtime(process, memory.as_ref())) else { return answer };
         let Some(memory) = memory else { return answer };
         let Some(Program { runtime, starters }) = self.programs.get_mut(index) else { return answer };
-        (answer.runtime, answer.wants_loops) = (index as u32 + 1, matches!(runtime, Runtime::Python(_)));
+        answer.runtime = index as u32 + 1;
+        answer.wants_loops = matches!(runtime, Runtime::Python(_));
         let frames = match runtime {
             Runtime::Python(python) => python.stack(&memory, stop.thread_pointer as u64),
             Runtime::Go(go) => go.stack(&memory, stop.thread_pointer as u64),

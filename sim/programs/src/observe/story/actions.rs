@@ -66,6 +66,7 @@ pub(super) fn for_message(message: &Message, events: &[Event]) -> Action {
         Body::UnknownCommand(number) => with("command ", &number.to_string()),
         Body::Unknown(bytes) => build(Kind::Message, size(*bytes), &bytes.to_string()),
     };
+    // The main event is the first with the strongest effect, preferably one that names a resource.
     let Some(main) = events.iter().rev().max_by_key(|event| (sql::effect(event), !event.objects().is_empty())) else {
         (action.effect, action.is_error) = (message.effect, message.is_error);
         return action;
@@ -73,6 +74,7 @@ pub(super) fn for_message(message: &Message, events: &[Event]) -> Action {
     action.object = match (&message.body, main.objects()) {
         (Body::Http(http), _) => http.target.split('?').next().unwrap_or_default().to_owned(),
         (Body::Command(_, shown), _) => {
+            // The key is the first argument. For a script, it follows the script and the number of keys.
             shown.get(if main.verb.starts_with("EVAL") { 3 } else { 1 }).cloned().unwrap_or_default()
         }
         (_, [Resource::Table(table), ..]) => table.clone(),
@@ -85,6 +87,7 @@ pub(super) fn for_message(message: &Message, events: &[Event]) -> Action {
 
 fn for_http(http: &http::Message) -> Action {
     let (http::Message { method, target, status, .. }, body) = (http, body_text(http));
+    // A request has the status 0.
     let content = match (status, http.header("location")) {
         (0, _) => format!("{method} {target} {body}"),
         (_, Some(to)) => {

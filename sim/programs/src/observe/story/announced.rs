@@ -70,6 +70,7 @@ impl Announcements {
 
     /// The stack of the synchronous call that a thread is in, if any.
     pub(super) fn blocking(&self, thread: Thread) -> Stack {
+        // A main thread has the number of its process, so no other thread finds anything.
         let mut own = self.0.iter().filter(|open| (open.host, open.process) == (thread.host, thread.number));
         let call = own.rfind(|open| open.subject == Subject::Blocking);
         call.map(|open| open.frames.iter().map(AnnouncedFrame::to_frame).collect()).unwrap_or_default()
@@ -106,6 +107,7 @@ impl Announcement {
             }
             Subject::File { path, writes } => {
                 let is_on_path = action.is_on_file() && [&action.object, &action.meaning.source].contains(&path);
+                // Node makes asynchronous file calls in other threads.
                 is_on_path && !is_main && *writes != (action.effect == Effect::Read)
             }
             Subject::Blocking | Subject::End => false,

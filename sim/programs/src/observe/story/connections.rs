@@ -181,7 +181,8 @@ impl Observer {
                     self.servers.receive(host, connection.hosts[1], connection.tie);
                 }
                 let from = &mut connection.ways[1 - way];
-                (from.reader, from.read, from.read_at) = (thread, from.read + call.result as u64, self.now);
+                (from.reader, from.read_at) = (thread, self.now);
+                from.read += call.result as u64;
                 if from.read >= from.sent {
                     for message in connection.session.conversation.on_read(1 - way) {
                         self.add_message(&mut connection, message);
@@ -234,7 +235,8 @@ impl Observer {
 
     fn send(&mut self, connection: &mut Connection, way: usize, thread: Thread, call: &Call<'_>) {
         let (own, bytes) = (&mut connection.ways[way], call.result as u64);
-        (own.sender, own.last_start, own.sent) = (thread, own.sent, own.sent + bytes);
+        own.sender = thread;
+        (own.last_start, own.sent) = (own.sent, own.sent + bytes);
         if !own.is_within_http_message {
             own.stack.clone_from(&self.stack);
         }
@@ -275,10 +277,17 @@ impl Observer {
         }
     }
 
+    /// Adds the action for a message: a call, a reply to one, or another message of the listener. `reader_tie` is the tie that
+    /// the thread which reads it will get.
     fn add_message(&mut self, connection: &mut Connection, mut message: Message) {
         let (way, protocol) = (message.way, connection.session.conversation.protocol);
-        let (thread, peer) = (connection.ways[way].sender, self.services.get(connection.hosts[1]).filter(|_| way == 0));
-        let events = peer.map_or_else(|| vec![Event::default(); 1 - way], |peer| peer.events(&mut message, true));
+        let thread = connection.ways[way].sender;
+        // What the caller sends has at least one event, and what the listener sends has none.
+        let events = match self.services.get(connection.hosts[1]) {
+            _ if way == 1 => Vec::new(),
+            Some(peer) => peer.events(&mut message, true),
+            None => vec![Event::default()],
+        };
         let mut action = self.on(connection, way, actions::for_message(&message, &events));
         action.meaning.stack.clone_from(&connection.ways[way].stack);
         self.learn_secrets(connection, &message, &action.meaning.content);
@@ -297,7 +306,7 @@ impl Observer {
                 .calls
                 .extend((action.kind == Kind::Call).then_some((OpenCall { id, tie, effect }, events)));
             (connection.tie, action.meaning.transaction) = (tie, Transaction::Open);
-            if effect >= Effect::Unknown && protocol != Protocol::Http {
+            if matches!(effect, Effect::Unknown | Effect::Write) && protocol != Protocol::Http {
                 self.ties.on_store(Tie { cause: Some(id), ..tie }, &action.meaning.content);
             }
             (self.add(thread, tie, action), Tie { cause: Some(id), ..tie })
@@ -317,6 +326,7 @@ impl Observer {
 
     /// Records the outcome of a reply in the call that it answers, and returns that call.
     fn finish_call(&mut self, connection: &mut Connection, reply: &mut Message) -> Option<OpenCall> {
+        // In SMTP, a code from 400 on is a refusal.
         let refuses_mail =
             !connection.mail.is_empty() && matches!(&reply.body, Body::Text(line) if line.starts_with(['4', '5']));
         reply.is_error |= refuses_mail;

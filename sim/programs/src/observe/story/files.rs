@@ -25,6 +25,7 @@ pub(super) struct Files {
 }
 
 struct Fold {
+    /// The id of its action, or 0 until that has been added.
     id: u64,
     verb: Verb,
     bytes: u64,
@@ -69,6 +70,7 @@ impl Observer {
         let fold = self.files.folds.remove(&thread).filter(continues);
         let mut fold = fold.unwrap_or(Fold { id: 0, verb, bytes: 0, content: Vec::new() });
         let is_quoted = !self.databases.contains(&thread.host) && !is_secret_file(&path, call.data);
+        // The content is extended only while it has all bytes so far.
         if is_quoted && fold.content.len() as u64 == fold.bytes {
             fold.content.extend(call.data.iter().take(CONTENT_BYTES_MAX - fold.content.len()));
         }

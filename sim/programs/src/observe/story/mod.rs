@@ -95,7 +95,7 @@ pub(crate) struct Observer {
     printers: BTreeMap<usize, Thread>,
     /// The step of each operation's first attempt.
     operations: BTreeMap<u64, u64>,
-    /// In a trial, the customer that connects next. All customers share one address there.
+    /// In a trial, the customer that connects next. All customers share one address there. Outside a trial it is `None`.
     racer: Option<usize>,
     /// Hosts that have stopped since the last request was sent.
     restarted: BTreeSet<usize>,
@@ -165,12 +165,14 @@ impl Observer {
                 self.in_traceback.extend(text.contains("Traceback (most recent call last)").then_some(host));
                 action.is_error = is_exception || tells_of_error(text);
                 let tie = self.ties.tie_for(thread, &action);
-                if tie.request.is_some() || (action.is_error && self.has_begun && !self.is_provider(host)) {
+                let is_notable_error = action.is_error && self.has_begun && !self.is_provider(host);
+                if tie.request.is_some() || is_notable_error {
                     self.add(thread, tie, action);
                 }
             }
             What::Stopped { reason } => {
                 let mut ties = self.ties.stop(host, node.as_str());
+                // In a trial, the stop of a program that works for no request is shown with the last one.
                 ties.extend(self.last_trial_tie().filter(|_| ties.is_empty() && host < self.machines.len()));
                 for tie in ties {
                     self.add(Thread::any(host), tie, Action::new(Kind::Stop, format!("stops: {reason}")));

@@ -9,6 +9,7 @@ use dacapo_core::{NodeName, Timestamp};
 
 use crate::{observe::protocols::secrets, topology::address};
 
+/// TCP's flags. `FIN`, `RST` and `PUSH` include `ACK`.
 pub(super) const FIN: u8 = 0x11;
 pub(super) const RST: u8 = 0x14;
 const SYN: u8 = 0x02;
@@ -92,7 +93,8 @@ impl Capture {
             option(1, &[&address(n).to_be_bytes(), host.as_str().as_bytes(), b"\0"].concat())
         };
         let (mut file, names) = (Vec::new(), hosts.iter().enumerate().flat_map(name).collect::<Vec<u8>>());
-        // A section of version 1.0 and unknown length, an interface for raw IP, and the names of the addresses.
+        // The blocks: a section of version 1.0 and unknown length, an interface (1) for raw IP (101), and the names of the
+        // addresses (4). Four zero bytes end a list, and the option 1 is a comment or an IPv4 name.
         let version = [0x1a, 0x2b, 0x3c, 0x4d, 0, 1, 0, 0];
         block(&mut file, 0x0a0d_0d0a, &[&version, &[0xff; 8], &option(1, comment.as_bytes()), &[0; 4]]);
         block(&mut file, 1, &[&[0, 101, 0, 0], &[0; 4]]);
@@ -107,12 +109,15 @@ impl Capture {
             return;
         }
         let (length, us) = ((HEADERS_BYTES + data.len()) as u32, self.epoch_us + at.0);
+        // The words of an IPv4 header: version and length; no fragments; 64 hops, TCP and the checksum; source; destination.
         let mut ip =
             [0x4500_0000 | length, 0x4000, 0x4006_0000, address(flow.hosts[way]), address(flow.hosts[1 - way])];
         ip[2] |= (0xffff - ip.iter().map(|word| u64::from(*word)).sum::<u64>() % 0xffff) as u32;
         let (ports, acknowledged) = (flow.ports[way] << 16 | flow.ports[1 - way], flow.next[1 - way]);
         let acknowledged = if flags == SYN { 0 } else { acknowledged };
+        // The fourth word of TCP's header has its length (5 words), the flags, and the window.
         let tcp = [ports, flow.next[way], acknowledged, 0x5000_ffff | u32::from(flags) << 16, 0];
+        // A packet block (6) begins with its interface, its time, and its length twice. 8 bytes of `block` precede that.
         let head = [[0, (us >> 32) as u32, us as u32, length, length], ip, tcp].map(|it| it.map(u32::to_be_bytes));
         let start = self.blocks.len() + 8 + size_of_val(&head);
         block(&mut self.blocks, 6, &[head.as_flattened().as_flattened(), data]);

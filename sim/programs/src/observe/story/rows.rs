@@ -82,6 +82,7 @@ impl SeenPages {
     /// Records the pages of a transaction, and returns the changes to rows.
     pub(super) fn commit(&mut self, pages: Contents) -> Vec<Change> {
         let (before, page_bytes) = (self.take_tables(), pages.values().map(Vec::len).max().unwrap_or(0));
+        // The former content of each written page, if that was known.
         let replaced: BTreeMap<_, _> = pages.into_iter().map(|(n, page)| (n, self.all.insert(n, page))).collect();
         if !self.has_room(page_bytes) {
             self.all.values_mut().for_each(|page| *page = Vec::new());
@@ -89,6 +90,7 @@ impl SeenPages {
         let mut changes = Vec::new();
         for table in self.take_tables().into_iter().filter(|table| !table.is_index) {
             let Some(was) = before.iter().find(|it| it.name == table.name && !it.is_index) else { continue };
+            // Rows are compared on the leaves that were written, added or removed. If one is unknown, so is the change.
             let differs = |n: &&u32| replaced.contains_key(n) || was.leaves.contains(n) != table.leaves.contains(n);
             let old_page = |n: &u32| replaced.get(n).map_or(self.all.get(n), Option::as_ref);
             let old: Option<Vec<_>> =

@@ -34,6 +34,7 @@ struct Database {
 struct Reading {
     request: Option<u64>,
     action: u64,
+    /// The tables that it has read, each with its rows if there is at most one.
     tables: Vec<(String, Option<String>)>,
 }
 
@@ -51,6 +52,7 @@ impl Observer {
         let key = (self.machines[host].clone(), database_of(&call.path).to_owned());
         let has_header = call.offset == Some(0) && call.data.starts_with(MAGIC);
         let Some(mut database) = self.sqlite.all.remove(&key).or_else(|| has_header.then(Database::default)) else {
+            // A close, or a call on a database's folder, is SQLite's too if it directly follows such a call of the same thread.
             let mut folders = self.sqlite.all.keys().filter_map(|(_, path)| path.rsplit_once('/'));
             self.sqlite.last.take_if(|_| call.verb != Verb::Close && !folders.any(|(folder, _)| folder == call.path));
             return self.sqlite.last == thread;
@@ -108,6 +110,7 @@ impl Observer {
             .readers
             .statements(reading.action)
             .on_read(&self.stack, table.as_ref().map(|(name, _)| name.to_lowercase()));
+        // A table is listed again only with rows that are new. Those replace an entry without rows.
         if let Some((name, rows)) = table
             && !reading.tables.iter().any(|items| items.0 == name && (rows.is_none() || items.1 == rows))
         {

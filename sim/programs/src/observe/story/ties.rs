@@ -133,7 +133,9 @@ impl Ties {
 
     /// Called when the event loop of a thread has woken.
     pub(super) fn on_loop_wake(&mut self, thread: Thread) {
-        self.interrupted.extend(self.last_input.get(&thread).filter(|(_, us)| *us < self.now_us).map(|_| thread));
+        if self.last_input.get(&thread).is_some_and(|(_, us)| *us < self.now_us) {
+            self.interrupted.insert(thread);
+        }
     }
 
     /// Called when a thread has read this text, in reply to a call that had this tie.
@@ -154,7 +156,8 @@ impl Ties {
     /// Called when a message has stored this text. Whoever later reads an id from it may be working for the same request.
     pub(super) fn on_store(&mut self, tie: Tie, text: &str) {
         let ids = values(text).filter(|it| it.len() >= ID_BYTES_MIN && it.contains(|it: char| it.is_ascii_digit()));
-        for id in ids.take(if tie.request.is_some() && self.ids.len() < IDS_MAX { VALUES_MAX } else { 0 }) {
+        let is_tracked = tie.request.is_some() && self.ids.len() < IDS_MAX;
+        for id in ids.take(if is_tracked { VALUES_MAX } else { 0 }) {
             self.ids.entry(id.to_owned()).or_insert(Tie { is_guess: true, ..tie });
         }
     }
@@ -174,7 +177,7 @@ impl Ties {
             values(&action.object).chain(values(&action.meaning.content)).take(VALUES_MAX).collect();
         let (signature, count) = (action.signature(), jobs.len());
         let shared = |job: &Job| words.iter().filter(|word| job.values.contains(**word)).count();
-        // Rank the candidate jobs. An event loop continues with what it has just read, in the order of reading.
+        // Rank the candidates, by these criteria in order. An event loop continues with what it has just read, in that order.
         let best = jobs.iter_mut().filter(is_candidate).max_by_key(|job| {
             let is_woken = job.woken.0 == self.now_us;
             let (is_new, has_used) = (!job.done.contains(&signature), job.connection == action.connection);
@@ -185,6 +188,7 @@ impl Ties {
         let is_own_operation = count == 1 && !matches!(job.source, Source::Message(..));
         let has_just_answered = self.afterwards.get(&thread).is_some_and(|it| it.1 == self.now_us + AFTERWARDS_US);
         let continues_other = other.is_some_and(|(_, us)| *us == self.now_us) && (job.awaits_reply || own == 0);
+        // A reaction to input for something else, or a log line right after an answer, is not the job's.
         if !is_own_operation && (continues_other || (has_just_answered && action.kind == Kind::Log)) {
             return afterwards.unwrap_or_default();
         }

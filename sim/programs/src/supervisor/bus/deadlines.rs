@@ -43,7 +43,8 @@ impl Run<'_> {
         }
         for peer in self.bus.iter_mut().flat_map(|bus| bus.peers.values_mut()) {
             let held_from = peer.held_from(&hold);
-            match (std::mem::replace(&mut peer.is_held, held_from.is_some()), held_from) {
+            let was_held = std::mem::replace(&mut peer.is_held, held_from.is_some());
+            match (was_held, held_from) {
                 (false, Some(from)) => self.network.hold_reply_from(peer.stream, from),
                 (true, None) => _ = self.network.release(peer.stream, self.now_ns),
                 _ => {}
@@ -99,6 +100,7 @@ impl Peer {
             let Frame::FromBus(frame) = frame else { return false };
             matches!(&**frame, FromBus::Deliver(deliver) if hold.keeps_delivery(service, &deliver.event.key))
         };
+        // Each written frame has the byte count at which it ends. The hold begins where the frame before the held one ends.
         let end = self.in_flight.iter().find(|(_, frame)| must_wait(frame))?.0.unwrap_or(usize::MAX);
         Some(self.in_flight.iter().filter_map(|(bytes, _)| *bytes).filter(|bytes| *bytes < end).max().unwrap_or(0))
     }

@@ -67,6 +67,7 @@ impl Calls {
         let key = keys.find(|key| self.by_idempotency_key.contains_key(*key))?;
         let same_key = self.by_idempotency_key.get_mut(key)?;
         let fitting = same_key.iter_mut().enumerate().filter(|(_, call)| call.has_target_of(request));
+        // Prefer a call to this mock, then one with the same body, then the oldest open one.
         let (_, call) = fitting.max_by_key(|(index, call)| {
             let age_if_open = (self.open.get(&call.event.id) == Some(index)).then_some(Reverse(*index));
             (call.outside == *mock, call.request.body.as_bytes() == request.body.as_slice(), age_if_open)

@@ -276,6 +276,7 @@ impl Run<'_> {
             Some(Call { event, attempts, .. }) => {
                 AttemptId { key: event.key.clone(), version: event.version, number: *attempts }
             }
+            // A request that belongs to no call is identified by its caller and its connection.
             None => {
                 AttemptId { key: Key::of(self.names[route.caller].as_str()), version: Version(connection), number: 1 }
             }
@@ -333,8 +334,10 @@ impl Run<'_> {
 
     /// Carries out slow and late attempts that are due. Heartbeats wake the run often enough, so this needs no timer.
     fn catch_up_providers(&mut self) -> io::Result<()> {
+        // Once the faults are over, there is no time limit: everything counts as due.
         let now = (!self.faults.is_healed()).then_some(Timestamp(self.plan_us()));
         for (mock, courier) in self.mocks.couriers.clone() {
+            // A courier's next late attempt waits while the mock still works on one of its calls.
             while !self.mocks.recent_calls(self.now_ns).any(|call| call.courier == courier) {
                 let provider = self.mocks.providers.get_mut(&mock).expect("a courier has reached it");
                 let Some((request, decision)) = provider.catch_up(now, &courier) else { break };

@@ -32,6 +32,7 @@ impl Run<'_> {
         let Job { attempt, fate, decision, is_deferred, .. } = job;
         let served = match from_mock.clone() {
             None => Served::Not,
+            // A mock that is a function wraps its response in JSON.
             Some(wrapped) if self.specs[attempt.route.mock].mock == Some(MockKind::Function) => {
                 let MockResponse { served, headers, .. } = serde_json::from_slice(&wrapped.body)?;
                 from_mock = match &served {
@@ -55,6 +56,7 @@ impl Run<'_> {
             attempt.call.as_ref().is_some_and(|call| Duration::from_micros(attempt.delay_us) * 2 > call.timeout);
         let (returned, mishap) = fate.settle(decision, &served, is_late);
         self.record_attempt(&attempt, served, mishap)?;
+        // Nobody waits for the response to a late attempt, or to a copy that the network has made.
         if is_deferred || fate == Fate::Copy {
             return Ok(());
         }
@@ -67,6 +69,7 @@ impl Run<'_> {
                 self.send_delayed(attempt.delay_us, InFlight::BrokenResponse(attempt.connection, response));
                 return Ok(());
             }
+            // The connection of a lost response breaks when the faults end, since `send_delayed` waits no longer than that.
             Returned::Lost => (u64::MAX, None),
             Returned::Nothing => (0, None),
         };
@@ -78,6 +81,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Records a courier's attempt, or a request to which the mock objects. Of any other request, only a mishap is logged.
     fn record_attempt(&mut self, attempt: &Attempt, served: Served, mishap: Option<String>) -> io::Result<()> {
         let (caller, mock) = (self.names[attempt.route.caller].clone(), attempt.route.mock);
         let (node, outside) = if let Some(call) = &attempt.call {
@@ -98,6 +102,7 @@ impl Run<'_> {
     fn retry_after(&mut self, call: &Call, fate: Fate, returned: &Returned) -> Option<Duration> {
         let healed_us = self.request.plan.settings.duration_us;
         match returned {
+            // A provider that still fails after the faults has stored an error for the idempotency key.
             Returned::OfFault(_) if self.faults.is_healed() && fate == Fate::Answered => {
                 if self.mocks.calls.repeats_since(call, healed_us) > HOPELESS_CALLS_MAX {
                     self.end(Ending::CallsForEver(format!(
@@ -108,6 +113,7 @@ impl Run<'_> {
                 }
                 Some(call.deadline)
             }
+            // A fault's own `Retry-After` is cut to the end of the faults, unless it is beyond the deadline.
             Returned::OfFault(reply) if reply.retry_after >= call.deadline => Some(reply.retry_after),
             Returned::OfFault(reply) if !reply.retry_after.is_zero() => {
                 Some(reply.retry_after.min(Duration::from_micros(self.until_healed_us())))

@@ -59,6 +59,7 @@ impl Network {
         }
     }
 
+    /// Makes a side's machine forget its end, without telling the peer. Returns that end.
     fn forget(&mut self, id: u64, side: usize) -> Option<End> {
         let connection = self.connections.get_mut(&id)?;
         connection.gone[side] = true;
@@ -81,6 +82,7 @@ impl Network {
         };
         let is_idle = *received_ns + idle_ns <= world.now_ns;
         let due_ns = if is_idle { world.now_ns + interval_ns } else { *received_ns + idle_ns };
+        // This is the key under which `schedule` will put the event.
         end.probe = Some((due_ns, self.next + 1));
         self.schedule(due_ns, Event::Probe { connection: id, end: side });
     }
@@ -129,6 +131,7 @@ impl Network {
         let mut ended = Vec::new();
         for (id, connection) in &mut self.connections {
             let hosts = connection.hosts.map(|host| world.owner(host));
+            // The side of `other`, if the connection is between these two hosts.
             let side = [[other, unaware], [unaware, other]].iter().position(|pair| *pair == hosts);
             // A caller without an end does not know yet that it is connected.
             if let Some(side) = side.filter(|_| connection.ends.iter().all(Option::is_some)) {
@@ -169,7 +172,11 @@ impl Network {
                 }
             }
         }
-        own.into_iter().filter(|_| silent).for_each(|(id, side)| drop(self.forget(id, side)));
+        if silent {
+            for (id, side) in own {
+                self.forget(id, side);
+            }
+        }
     }
 
     /// Handles the return of a machine's power. In older plans, its peers learn at once that their connections are gone.

@@ -94,6 +94,7 @@ impl Network {
         if to.is_none() {
             self.news.push(News::Outside { from: socket.0, address: notice.address, port: notice.port });
         }
+        // `notice.local` is the caller's `[address, port]`. The address shows on which customer's behalf a call is made.
         let from = world.sender(socket.0, self.addresses.get(&notice.local[0]));
         if from != socket.0 {
             self.lanes.on_connect((from, notice.local[1]), world.now_ns);
@@ -116,12 +117,13 @@ impl Network {
         let fails = |error: i32| Event::Answer { socket, fate: error as u32, connection: None };
         let Some(to) = call.to else { return self.schedule(world.now_ns, fails(errno::ENETUNREACH)) };
         let to = self.listening_host(to, call.notice.port, world).unwrap_or(to);
+        // `Some(true)` if the call is dropped in silence, and `Some(false)` if it is refused.
         let refuses = world.refuses(from, to);
-        if world.link(from, to) != LinkState::Open
+        let is_lost = world.link(from, to) != LinkState::Open
             || refuses == Some(true)
             || world.silent[to]
-            || world.loses(from, to, identity, 0, call.tries)
-        {
+            || world.loses(from, to, identity, 0, call.tries);
+        if is_lost {
             return self.retry_call(call, world);
         }
         // On one host both ends are connected at once.
@@ -183,7 +185,9 @@ impl Network {
         let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::NotFound)?;
         let accepted =
             world.life(to).filter(|_| world.behaviour.linux_network).and_then(|life| life.accepted(socket.1));
-        if accepted.is_some_and(|accepted| listener.handed.saturating_sub(accepted) > listener.tuning.backlog.into()) {
+        let is_backlog_full =
+            accepted.is_some_and(|accepted| listener.handed.saturating_sub(accepted) > listener.tuning.backlog.into());
+        if is_backlog_full {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         let tls = has_tls.then(|| Tls::new(&world.specs[to].network.public_names).map(Box::new));
@@ -191,9 +195,10 @@ impl Network {
         let id = self.next + 1;
         // Numbers of sockets that processes make are odd.
         let number = (id as u32) << 1;
-        let address = |host| if is_loopback(address) { LOOPBACK } else { world.address(host) };
+        let shown_address = |host| if is_loopback(address) { LOOPBACK } else { world.address(host) };
         let (theirs, ours) = pair()?;
-        let caller = Caller { address: address(call.from), port: own_port, own: address(to), number, families };
+        let caller =
+            Caller { address: shown_address(call.from), port: own_port, own: shown_address(to), number, families };
         if is_intercepted {
             self.intercepted.push(MockConnection { fd: theirs, caller: call.from, mock: to, port });
         } else {

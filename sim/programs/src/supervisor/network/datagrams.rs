@@ -35,6 +35,12 @@ struct UdpSocket {
     is_resolver: bool,
 }
 
+impl UdpSocket {
+    fn is_connected(&self) -> bool {
+        self.binding.is_some_and(|(_, peer, _)| peer != [0; 2])
+    }
+}
+
 /// All UDP sockets.
 #[derive(Debug, Default)]
 pub(super) struct Datagrams {
@@ -60,7 +66,7 @@ impl Datagrams {
         let servers = self.sockets.range((host, 0)..(host + 1, 0)).filter(|(_, receiver)| !receiver.is_resolver);
         servers
             .filter_map(|(_, receiver)| receiver.binding)
-            .any(|(own, peer, _)| peer == [0, 0] && port.is_none_or(|port| port == own[1]))
+            .any(|([_, own_port], peer, _)| peer == [0, 0] && port.is_none_or(|port| port == own_port))
     }
 
     pub(super) fn close(&mut self, socket: Socket) {
@@ -82,9 +88,10 @@ impl Datagrams {
         let mut all = Vec::new();
         let mut buffer = vec![0; 0];
         for (socket, receiver) in self.sockets.range_mut((host, 0)..(host + 1, 0)) {
-            let Some((own, ..)) = receiver.binding else { continue };
+            let Some(([own_address, own_port], ..)) = receiver.binding else { continue };
             buffer.resize(1 << 16, 0);
             while let Ok((count, _)) = recv(&receiver.fd, &mut buffer[..], RecvFlags::DONTWAIT) {
+                // A stamp with the destination precedes the bytes of each datagram.
                 let mut stamp = Stamp::default();
                 let size = size_of::<Stamp>();
                 if count < size {
@@ -99,14 +106,15 @@ impl Datagrams {
                     let rotation = world.chance.number("first address", &(host as u64, nth)) as usize;
                     let Some(reply) = name_server::answer(&buffer[size..count], &life.page, rotation) else { continue };
                     news.extend(reply.unknown.map(|name| News::UnknownHost { from: host, name }));
-                    [stamp.address, stamp.port] = own;
+                    [stamp.address, stamp.port] = [own_address, own_port];
                     all.push((
                         2 * world.latency_ns(host, host, 0, 0) + life.page.lookup_ns.load(Relaxed),
                         Datagram { from: *socket, to: host, stamp, sender: names::SERVER, bytes: reply.bytes },
                     ));
                     continue;
                 }
-                let from = world.sender(host, hosts.get(&own[0]));
+                let from = world.sender(host, hosts.get(&own_address));
+                // From 224.0.0.0 on, which includes the broadcast address.
                 let is_multicast = stamp.address >> 28 >= 14;
                 let to: Vec<Host> = match hosts.get(&stamp.address) {
                     _ if is_loopback(stamp.address) => vec![host],
@@ -115,13 +123,13 @@ impl Datagrams {
                 };
                 for to in to.into_iter().filter(|to| world.has_route(from, *to)) {
                     receiver.sent += 1;
-                    let identity = u64::from(own[1]) << 32 | u64::from(stamp.port);
+                    let identity = u64::from(own_port) << 32 | u64::from(stamp.port);
                     if world.link(from, to) == LinkState::Cut || world.loses(from, to, identity, receiver.sent, 0) {
                         continue;
                     }
                     let latency_ns = world.latency_ns(from, to, identity, receiver.sent);
                     let address = if is_loopback(stamp.address) { stamp.address } else { world.address(from) };
-                    let sender = [address, own[1]];
+                    let sender = [address, own_port];
                     all.push((
                         latency_ns,
                         Datagram { from: *socket, to, stamp, sender, bytes: buffer[size..count].to_vec() },
@@ -150,16 +158,14 @@ impl Datagrams {
         let accepts = |(_, receiver): &(&Socket, &UdpSocket)| {
             receiver.binding.is_some_and(|([address, port], peer, families)| {
                 let is_for =
-                    address == 0 || address == stamp.address || is_loopback(address) && is_loopback(stamp.address);
-                let is_from = peer == [0; 2] || peer == *sender || is_own && peer[1] == sender[1];
+                    address == 0 || address == stamp.address || (is_loopback(address) && is_loopback(stamp.address));
+                let is_from = peer == [0; 2] || peer == *sender || (is_own && peer[1] == sender[1]);
                 port == stamp.port && families & stamp.families != 0 && is_for && is_from
             })
         };
         let receivers = world.neighbours(to).flat_map(|to| self.sockets.range((to, 0)..(to + 1, 0)));
         // Prefer a socket that is connected to this sender.
-        let receiver = receivers
-            .filter(accepts)
-            .max_by_key(|(socket, it)| (it.binding.is_some_and(|own| own.1 != [0; 2]), socket.0 == to));
+        let receiver = receivers.filter(accepts).max_by_key(|(socket, it)| (it.is_connected(), socket.0 == to));
         if let Some((&(to, _), receiver)) = receiver {
             let stamp = Stamp { address: sender[0], port: sender[1], families: stamp.families, error: 0 };
             let whole = [stamp.as_bytes(), bytes].concat();
@@ -170,7 +176,7 @@ impl Datagrams {
             return Ok(send(&receiver.fd, &whole, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok().map(|_| to));
         }
         // A connected sender gets `ECONNREFUSED`.
-        let sender = self.sockets.get(from).filter(|sender| sender.binding.is_some_and(|own| own.1 != [0; 2]));
+        let sender = self.sockets.get(from).filter(|sender| sender.is_connected());
         let refused = Stamp { families: SHORT, error: errno::ECONNREFUSED as u32, ..Stamp::default() };
         let sent = sender
             .and_then(|sender| send(&sender.fd, refused.as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok());

@@ -32,8 +32,9 @@ impl Exchanges {
     pub(in crate::supervisor) fn has_failed(&self, host: Host, now_ns: u64) -> Option<bool> {
         let host = self.0.get(&host)?;
         let waits = host.waiting.values().copied().chain(host.calling_ns).filter(|ns| ns + WAIT_MIN_NS <= now_ns);
+        // A wait that is still open counts as a failure. `None` is less than any time.
         let failed_ns = host.failed_ns.max(waits.max());
-        failed_ns.or(host.succeeded_ns).map(|_| failed_ns > host.succeeded_ns)
+        (failed_ns.is_some() || host.succeeded_ns.is_some()).then_some(failed_ns > host.succeeded_ns)
     }
 
     /// Whether a host has sent more after an exchange that had failed, or that it may have given up without closing.
@@ -125,6 +126,7 @@ impl Exchanges {
 fn is_error(response: &[u8]) -> bool {
     match response.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2..5)) {
         Some(status) => matches!(status, [b'5', ..] | b"408" | b"429"),
+        // Redis: `-` and a code. PostgreSQL: `E` and a length. MySQL: a length, a sequence number, and the error marker.
         None => matches!(response, [b'-', b'A'..=b'Z', ..] | [b'E', 0, 0, ..] | [_, _, 0, 0..=2, 0xff, ..]),
     }
 }

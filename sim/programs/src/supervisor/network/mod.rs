@@ -128,7 +128,7 @@ struct Connection {
 enum Event {
     /// A call reaches the other host.
     Call(Call),
-    /// The caller learns the result of its call.
+    /// The caller learns the result of its call. `fate` is `CONNECTED` or an `errno`.
     Answer { socket: Socket, fate: u32, connection: Option<u64> },
     /// The first part of a flow arrives.
     Arrival { connection: u64, side: usize },
@@ -240,6 +240,7 @@ impl Network {
 
     /// The ports at which a host listens, in order, each with whether other hosts can reach it.
     pub(super) fn ports(&self, host: Host) -> impl Iterator<Item = (u32, bool)> {
+        // Others cannot reach a listener at 127.x.x.x, nor one without IPv4 (`SHORT`).
         let is_open = |listener: &Listener| listener.address >> 24 != 127 && listener.families & SHORT != 0;
         self.listeners.range((host, 0)..(host + 1, 0)).map(move |((_, port), all)| (*port, all.iter().any(is_open)))
     }
@@ -256,6 +257,7 @@ impl Network {
             (Some(Tell::Socket), Some(fd)) => drop(self.sockets.insert(socket, UnconnectedSocket::new(fd))),
             (Some(Tell::Listen), _) => self.add_listener(socket, notice),
             (Some(Tell::Connect), _) => self.start_call(socket, notice, world),
+            // In a notice of a close, the field of the port says whether the socket is closed without lingering.
             (Some(Tell::Close), _) if notice.port == ABORTS => self.mark_aborted(socket),
             (Some(Tell::Close), _) => self.close_unconnected(socket, world),
             (Some(Tell::Datagrams), Some(fd)) => self.datagrams.add_socket(socket, fd),

@@ -5,6 +5,7 @@ use std::{net::Ipv4Addr, sync::atomic::Ordering::Relaxed};
 
 use dacapo_preload::{names, shared_page::SharedPage};
 
+/// A header has an id, flags, and the numbers of questions, answers and two further kinds of records, in two bytes each.
 const HEADER_BYTES: usize = 12;
 const LABEL_BYTES_MAX: usize = 63;
 const NAME_BYTES_MAX: usize = 255;
@@ -52,7 +53,8 @@ struct Question<'a> {
 pub(super) fn answer(query: &[u8], page: &SharedPage, rotation: usize) -> Option<Reply> {
     let (header, body) = query.split_first_chunk().filter(|(header, _)| header[2] & IS_REPLY == 0)?;
     let reply = |code, question, records| Reply { bytes: encode(header, code, question, records), unknown: None };
-    let Some(Question { bytes, name, kind }) = parse_question(body).filter(|_| header[4..6] == [0, 1]) else {
+    let has_one_question = header[4..6] == [0, 1];
+    let Some(Question { bytes, name, kind }) = parse_question(body).filter(|_| has_one_question) else {
         return Some(reply(Code::FormatError, &[], Vec::new()));
     };
     Some(match records(page, &name) {
@@ -95,11 +97,13 @@ fn records(page: &SharedPage, name: &str) -> Vec<(u16, Vec<u8>)> {
 }
 
 fn encode(query: &[u8; HEADER_BYTES], code: Code, question: &[u8], records: Vec<(u16, Vec<u8>)>) -> Vec<u8> {
+    // A compressed name: a pointer to the name that follows the header.
     const NAME_OF_QUESTION: u16 = 0xc000 + HEADER_BYTES as u16;
     const INTERNET: u16 = 1;
     const ANSWERS_AT: usize = 7;
-    let flags = [IS_REPLY | query[2] & (OPCODE | RECURSION_DESIRED), RECURSION_AVAILABLE | code as u8];
-    let mut bytes = [&query[..2], &flags, &[0, u8::from(!question.is_empty())], &[0; 6], question].concat();
+    let flags = [IS_REPLY | (query[2] & (OPCODE | RECURSION_DESIRED)), RECURSION_AVAILABLE | code as u8];
+    let (question_count, record_counts) = ([0, u8::from(!question.is_empty())], [0; 6]);
+    let mut bytes = [&query[..2], &flags, &question_count, &record_counts, question].concat();
     for (kind, data) in records {
         let head = [NAME_OF_QUESTION, kind, INTERNET].map(u16::to_be_bytes);
         let record = [head.as_flattened(), &TTL_SECONDS.to_be_bytes(), &[0, data.len() as u8], &data].concat();

@@ -22,7 +22,9 @@ impl Network {
         let socket = listeners.find(|it| it.families & SHORT != 0).ok_or(io::ErrorKind::ConnectionRefused)?.socket;
         let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::ConnectionRefused)?;
         self.next += 1;
-        let (number, own) = ((self.next as u32) << 1, if is_loopback(from) { from } else { world.address(host) });
+        // Numbers of sockets that processes make are odd.
+        let number = (self.next as u32) << 1;
+        let own = if is_loopback(from) { from } else { world.address(host) };
         let (theirs, ours) = pair()?;
         hand_over(&listener.fd, &Caller { address: from, port: OWN_PORT, own, number, families: SHORT }, &theirs)?;
         listener.handed += 1;

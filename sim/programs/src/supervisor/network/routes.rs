@@ -15,6 +15,7 @@ impl Network {
     /// The host that is called, if one has the address. Rewrites `notice` to what that host sees.
     pub(super) fn route(&self, caller: Host, notice: &mut Told, world: &World<'_>) -> Option<Host> {
         let to = if is_loopback(notice.address) {
+            // A caller in the machine's own network also finds the ports that others publish at `localhost`.
             let is_of_machine =
                 world.has_mode(caller, &Mode::Host) && self.listening_host(caller, notice.port, world).is_none();
             let mut others = (0..world.specs.len()).filter(|n| is_of_machine && !world.are_together(caller, *n));
@@ -35,7 +36,7 @@ impl Network {
         world.has_route(caller, to).then_some(to)
     }
 
-    /// The host and the port to which a port of the machine leads.
+    /// The host and the port to which a port of the machine leads: a published one, or else a host in the machine's network.
     fn behind_gateway(&self, port: u32, world: &World<'_>) -> Option<(Host, u32)> {
         let machine = (0..world.specs.len()).find(|n| world.has_mode(*n, &Mode::Host));
         let is_taken = machine.is_some_and(|machine| self.listening_host(machine, port, world).is_some());
@@ -60,6 +61,7 @@ impl Network {
     /// Redirects a call to a mock from a port on which the mock does not listen.
     /// Returns the mock's real port, and whether the caller speaks TLS.
     pub(super) fn public_port(&self, host: Host, notice: &Told, world: &World<'_>) -> Option<(u32, bool)> {
+        // A call without TLS is redirected from any port.
         if let Some(own) = self.mock_port(host, world)
             && !is_loopback(notice.address)
             && !PUBLIC_PORTS.contains(&(notice.port, true))
@@ -67,6 +69,7 @@ impl Network {
         {
             return Some((own, false));
         }
+        // Otherwise only a host with public names is redirected to, from a public port, and only if it speaks no TLS itself.
         let spec =
             world.specs.get(host).filter(|it| !it.network.public_names.is_empty() && !is_loopback(notice.address))?;
         let (_, has_tls) = PUBLIC_PORTS.into_iter().find(|(port, _)| *port == notice.port)?;

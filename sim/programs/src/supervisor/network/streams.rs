@@ -44,6 +44,7 @@ struct InFlight {
     part: Part,
     sent_ns: u64,
     due_ns: u64,
+    /// With the connection's identity, the key from which its latency and its losses are drawn.
     nth: u64,
     tries: u32,
     /// What is reported if this part arrives without the rest of what was sent with it.
@@ -133,18 +134,18 @@ impl Connection {
             .linux
             .filter(|linux| linux.pieces_permille > 0 && !world.are_together(self.hosts[0], self.hosts[1]))?;
         let (flow, chance) = (&self.flows[side], world.chance);
-        let first = SEGMENT - flow.in_flight_bytes % SEGMENT;
-        let further = bytes.checked_sub(first + 1)? / SEGMENT;
+        let first_packet = SEGMENT - flow.in_flight_bytes % SEGMENT;
+        // How many whole packets the first piece can have beyond that, if a byte is to be left for the second.
+        let further = bytes.checked_sub(first_packet + 1)? / SEGMENT;
         // This key is equal for all connections to a port, so that removing one from a plan changes nothing for the others.
         let key = (self.ports[1], side, flow.sent);
         let id = chance.number("piece", &key) as u32;
+        // About half of all draws add no packet.
         let packets = chance.between("packets", &(key, bytes), (0, 2 * further as u64)) as usize;
+        let first_piece = first_packet + packets.saturating_sub(further) * SEGMENT;
         let gap_ns = chance.between("gap between pieces", &key, (20, 2_000)) * 1_000;
-        (chance.happens("pieces", &key, linux.pieces_permille) && linux.allows(id)).then_some((
-            id,
-            first + packets.saturating_sub(further) * SEGMENT,
-            gap_ns,
-        ))
+        let is_split = chance.happens("pieces", &key, linux.pieces_permille) && linux.allows(id);
+        is_split.then_some((id, first_piece, gap_ns))
     }
 }
 
@@ -201,11 +202,11 @@ impl Network {
             Err(Errno::AGAIN | Errno::INTR) => return false,
             other => {
                 unwatch();
-                // A caller that has closed its TLS session need not read the reply to that.
-                let has_unread =
-                    other.is_err() && !(side == 0 && connection.tls.as_ref().is_some_and(|tls| tls.is_over));
-                let is_reset = has_unread || flow.is_aborted;
-                (flow.ended, flow.ended_first_ns) = (true, (!is_reset && !has_other_ended).then_some(world.now_ns));
+                // An error means that the program has closed with data unread. But it need not read the reply to closing its TLS session.
+                let has_closed_tls = side == 0 && connection.tls.as_ref().is_some_and(|tls| tls.is_over);
+                let is_reset = (other.is_err() && !has_closed_tls) || flow.is_aborted;
+                flow.ended = true;
+                flow.ended_first_ns = (!is_reset && !has_other_ended).then_some(world.now_ns);
                 if is_reset { Part::Reset } else { Part::End }
             }
         };
@@ -240,12 +241,8 @@ impl Network {
             if closes {
                 let is_paused = world.faults.paused_until(&world.hosts[to].name).is_some();
                 if is_paused || connection.flows[1].in_flight_bytes > 0 || !connection.is_answered(side, world) {
-                    self.exchanges.on_give_up(
-                        from,
-                        id,
-                        world.now_ns.saturating_sub(connection.received_ns),
-                        world.now_ns,
-                    );
+                    let quiet_ns = world.now_ns.saturating_sub(connection.received_ns);
+                    self.exchanges.on_give_up(from, id, quiet_ns, world.now_ns);
                 }
             }
             self.exchanges.on_send(from, id, closes, world.now_ns);
@@ -285,11 +282,14 @@ impl Network {
         }
         let flow = &mut connection.flows[side];
         flow.sent += 1;
-        let (nth, sent_ns, is_first) = (flow.sent * 2 + side as u64, world.now_ns, !flow.is_busy());
+        let nth = flow.sent * 2 + side as u64;
+        let sent_ns = world.now_ns;
+        let is_first = !flow.is_busy();
         flow.latency_ns = world.latency_ns(from, to, connection.identity, nth);
         let due_ns = (sent_ns + flow.latency_ns).max(flow.last_ns);
         flow.last_ns = due_ns;
         flow.in_flight.push_back(InFlight { part, sent_ns, due_ns, nth, tries: 0, piece });
+        // The second piece gets a key of its own, by inverting the bits of `nth`.
         if let Some((bytes, gap_ns)) = rest {
             flow.last_ns += gap_ns;
             let (part, due_ns) = (Part::Bytes(bytes), flow.last_ns);
@@ -303,14 +303,16 @@ impl Network {
     /// Handles the first part of a flow, which is due: it arrives, or is retransmitted.
     pub(super) fn deliver_parts(&mut self, id: u64, side: usize, world: &World<'_>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (from, to, is_gone) = (connection.hosts[side], connection.hosts[1 - side], connection.gone[1 - side]);
+        let (from, to) = (connection.hosts[side], connection.hosts[1 - side]);
+        // The receiver's machine has forgotten the connection. It answers with a reset, or else swallows the data.
+        let is_gone = connection.gone[1 - side];
         let has_caller_ended = connection.flows[0].ended;
         let is_swallowed = is_gone && !connection.is_answered(side, world);
         let (flow, now_ns) = (&mut connection.flows[side], world.now_ns);
         let Some(first) = flow.in_flight.front().filter(|_| !flow.is_held()) else { return };
         let link = world.link(from, to);
-        if link != LinkState::Open || world.loses(from, to, connection.identity, first.nth, first.tries) || is_swallowed
-        {
+        let is_lost = link != LinkState::Open || world.loses(from, to, connection.identity, first.nth, first.tries);
+        if is_lost || is_swallowed {
             return self.retransmit(id, side, link == LinkState::Held, world);
         }
         if is_gone {
@@ -327,12 +329,8 @@ impl Network {
         {
             last_piece = piece;
             if side == 1 {
-                self.exchanges.on_receive(
-                    [to, from],
-                    id,
-                    if let Part::Bytes(bytes) = &part { bytes } else { &[] },
-                    now_ns,
-                );
+                let bytes: &[u8] = if let Part::Bytes(bytes) = &part { bytes } else { &[] };
+                self.exchanges.on_receive([to, from], id, bytes, now_ns);
             }
             let tls = connection.tls.as_mut().filter(|_| side == 1);
             match part {

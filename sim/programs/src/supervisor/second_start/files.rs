@@ -50,7 +50,8 @@ impl Change {
 /// Describes what the second start of a host does to its data, as the predicate of a sentence.
 pub(super) fn effect(changes: &[Change], is_own_code: bool) -> Option<String> {
     let is_store = !is_own_code && changes.iter().any(|change| !change.is_text);
-    let change = changes.iter().find(|change| !is_store || change.is_text && change.kind == Kind::Appended)?;
+    let is_appended_text = |change: &Change| change.is_text && change.kind == Kind::Appended;
+    let change = changes.iter().find(|change| !is_store || is_appended_text(change))?;
     let verb = match change.kind {
         Kind::Created => "makes",
         Kind::Appended => "adds to",

@@ -93,6 +93,7 @@ impl Watch {
             _ if call.result < 0 => return,
             StepKind::Open | StepKind::Read => (call.path, FirstUse::Read),
             StepKind::Create | StepKind::Delete => (call.path, FirstUse::Replaced),
+            // For a rename, `data` is the new path.
             StepKind::Rename => (call.data, FirstUse::Replaced),
             _ => return,
         };

@@ -61,6 +61,7 @@ pub(super) struct Descriptors {
     directories: Vec<(usize, PathBuf)>,
 }
 
+/// One descriptor of a holder. `description` is an index into the descriptions.
 struct Slot {
     description: usize,
     /// `O_CLOEXEC`, or 0.
@@ -192,7 +193,8 @@ impl Descriptors {
         Ok(())
     }
 
-    /// Finds a process that has both the epoll instance and the descriptor that it watches.
+    /// Finds a process that has both the epoll instance with this index and the descriptor that it watches. The descriptor's
+    /// number and inode must lead to exactly one description.
     fn find_adder(&self, epoll: usize, fd: RawFd, inode: u64, originals: &[Original]) -> io::Result<Adder> {
         let mut by_target = BTreeMap::new();
         for (adder, _) in self.slots.iter().filter(|(_, slot)| slot.description == epoll) {
@@ -243,6 +245,7 @@ impl Descriptors {
         Ok(())
     }
 
+    /// The descriptors that each branch gets anew: all but the shared ones.
     fn replaced(&self) -> impl Iterator<Item = (Holder, RawFd, &Slot)> {
         let all = self.slots.iter().map(|((holder, fd), slot)| (*holder, *fd, slot));
         all.filter(|(.., slot)| !matches!(self.descriptions[slot.description].kind, Kind::Shared(..)))
@@ -250,7 +253,8 @@ impl Descriptors {
 
     /// Creates a file for each description. The ends of pipes and sockets that nobody holds are closed on return.
     fn recreate(&self, tree: &Tree) -> io::Result<Vec<File>> {
-        let (sockets, mut pipes, mut files) = (self.sockets.recreate(tree)?, BTreeMap::new(), Vec::new());
+        let sockets = self.sockets.recreate(tree)?;
+        let (mut pipes, mut files) = (BTreeMap::new(), Vec::new());
         for (inode, pipe) in &self.pipes {
             pipes.insert(inode, pipe.recreate()?);
         }

@@ -54,7 +54,7 @@ impl Epoll {
     /// Fills a new instance, once all processes have their descriptors.
     pub(super) fn fill(&self, file: &File, processes: &[Remote<'_>]) -> io::Result<()> {
         for (watch, adder) in &self.quiet {
-            // A watch with `EPOLLONESHOT` loses even `EPOLLERR` when it fires, and only then.
+            // A watch with `EPOLLONESHOT` loses even `EPOLLERR` when it fires, and only then. It is made to fire again here.
             let has_fired = watch.events & EventFlags::ERR.bits() == 0;
             let any = if has_fired { EventFlags::IN | EventFlags::OUT } else { EventFlags::empty() };
             Watch { events: watch.events | any.bits(), ..*watch }.add(file, *adder, processes)?;
@@ -77,6 +77,7 @@ impl Watch {
             let (data, events) = (EventData::new_u64(self.data), EventFlags::from_bits_retain(self.events));
             return Ok(system::with_own(self.fd, |fd| epoll::add(file, fd, data, events))?);
         };
+        // `struct epoll_event` has the events first and the data last. Some architectures have padding between them.
         let mut event = [0; size_of::<libc::epoll_event>()];
         event[..4].copy_from_slice(&self.events.to_ne_bytes());
         event[size_of::<libc::epoll_event>() - 8..].copy_from_slice(&self.data.to_ne_bytes());

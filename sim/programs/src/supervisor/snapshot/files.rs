@@ -29,7 +29,9 @@ pub(super) struct OpenFile {
 
 impl OpenFile {
     pub(super) fn save(file: &File, tree: &Tree, store: &mut Store) -> io::Result<Self> {
-        let (mut path, mut flags, status) = (fs::read_link(fd_path(file))?, fcntl_getfl(file)?, file.metadata()?);
+        let mut path = fs::read_link(fd_path(file))?;
+        let mut flags = fcntl_getfl(file)?;
+        let status = file.metadata()?;
         let label = path.to_string_lossy().into_owned();
         let is_of_process = label.strip_prefix("/proc/").is_some_and(|rest| rest.starts_with(char::is_numeric));
         ensure(!is_of_process, "an open file below /proc/self")?;
@@ -106,6 +108,7 @@ impl Lock {
         let Some(command) = self.command else {
             return process.call(nr::FLOCK, &[fd, (for_flock | libc::LOCK_NB) as usize]);
         };
+        // `struct flock`: the type (with `SEEK_SET`, which is 0), the start, the length, and the process id.
         let mut request = [for_fcntl as u64, self.start, self.length, 0].map(u64::to_le_bytes);
         process.call_with(nr::FCNTL, &[fd, command as usize], request.as_flattened_mut())
     }

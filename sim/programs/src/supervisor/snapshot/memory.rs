@@ -61,7 +61,9 @@ impl Memory {
         for (index, process) in processes.iter().enumerate() {
             store.charge(private_bytes(process.pid)?)?;
             for mapping in Mapping::read_all(process.pid)? {
-                if !memory.track((index, process), &mapping, tree, store).map_err(|error| process.blame(&error))? {
+                let can_stay =
+                    memory.track((index, process), &mapping, tree, store).map_err(|error| process.blame(&error))?;
+                if !can_stay {
                     mapping.move_to_file(process, &mut moved).map_err(|error| process.blame(&error))?;
                 }
                 for (_, sets, clears) in ADVICE.iter().filter(|(flag, ..)| mapping.has(flag)) {
@@ -97,6 +99,7 @@ impl Memory {
         tree: &mut Tree,
         store: &Store,
     ) -> io::Result<bool> {
+        // In `VmFlags`, `ms` means "may share", and `mw` means "may write".
         let (is_shared, is_on_disk) = (mapping.has("ms"), mapping.path.starts_with(&tree.root));
         if is_on_disk {
             // The file may have lost the name by which it was mapped, and have another.
@@ -141,6 +144,7 @@ impl Mapping {
         let (figures, rest) = rest.split_once("VmFlags:")?;
         let (flags, rest) = rest.split_once('\n')?;
         *text = rest;
+        // The head is `start-end permissions offset device inode path`.
         let mut words = head.splitn(6, ' ');
         let hex = |word| usize::from_str_radix(word, 16).ok();
         let (start, end) = words.next()?.split_once('-')?;
@@ -163,6 +167,7 @@ impl Mapping {
 
     /// Takes the mapping's lock away from the process, if it holds one. The locks of descriptors are already released.
     fn take_lock(&mut self, process: &Remote<'_>) -> io::Result<()> {
+        // The lock is found by trying which locks a new description can take. Mapping the file anew then releases it.
         let (shared, exclusive) = (FlockOperation::NonBlockingLockShared, FlockOperation::NonBlockingLockExclusive);
         let can_take = |lock| open_own(&self.path, OFlags::RDONLY).map(|file| flock(file, lock).is_ok());
         if can_take(exclusive)? {
@@ -207,6 +212,7 @@ impl Mapping {
         let (mut parts, step) = (Vec::new(), BUFFER_BYTES * self.page_bytes);
         for mut at in (0..self.bytes).step_by(step) {
             let bytes = step.min(self.bytes - at);
+            // A byte for each page, whose lowest bit says that it is in memory. Only anonymous memory is asked about.
             let mut pages = vec![1; bytes / self.page_bytes];
             if self.path == Path::new(ANONYMOUS) {
                 process.call_with(nr::MINCORE, &[self.start + at, bytes], &mut pages)?;

@@ -132,6 +132,7 @@ impl Sockets {
 }
 
 impl Socket {
+    /// Returns this socket and its peer. Without `peer`, the caller drops the far end, which closes it.
     fn make_connection(&self, peer: Option<&Self>, tree: &Tree) -> io::Result<[File; 2]> {
         let (near, far) = match (self.has_name(), peer.filter(|peer| peer.has_name())) {
             (false, None) => {
@@ -147,6 +148,7 @@ impl Socket {
             peer.set_options(&far)?;
             send_all(&near, &peer.unread)?;
         } else if self.is_reset {
+            // Closing the far end with a byte unread causes the reset.
             send_all(&near, &[vec![0]])?;
         }
         send_all(&far, &self.unread)?;
@@ -210,6 +212,7 @@ impl Socket {
     fn set_options(&self, socket: &File) -> io::Result<()> {
         for (name, value) in OPTIONS.into_iter().zip(&self.options) {
             if system::option(socket, name)? != *value {
+                // The kernel doubles the buffer sizes that it is given.
                 let is_doubled = matches!(name, libc::SO_SNDBUF | libc::SO_RCVBUF);
                 system::set_option(socket, name, if is_doubled { value.map(|it| it / 2) } else { *value })?;
                 ensure(system::option(socket, name)? == *value, "a socket option that cannot be set again")?;
@@ -240,7 +243,9 @@ impl Diagnosis {
         const QUEUES: u32 = 4;
         const SHUTDOWN: u32 = 6;
         let word = |bytes: &[u8], nth: usize| bytes.as_chunks().0.get(nth).copied().map(u32::from_le_bytes);
+        // `nlmsghdr`: the length of the whole message, its type and flags, a sequence number, and a port id.
         let header = [40, BY_FAMILY | IS_REQUEST, 0, 0];
+        // `unix_diag_req`: the family, all states, the inode, what to show, and no cookie.
         let request = [libc::AF_UNIX as u32, !0, inode.try_into().ok()?, SHOW_NAME_FILE_PEER_AND_QUEUES, !0, !0];
         let request: Vec<u8> = header.into_iter().chain(request).flat_map(u32::to_le_bytes).collect();
         let kernel = net::socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::SOCK_DIAG)).ok()?;
@@ -250,7 +255,10 @@ impl Diagnosis {
         if word(&response, 1)? & 0xffff != BY_FAMILY {
             return None;
         }
-        let (mut found, state, mut attributes) = (Self::default(), response[18], response.get(32..length)?);
+        // After the 16 bytes of `nlmsghdr` come the 16 of `unix_diag_msg`, whose third is the state. Then come the
+        // attributes, each with its length and its type in two bytes each, and then its value.
+        let (state, mut attributes) = (response[18], response.get(32..length)?);
+        let mut found = Self::default();
         while let Some(head) = word(attributes, 0) {
             let length = (head & 0xffff) as usize;
             let value = attributes.get(4..length)?;

@@ -90,7 +90,7 @@ struct HookLine {
 type Dumps = Vec<(DatabaseName, DatabaseDump)>;
 
 impl Dumper {
-    /// Tracks a file call of the test.
+    /// Tracks a file call of the test. A lock marks an SQLite file. A write of SQLite's header, or one without data, may make a copy.
     pub(super) fn track_file_call(&mut self, call: &StepCall<'_>, actor: Actor) {
         let path = String::from_utf8_lossy(call.path);
         let name = path.strip_suffix("-wal").or_else(|| path.strip_suffix("-shm")).unwrap_or(&path);
@@ -149,7 +149,8 @@ impl Run<'_> {
         if !caller.is_test {
             return Ok(());
         }
-        if packet.way == 1 {
+        let is_response = packet.way == 1;
+        if is_response {
             self.tables.dumper.track_server_use(packet);
             return Ok(());
         }
@@ -200,14 +201,17 @@ impl Run<'_> {
     fn dump_for_own_server(&mut self, packet: &Packet) -> io::Result<()> {
         let dumper = &mut self.tables.dumper;
         dumper.open_requests.remove(&packet.connection);
-        let first = || if begins_request(&packet.bytes) { Peer::Http } else { Peer::Other };
-        if packet.bytes.is_empty() || *dumper.connections.entry(packet.connection).or_insert_with(first) != Peer::Http {
+        let is_request = packet.way == 0;
+        let first_peer = || if begins_request(&packet.bytes) { Peer::Http } else { Peer::Other };
+        if packet.bytes.is_empty()
+            || *dumper.connections.entry(packet.connection).or_insert_with(first_peer) != Peer::Http
+        {
             return Ok(());
         }
         dumper.has_called_itself = true;
-        dumper.open_requests.extend((packet.way == 0).then_some(packet.connection));
+        dumper.open_requests.extend(is_request.then_some(packet.connection));
         let by_hook = dumper.left_to_hook();
-        self.dump_used(if packet.way == 0 { Change::Any } else { Change::OfRows }, &by_hook)
+        self.dump_used(if is_request { Change::Any } else { Change::OfRows }, &by_hook)
     }
 
     /// Reports the changes and the users of each used database, except those in `by_hook`, which a hook reports itself.
@@ -226,6 +230,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// A hook names only databases of servers. If it reports any, nothing is dumped that cannot be matched by name.
     fn dump_peer(&mut self, peer: Peer, by_hook: &[String]) -> io::Result<Dumps> {
         Ok(match peer {
             Peer::Server(nth, Some(name)) if !by_hook.contains(&name) => {
@@ -241,7 +246,7 @@ impl Run<'_> {
         })
     }
 
-    /// Marks copied SQLite files as used. A test case may copy a template, which only its request opens.
+    /// Marks copied SQLite files as used. A test case may copy a template, which only its request opens. The test is the last host.
     fn use_copied_databases(&mut self) {
         let test = self.specs.len() - 1;
         for (name, actor) in std::mem::take(&mut self.tables.dumper.copies) {
@@ -299,7 +304,8 @@ impl Run<'_> {
     /// Reports all databases of the services if the test has changed one, since their rows belong together.
     fn dump_for_outside_request(&mut self) -> io::Result<()> {
         let before = std::mem::take(&mut self.tables.dumper.digests_before);
-        let (mut has_changed, mut dumps) = (self.has_written_file_of_service(), Dumps::new());
+        let mut has_changed = self.has_written_file_of_service();
+        let mut dumps = Dumps::new();
         for (nth, digest) in &before {
             let own = self.dump_server(*nth)?;
             has_changed |= digest_of_all(&own) != *digest;
@@ -324,6 +330,7 @@ impl Run<'_> {
         self.report(&Line::Rows(news))
     }
 
+    /// Whether the test has written an SQLite file that a service sees. Resets the marks of all written files.
     fn has_written_file_of_service(&mut self) -> bool {
         let all = self.tables.dumper.files.iter_mut();
         let written: Vec<String> = all.filter_map(|(name, it)| std::mem::take(it).then(|| name.clone())).collect();

@@ -56,7 +56,8 @@ impl Run<'_> {
         let endpoint = (packet.hosts[1], packet.ports[1] as u16);
         for command in self.tables.keys.clients.feed(packet) {
             if caller.is_test {
-                if !std::mem::replace(&mut self.redis(endpoint).is_used_by_test, true) {
+                let was_used = std::mem::replace(&mut self.redis(endpoint).is_used_by_test, true);
+                if !was_used {
                     self.dump_redis(endpoint)?;
                 }
                 self.redis(endpoint).dumps_left = DUMPS_AFTER_COMMAND;
@@ -99,6 +100,7 @@ impl Run<'_> {
             result = result.and(taken.map_err(|why| format!("Redis at {} does not take the keys: {why}", server.host)));
             loaded.insert(host);
         }
+        // The keys of a test client also go to the other hosts at the usual port.
         let copied: Vec<&KeyFixture> = all.iter().filter(|it| !it.copies.is_empty()).collect();
         for host in (0..self.specs.len()).filter(|host| !copied.is_empty() && !loaded.contains(host)) {
             let listens = self.network.ports(host).any(|(port, _)| port == u32::from(USUAL_PORT));

@@ -166,8 +166,10 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Takes one step of the run, while the player of the script neither wakes nor gets mail. Both are restored afterwards.
     pub(super) fn step_without_player(&mut self, until_ns: u64) -> io::Result<()> {
-        let (player, phase_ends_ns) = (self.customers(), std::mem::replace(&mut self.until_ns, until_ns));
+        let player = self.customers();
+        let phase_ends_ns = std::mem::replace(&mut self.until_ns, until_ns);
         let player_wakes_ns = std::mem::replace(&mut self.hosts[player].wakes_ns, u64::MAX);
         let mut player_has_mail = self.mail.remove(&player);
         self.now_ns = self.next_ns().max(self.now_ns + 1);

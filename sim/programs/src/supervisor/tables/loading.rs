@@ -74,9 +74,11 @@ impl Loader {
                     writer.result = Some(result);
                 }
             }
+            // A health check is an added process too. If the host has one, only an end after the writer's result is the writer's.
             Message::AddedEnded(_) if !writer.has_ended && (writer.result.is_some() || !has_health_check) => {
                 writer.has_ended = true;
             }
+            // The writer's calls belong to no request.
             Message::Step(_) => {}
             _ => return super::is_call_on_file(item),
         }

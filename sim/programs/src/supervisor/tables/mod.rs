@@ -101,6 +101,7 @@ impl<'a> Run<'a> {
                 self.read_store(&files, &path, &store, &mut raw)?;
             }
         }
+        // From revision 3 of trials on, the bus's log is read like a table.
         if let Some(bus) = &self.bus
             && self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 3)
         {
@@ -169,6 +170,7 @@ impl<'a> Run<'a> {
         link.finish()
     }
 
+    /// The server of a data directory: the likeliest host that sees it. A host that listens, but has not opened it, is none.
     fn server_of(&self, files: &MachineFiles<'_>, path: &Path, store: &Store) -> Option<Server> {
         let Store::Server { product, is_open } = *store else { return None };
         let owner = viewers(files, path).max_by_key(|(host, name)| self.server_evidence(host, name, product));
@@ -236,6 +238,7 @@ impl<'a> Run<'a> {
         self.network.ports(n).next().is_some()
     }
 
+    /// Gathers credentials from the variables and arguments of all hosts, beginning with those that have called the server.
     fn accounts(&self, server: usize, files: &MachineFiles<'_>) -> Accounts {
         let mut hosts: Vec<usize> = (0..self.specs.len()).collect();
         hosts.sort_by_key(|n| !self.network.met.contains(&[*n, server]));

@@ -33,7 +33,8 @@ impl Run<'_> {
     pub(super) fn report_service_disk(&mut self, test: &HostSpec, has_failed: bool) -> io::Result<()> {
         let dumper = &self.tables.dumper;
         let has_moved = self.specs.iter().any(|other| !other.is_test && other.machine == test.machine);
-        if has_moved || dumper.files.is_empty() || (dumper.hook_databases.is_some() && !has_failed) {
+        let has_passed_with_hook = dumper.hook_databases.is_some() && !has_failed;
+        if has_moved || dumper.files.is_empty() || has_passed_with_hook {
             return Ok(());
         }
         let names: Vec<&Path> = dumper.files.keys().map(Path::new).collect();
@@ -46,13 +47,16 @@ impl Run<'_> {
 
 /// Finds the disk of a service that has one of `names`, the SQLite files that the test has opened.
 fn service_disk(files: &MachineFiles<'_>, test: &HostSpec, names: &[&Path]) -> Option<ServiceDisk> {
+    // The candidates: a service, the path on its disk, and the mount that the test needs in order to see that, if any.
     let mut found = Vec::new();
     for host in files.hosts.iter().filter(|host| super::is_application(host.spec)) {
         for name in names {
             let is_mounted = |spec: &HostSpec| spec.mounts.iter().any(|mount| name.starts_with(&mount.target));
-            if host.spec.root.is_none() && test.root.is_none() || is_mounted(host.spec) && is_mounted(test) {
+            let has_no_images = host.spec.root.is_none() && test.root.is_none();
+            if has_no_images || (is_mounted(host.spec) && is_mounted(test)) {
                 found.push((host.spec, files.path_of(host.index, name)?, None));
             }
+            // A test without an image sees the real folders from which the service's mounts come.
             for (target, source) in binds(host.spec).filter(|_| test.root.is_none()) {
                 let Ok(rest) = name.strip_prefix(source) else { continue };
                 let folder = files.path_of(host.index, target)?;

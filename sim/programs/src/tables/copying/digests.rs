@@ -40,7 +40,8 @@ impl TableDigests {
         let mut changed = Vec::new();
         for (name, mut table) in tables {
             let now = Digests::of(&table);
-            if digests.get(&name).is_none_or(|old| old.rows != now.rows || (change == Change::Any && *old != now)) {
+            let counts_as_changed = |old: &Digests| old.rows != now.rows || (change == Change::Any && *old != now);
+            if digests.get(&name).is_none_or(counts_as_changed) {
                 digests.insert(name.clone(), now);
                 (table.schema, table.table) = name;
                 DatabaseName { kind: table.kind, service: table.service, name: table.database } = database.clone();

@@ -120,6 +120,7 @@ fn drop_triggers(session: &mut Session<'_>, dropped: &mut Vec<String>) -> Result
 /// The statements that create an object. Stored code keeps the `sql_mode` in which it was written.
 fn definition(session: &mut Session<'_>, kind: &str, name: &str) -> Result<Vec<String>, Failure> {
     let rows = session.execute(&format!("show create {kind} {}", quoted(name)))?;
+    // For a table, the statement is the second column. For stored code it is the third, after the mode.
     let [_, second, third] = rows.first().map(texts).ok_or_else(Failure::malformed)?;
     let (mode, statement) = if kind == "table" { (String::new(), second) } else { (second, third) };
     // Without grant tables, MariaDB shows an empty definer, which it then does not accept.

@@ -20,12 +20,12 @@ pub(crate) struct Target {
 pub(crate) fn by_tables<'a>(target: &Target, all: &[&Target], sources: &'a [Source<'a>]) -> Option<&'a Source<'a>> {
     let mut chosen = None;
     for source in sources {
-        let Some(own) = fit(source, target) else { continue };
-        // As `test_shop` is named after `shop`.
+        let Some(own_fit) = fit(source, target) else { continue };
+        // As `test_shop` is named after `shop`. That decides between sources that fit equally well.
         let is_named_after = source.name.name != target.name.name && source.name.name.contains(&target.name.name);
-        let is_best_target = all.iter().all(|other| fit(source, other) <= Some(own));
-        if is_best_target && chosen.is_none_or(|(_, best)| (own, is_named_after) > best) {
-            chosen = Some((source, (own, is_named_after)));
+        let is_best_target = all.iter().all(|other| fit(source, other) <= Some(own_fit));
+        if is_best_target && chosen.is_none_or(|(_, best)| (own_fit, is_named_after) > best) {
+            chosen = Some((source, (own_fit, is_named_after)));
         }
     }
     chosen.map(|(source, _)| source)

@@ -40,6 +40,7 @@ const BEGIN: &str = "begin; set local session_replication_role = replica; set lo
 
 impl Copying for Postgres {
     fn database_of_client(&self, bytes: &[u8]) -> Option<String> {
+        // A `StartupMessage`: its length, the protocol's version 3.x, and from byte 8 on names and values that each end with 0.
         let is_startup = big_endian::<4>(bytes, 0)? == bytes.len() && big_endian::<2>(bytes, 4)? == 3;
         let text = String::from_utf8_lossy(bytes.get(8..).filter(|_| is_startup)?);
         let words: Vec<&str> = text.split('\0').collect();

@@ -222,6 +222,7 @@ fn dump(
     let tables: Vec<_> =
         catalogue.iter().filter(|(name, it)| it.root.is_empty() && !too_large.contains(name)).collect();
     let (mut selects, mut sequences) = (Vec::new(), BTreeSet::new());
+    // Several tables are read in one query, so each row begins with the index of its table.
     for (index, (_, Shape { from, fields, .. })) in tables.iter().enumerate() {
         let list: Vec<String> = fields.iter().map(|field| copying.quoted(&field.name)).collect();
         selects.push(format!("select {index}, {} from {from} limit {}", list.join(", "), ROWS_MAX + 1));

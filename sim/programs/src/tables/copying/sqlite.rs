@@ -32,6 +32,7 @@ fn replace(path: &Path, source: &Source<'_>) -> rusqlite::Result<()> {
         }
         present = names(&database, TABLES, [])?;
     }
+    // `sqlite_sequence` has the last id of each table. If the fixture has that table itself, it is filled last, and so prevails.
     let (sequences, tables): (Vec<&TableRows>, _) = source.tables.iter().partition(|it| it.table == "sqlite_sequence");
     for table in tables.into_iter().filter(|table| present.contains(&table.table)) {
         if present.contains("sqlite_sequence") {

@@ -8,6 +8,7 @@ use crate::tables::{big_endian, server::Extent};
 const PAGE_BYTES: usize = 16_384;
 
 /// Offsets in a page.
+const NUMBER_AT: usize = 4;
 const PREVIOUS_AT: usize = 8;
 const NEXT_AT: usize = 12;
 const LSN_AT: usize = 16;
@@ -17,6 +18,9 @@ const INDEX_AT: usize = 66;
 const INFIMUM_AT: usize = 99;
 
 const NO_PAGE: usize = 0xffff_ffff;
+
+/// The number of the first page that is the root of an index.
+const FIRST_ROOT: usize = 3;
 
 /// The types of pages: one of an index, and the root of the definitions that `MySQL` keeps before the rows.
 const INDEX: usize = 17_855;
@@ -34,18 +38,19 @@ pub(super) struct Key {
 
 /// Selects the rows that a changed leaf holds or has held. Returns `None` if the files cannot show that.
 pub(super) fn changes([original, current]: [&Path; 2], key: Option<&Key>) -> Option<Extent> {
-    let files = [Tablespace(File::open(original).ok()?), Tablespace(File::open(current).ok()?)];
+    let [before, after] = [Tablespace(File::open(original).ok()?), Tablespace(File::open(current).ok()?)];
     // A table that was rebuilt has another index.
-    let index = files[0].primary_index().filter(|index| files[1].primary_index() == Some(*index))?;
+    let index = before.primary_index().filter(|index| after.primary_index() == Some(*index))?;
     let mut ranges = BTreeSet::new();
-    for number in 0..files[1].0.metadata().ok()?.len() as usize / PAGE_BYTES {
-        if files[0].lsn(number) == files[1].lsn(number) {
+    for number in 0..after.0.metadata().ok()?.len() as usize / PAGE_BYTES {
+        // Each change gives a page a new log sequence number (LSN).
+        if before.lsn(number) == after.lsn(number) {
             continue;
         }
-        for file in &files {
+        for file in [&before, &after] {
             let page = file.page(number).unwrap_or_default();
             // The root has another type in a table to which MariaDB has added a column.
-            let is_of_index = big_endian::<2>(&page, TYPE_AT) == Some(INDEX) || number == 3;
+            let is_of_index = big_endian::<2>(&page, TYPE_AT) == Some(INDEX) || number == FIRST_ROOT;
             if is_of_index && big_endian::<8>(&page, INDEX_AT)? == index && big_endian::<2>(&page, LEVEL_AT)? == 0 {
                 ranges.insert(file.range(&page, key?)?);
             }
@@ -72,11 +77,12 @@ impl Tablespace {
     }
 
     fn primary_index(&self) -> Option<usize> {
-        let number = if big_endian::<2>(&self.page(3)?, TYPE_AT)? == DEFINITIONS { 4 } else { 3 };
+        let has_definitions = big_endian::<2>(&self.page(FIRST_ROOT)?, TYPE_AT)? == DEFINITIONS;
+        let number = if has_definitions { FIRST_ROOT + 1 } else { FIRST_ROOT };
         let root = self.page(number)?;
         // MariaDB clears the word "infimum" when it adds a column.
         let is_plain = [b"infimum\0", &[0; 8]].iter().any(|word| root[INFIMUM_AT..].starts_with(*word));
-        big_endian::<8>(&root, INDEX_AT).filter(|_| is_plain && big_endian::<4>(&root, 4) == Some(number))
+        big_endian::<8>(&root, INDEX_AT).filter(|_| is_plain && big_endian::<4>(&root, NUMBER_AT) == Some(number))
     }
 
     /// A condition for the keys from a leaf up to the next. It covers leaves between them that were freed, and so never written.
@@ -93,6 +99,7 @@ impl Tablespace {
 }
 
 impl Key {
+    /// The key of a leaf's first record. The two bytes before the infimum are its offset. A signed key has its top bit flipped.
     fn first_in(&self, leaf: &[u8]) -> Option<i128> {
         let record = leaf.get(INFIMUM_AT + big_endian::<2>(leaf, INFIMUM_AT - 2)?..)?;
         let stored = record.get(..self.bytes)?.iter().fold(0, |number, byte| number << 8 | i128::from(*byte));

@@ -27,6 +27,7 @@ pub(super) fn encrypted(password: &str, nonce: &[u8], pem: &str) -> Option<Vec<u
     let length = modulus.iter().skip_while(|byte| **byte == 0).count();
     let message = xor(format!("{password}\0").as_bytes(), nonce);
     let padding = vec![0; length.checked_sub(message.len() + 2 * SEED.len() + 2)?];
+    // The block is the hash of an empty label, zeros, a 1, and the message. It and the seed mask each other.
     let block = masked(&[hash(&SHA1, &[]), padding, vec![1], message].concat(), &SEED);
     let mut cipher = mod_pow(&[masked(&SEED, &block), block].concat(), &exponent, &modulus);
     Some(cipher.split_off(cipher.len() - length))
@@ -49,6 +50,7 @@ fn mod_pow(base: &[u8], exponent: &[u8], modulus: &[u8]) -> Vec<u8> {
     result
 }
 
+/// Multiplies by doubling and adding. `one` and `modulus` are limbs of 64 bits, and the rest is bytes, all big-endian.
 fn mod_mul(one: &[u64], other: &[u8], modulus: &[u64]) -> Vec<u8> {
     let mut sum = vec![0; modulus.len()];
     for is_set in bits(other) {
@@ -85,6 +87,7 @@ fn public_key(pem: &str) -> Option<[Vec<u8>; 2]> {
 
 /// Consumes a DER element, and returns its content.
 fn element<'a>(der: &mut &'a [u8]) -> Option<&'a [u8]> {
+    // After the tag comes the length, or 0x80 plus the number of bytes that the length has.
     let length = match usize::from(der.split_off(..2)?[1]) {
         short @ ..0x80 => short,
         long => der.split_off(..long - 0x80)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)),

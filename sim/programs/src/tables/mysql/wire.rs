@@ -1,4 +1,4 @@
-//! A minimal client of `MySQL` and MariaDB, for the text protocol.
+//! A minimal client of `MySQL` and MariaDB, for the text protocol. A packet begins with its length (3 bytes) and sequence number.
 
 use super::passwords::{self, CACHING_SHA2, NATIVE};
 use crate::tables::{
@@ -35,19 +35,24 @@ const IS_NOT_CACHED: u8 = 4;
 const NULL: u8 = 0xfb;
 const MORE_RESULTS: usize = 8;
 
-/// The user, if these first bytes of a client are a login.
+/// A login has the packet's head (4 bytes), capabilities (4), the largest packet size (4), a character set (1), and a
+/// filler (23), of which MariaDB uses the last 4. Then come the user, the proof of the password, and the database.
+const USER_AT: usize = 36;
+
+/// The user, if these first bytes of a client are a login. That is a whole packet with the sequence number 1.
 pub(crate) fn user_of(bytes: &[u8]) -> Option<String> {
-    let is_login = bytes.len() > 36 && little_endian::<4>(bytes, 0)? == (bytes.len() - 4) | 1 << 24;
-    (is_login && bytes[13..32] == [0; 19]).then(|| c_string(&bytes[36..]))
+    let is_login = bytes.len() > USER_AT && little_endian::<4>(bytes, 0)? == (bytes.len() - 4) | 1 << 24;
+    (is_login && bytes[13..32] == [0; 19]).then(|| c_string(&bytes[USER_AT..]))
 }
 
 /// The database that a packet of a client chooses, if it does.
 pub(crate) fn database_of(bytes: &[u8]) -> Option<String> {
     if let Some(user) = user_of(bytes) {
-        let mut rest = bytes.get(36 + user.len() + 1..).filter(|_| bytes[4] & CONNECT_WITH_DB != 0)?;
+        let mut rest = bytes.get(USER_AT + user.len() + 1..).filter(|_| bytes[4] & CONNECT_WITH_DB != 0)?;
         let proof_bytes = take_integer(&mut rest)?;
         return rest.get(proof_bytes..).map(c_string);
     }
+    // A command is a whole packet with the sequence number 0.
     match bytes.get(3..).filter(|_| little_endian::<3>(bytes, 0) == bytes.len().checked_sub(4))? {
         [0, COM_INIT_DB, name @ ..] => Some(c_string(name)),
         [0, COM_QUERY, sql @ ..] if sql.get(..4)?.eq_ignore_ascii_case(b"use ") => {
@@ -92,6 +97,7 @@ pub(super) fn log_out(stream: &mut Stream<'_>) -> Result<(), Failure> {
 }
 
 pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure> {
+    // A row can begin with `END` too, but is then at least 9 bytes long.
     let is_end = |packet: &[u8]| packet.len() < 9 && packet.starts_with(&[END]);
     if sql.len() + 1 >= PACKET_BYTES_MAX {
         return Err(Failure::Refused("a row has more than 16 MiB".to_owned()));
@@ -118,6 +124,7 @@ pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Fail
 /// The plugin and the nonce in the server's greeting.
 fn challenge(greeting: &[u8]) -> Option<(&'static str, Vec<u8>)> {
     let after_version = &greeting[greeting.iter().position(|byte| *byte == 0)? + 1..];
+    // After the version: the connection's id, 8 bytes of the nonce, flags and fillers, 12 more and a 0, and the plugin.
     let nonce = [after_version.get(4..12)?, after_version.get(31..43)?].concat();
     Some((if c_string(after_version.get(44..)?) == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE }, nonce))
 }
@@ -135,6 +142,7 @@ fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
         payload.extend_from_slice(stream.take(length)?);
     }
     match &payload[..] {
+        // An error has a code, perhaps `#` and an SQL state, and its text.
         [ERROR, _, _, b'#', _, _, _, _, _, text @ ..] | [ERROR, _, _, text @ ..] => {
             Err(Failure::Refused(c_string(text)))
         }

@@ -42,6 +42,7 @@ pub(super) fn changes([original, current]: [&Path; 2]) -> Option<Extent> {
 /// The names by OID in the file of a catalogue whose rows begin with an OID and a name.
 pub(super) fn names(file: &[u8]) -> BTreeMap<usize, String> {
     let named = |tuple: &[u8]| {
+        // A tuple has `xmax` at byte 4, and the offset of its data (`t_hoff`) at byte 22.
         let is_deleted = little_endian::<4>(tuple, 4)? != 0;
         let data = tuple.get(usize::from(*tuple.get(22)?)..).filter(|_| !is_deleted)?;
         Some((little_endian::<4>(data, 0)?, c_string(&data[4..])))
@@ -64,11 +65,13 @@ fn writers(page: &[u8; PAGE_BYTES]) -> Option<Vec<usize>> {
 fn tuples(page: &[u8; PAGE_BYTES]) -> Option<Vec<&[u8]>> {
     const LAYOUT_VERSION: usize = 4;
     const IN_USE: u32 = 1;
+    // A page has `pd_pagesize_version` at byte 18, which is 0 if it is unused, and the end of its pointers at byte 12.
     let pointers = match little_endian::<2>(page, 18)? {
         0 => &[],
         layout if layout == PAGE_BYTES | LAYOUT_VERSION => page.get(HEADER_BYTES..little_endian::<2>(page, 12)?)?,
         _ => return None,
     };
     let pointers = pointers.as_chunks().0.iter().map(|bytes| u32::from_le_bytes(*bytes));
+    // A pointer has the tuple's offset in its low 15 bits, and its state in the next two.
     pointers.filter(|it| it >> 15 & 3 == IN_USE).map(|it| page.get(it as usize & 0x7fff..)).collect()
 }

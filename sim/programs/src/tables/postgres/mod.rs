@@ -72,6 +72,7 @@ impl Dialect for Postgres {
         let (mut names, mut databases) = (names_in(files, &folder.join(DATABASES_FILE)), Vec::new());
         for oid in files.names(&folder.join("base")).iter().filter_map(|name| name.parse::<usize>().ok()) {
             let own = folder.join(format!("base/{oid}"));
+            // A table's file is named by an OID. One of the set-up may be a catalogue, and counts only if it is opened and not empty.
             let is_used = |name: &String| match name.parse::<usize>() {
                 Ok(FIRST_USER_OID..) => files.state(&own.join(name)) != FileState::Untouched,
                 Ok(FIRST_SETUP_OID..) => matches!(files.state(&own.join(name)), FileState::Opened { bytes: 1.., .. }),
@@ -156,6 +157,7 @@ fn attribute(row: &Row, keys: &[[String; 4]]) -> Attribute {
     let is_computed = default.contains("()") && (is_key || type_name == "uuid");
     let is_issued = !identity.is_empty() || default.starts_with("nextval(") || is_computed;
     let column = Column { name, role: role(target, type_name.starts_with("time"), is_issued), is_key };
+    // The value in older rows comes from the last two columns: as JSON for an array, and else as text.
     let default = row.get(if type_name == "array" { 7 } else { 6 }).cloned().flatten();
     Attribute { relation, column, expression, encoding, default }
 }

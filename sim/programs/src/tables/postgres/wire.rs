@@ -1,4 +1,6 @@
 //! A PostgreSQL client for simple queries. Those of other crates draw a random nonce, so runs would not repeat.
+//! A message has a tag, a length that includes its own 4 bytes, and a body. The server's tags are `R` for authentication,
+//! `D` for a row, `E` for an error, and `Z` once it is ready for a query.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use md5::{Digest as _, Md5};
@@ -26,6 +28,7 @@ pub(super) fn log_in(stream: &mut Stream<'_>, login: &Login, database: &str) -> 
     send(stream, b"", &[&VERSION, parameters.as_bytes()].concat())?;
     loop {
         let (tag, body) = receive(stream)?;
+        // The kinds of authentication: 3 is a plain password, 5 is MD5, 10 begins SASL, and 11 continues it.
         let response = match (tag, big_endian::<4>(&body, 0)) {
             (b'Z', _) => return Ok(()),
             (b'E', _) => return Err(parse_error(&body)),
@@ -72,6 +75,7 @@ fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
 }
 
 fn parse_row(body: &[u8]) -> Option<Row> {
+    // After the number of columns, each has a length and a value. The length -1 means null.
     let (mut rest, mut row) = (body.get(2..)?, Row::new());
     while let Some(length) = rest.split_off(..4) {
         row.push(match big_endian::<4>(length, 0)? {

@@ -47,7 +47,8 @@ impl Clients {
     /// Returns the commands that a packet completes.
     pub(crate) fn feed(&mut self, packet: &Packet) -> Vec<Command> {
         let mut commands = Vec::new();
-        if packet.way == 1 {
+        let is_reply = packet.way == 1;
+        if is_reply {
             return commands;
         }
         if packet.bytes.is_empty() {

@@ -57,6 +57,7 @@ impl Mirror {
             let contents = read(session, &keys, now_us)?;
             changes.extend(keys.into_iter().zip(contents));
         }
+        // Update the mirror, and keep only the keys that differ from it.
         changes.retain(|(key, content)| match content {
             Some(new) => self.known.insert(key.clone(), new.clone()).is_none_or(|old| !is_same(&old, new)),
             None => self.known.remove(key).is_some(),

@@ -97,6 +97,7 @@ pub(crate) fn allows_borrowing(table: &TableRows) -> bool {
 pub(crate) fn load(session: &mut Session<'_>, fixtures: &[&KeyFixture], own: &mut OwnKeys) -> Result<(), Failure> {
     let present = all_keys(session)?;
     let mut commands: BTreeMap<u32, Vec<Vec<u8>>> = BTreeMap::new();
+    // Delete each key that is newer than the first fixture, if a fixture for its database has a `spared` table without it.
     for Key { database, name } in present.difference(own.0.get_or_insert_with(|| present.clone())) {
         let mut spared = fixtures.iter().filter(|it| it.goes_to(*database)).flat_map(|it| &it.spared);
         if spared.any(|names| !names.contains(name)) {

@@ -43,6 +43,7 @@ impl Logins {
             let words = shlex::split(line).unwrap_or_default();
             let mut user = DEFAULT_USER;
             for (word, next) in words.iter().zip(words.iter().skip(1)) {
+                // A password follows `requirepass`, or a `>` in the rules of an ACL's user.
                 match word.trim_start_matches("--") {
                     "requirepass" => pairs.push((DEFAULT_USER.to_owned(), next.clone())),
                     "user" => user = next,
@@ -140,6 +141,7 @@ impl<'a> Session<'a> {
             left -= 1;
             let line = self.line()?;
             let (kind, rest) = line.split_first().ok_or_else(Failure::malformed)?;
+            // `+` is a simple string, `:` a number, `$` a string with a length, `*` a list, and `-` an error. The length -1 is nil.
             match (kind, number(rest)) {
                 (b'+' | b':', _) => values.push(rest.to_vec()),
                 (b'$', Some(length)) => values.push(self.0.take(length + 2)?[..length].to_vec()),

@@ -30,7 +30,8 @@ pub(crate) fn dump(files: &dyn Files, path: &Path) -> Result<DatabaseDump, Strin
         let rows: Vec<_> = records.iter().map(|record| database.stored_row(record, &definition)).collect();
         Ok::<_, String>((definition, rows))
     };
-    let sequences = objects.iter().find(|it| it.name == "sqlite_sequence").map(read).transpose()?.unwrap_or_default().1;
+    let sequence_table = objects.iter().find(|it| it.name == "sqlite_sequence");
+    let (_, sequences) = sequence_table.map(read).transpose()?.unwrap_or_default();
     let mut dump = DatabaseDump::default();
     for object in objects.iter().filter(|it| it.has_rows()) {
         let name = (String::new(), object.name.clone());

@@ -132,6 +132,7 @@ impl Database {
                     .tables
                     .insert(name, Tree { sql: object.sql, pages: database.snapshot.whole_tree(object.root)? });
             } else if object.kind == "table" && object.root == 0 {
+                // A table without pages is a virtual one.
                 indexes.extend(INDEX_SUFFIXES.map(|suffix| format!("{name}_{suffix}")));
             }
         }

@@ -96,7 +96,8 @@ impl Memory {
             (State::Unfinished, "some of their trials have yet to run or to pass"),
         ] {
             let routes: BTreeSet<String> = self.routes_in(state).intersection(shown).map(ToString::to_string).collect();
-            if !routes.is_empty() && (state != State::Unfinished || routes.len() < shown.len()) {
+            let is_every_route_unfinished = state == State::Unfinished && routes.len() >= shown.len();
+            if !routes.is_empty() && !is_every_route_unfinished {
                 lines.push((if lines.is_empty() { "first" } else { "then" }, format!("{}: {why}", listed(routes))));
             }
         }

@@ -113,6 +113,7 @@ impl<'a> File<'a> {
 }
 
 impl RouteEvidence<'_> {
+    /// The blocks of its functions. A route without stacks has none, and takes the handlers that the outline finds.
     fn blocks<'a>(&self, route: &str, outline: &Outline<'a>) -> Vec<Block<'a>> {
         if self.functions.is_empty() {
             return outline.handlers(route);

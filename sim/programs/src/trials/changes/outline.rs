@@ -96,7 +96,9 @@ fn segments(text: &str) -> Vec<Option<&str>> {
 
 /// The block that begins with the first line. A decorator includes what it decorates, and a lone path the next argument.
 fn first_block(text: &str) -> &str {
-    let (depth, mut end, mut takes_next) = (indentation(text), 0, true);
+    let depth = indentation(text);
+    // `takes_next`: the next line at the same depth belongs to the block, as the first line does.
+    let (mut end, mut takes_next) = (0, true);
     for line in text.split_inclusive('\n') {
         let code = line.trim();
         if !code.is_empty() && indentation(line) <= depth {
@@ -118,6 +120,7 @@ fn indentation(line: &str) -> usize {
     line.len() - line.trim_start_matches([' ', '\t']).len()
 }
 
+/// The name that a line defines: the word after a keyword, the target of an assignment at the top level, or a method.
 fn defined_name(line: &str) -> Option<&str> {
     let (code, is_outermost) = (line.trim(), indentation(line) == 0);
     if !code.starts_with(|it: char| it.is_alphabetic() || it == '_') {

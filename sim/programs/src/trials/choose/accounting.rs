@@ -27,6 +27,7 @@ impl Suite {
         for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
             claimant.add_rival(Rival::Pair(ids), without_turn.clone());
         }
+        // The first seeds are the races of the targets with their copies.
         for ((seed, target), analysis) in (1..).zip(&self.targets).zip(&self.analyses) {
             match analysis.get() {
                 Some(Ok(analysis)) => {
@@ -76,6 +77,7 @@ impl Suite {
     /// Why a route stays untested despite a circumstance or refusal trial: its other trials are untested, or all changes are.
     pub(super) fn why_untested(&self, route: &str) -> Option<String> {
         let trials = || self.analyses.iter().filter_map(|analysis| Some(&analysis.get()?.as_ref().ok()?.trial));
+        // `None` is the least, so one tested trial makes the route tested.
         if let Some(why) = trials().filter(|trial| trial.route == route).map(|trial| &trial.untested).min() {
             return why.clone();
         }

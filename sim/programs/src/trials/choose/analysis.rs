@@ -56,7 +56,8 @@ impl Analyser {
     pub(super) fn shortest_trial(&self, id: u32) -> Result<Trial, String> {
         let mut slices = self.model.slices(id);
         let longest = slices.pop().expect("one slice has all earlier requests");
-        slices.into_iter().find(|slice| self.responds_as_usual(slice)).map_or(Ok(longest), |it| self.with_fallbacks(it))
+        let usual = slices.into_iter().find(|slice| self.responds_as_usual(slice));
+        usual.map_or(Ok(longest), |it| self.with_fallbacks(it))
     }
 
     /// A traced run up to the end of the first tried request's work.

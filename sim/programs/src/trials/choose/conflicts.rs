@@ -44,8 +44,8 @@ impl TestModel {
 
     /// The usage of an access set, without what all requests write on the side, such as a log.
     pub(super) fn usage_in(&self, access_set: &AccessSet) -> Usage {
-        let (Usage { reads, writes }, housekeeping) =
-            (Usage::of(access_set), shared_state(&self.housekeeping_in(access_set)));
+        let Usage { reads, writes } = Usage::of(access_set);
+        let housekeeping = shared_state(&self.housekeeping_in(access_set));
         Usage { reads: &reads - &housekeeping, writes: &writes - &housekeeping }
     }
 }

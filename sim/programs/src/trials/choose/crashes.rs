@@ -78,7 +78,8 @@ pub(crate) fn of(front: &NodeName, moments: &[Moment], access_set: &AccessSet, a
     let mut crashes = Crashes::default();
     for (rank, mut crash) in ranked {
         if allowed.admits(&mut crash) && !crashes.likely.contains(&crash) && !crashes.later.contains(&crash) {
-            if rank < Rank::OtherKill { &mut crashes.likely } else { &mut crashes.later }.push(crash);
+            let is_likely = rank < Rank::OtherKill;
+            if is_likely { &mut crashes.likely } else { &mut crashes.later }.push(crash);
         }
     }
     crashes
@@ -103,6 +104,7 @@ fn ranked(front: &NodeName, moments: &[Moment], access_set: &AccessSet, allowed:
             ranked
                 .push((if is_effect { Rank::KillAfterEffect } else { Rank::OtherKill }, crash(host, trigger.clone())));
         }
+        // A message can be lost in a reset. Any other moment is a file call, after which a power cut may lose data.
         if let Some(peer) = moment.receiver() {
             if unconfirmed.remove(&(peer.clone(), host.clone())) {
                 ranked.push((Rank::LostConfirmation, reset(host, &peer, trigger)));
@@ -166,6 +168,7 @@ pub(crate) fn describe(crash: &Fault) -> String {
 }
 
 fn ordinal(nth: u64) -> String {
+    // The number, its last digit, and its tens digit: 11 to 13 end with `th`.
     match (nth, nth % 10, nth / 10 % 10) {
         (1..=3, ..) => ["first", "second", "third"][nth as usize - 1].to_owned(),
         (_, last @ 1..=3, 0 | 2..) => format!("{nth}{}", ["st", "nd", "rd"][last as usize - 1]),

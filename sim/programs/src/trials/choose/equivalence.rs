@@ -45,6 +45,7 @@ impl<'a> Timeline<'a> {
             if self.stores.contains(&moment.host) {
                 continue;
             }
+            // The first moment of a host, and the first of its background work, always get a kill.
             let is_first = begun.insert((&moment.host, moment.is_late));
             match moment.receiver() {
                 Some(store) if self.stores.contains(&store) && self.is_lasting(position, &store) => {
@@ -66,6 +67,7 @@ impl<'a> Timeline<'a> {
             || self.moments[message..reply].iter().any(|moment| moment.host == *store && moment.point == "sync")
     }
 
+    /// The moments at which a store is killed for one commit: its last before it, its first after it, and its reply.
     fn kills_of_store(&self, commit: usize, store: &NodeName, can_reset: &dyn Fn(&Moment) -> bool) -> Vec<usize> {
         let before = self.moments[..commit].iter().rposition(|moment| moment.host == *store);
         let during = (commit..self.moments.len()).find(|position| self.moments[*position].host == *store);
@@ -95,12 +97,13 @@ impl<'a> Timeline<'a> {
         let is_own = |access: &&&Access| access.step.as_ref().is_some_and(|step| step.host == *host);
         let last = self.accesses.range(..=call).flat_map(|(_, all)| all).rfind(is_own);
         let is_of_sqlite = last.is_some_and(|last| is_understood(last) && is_call_on_file(last));
-        // Without a journal, a kill before the last page tears the file.
         let next = self.accesses.range(call + 1..).flat_map(|(_, all)| all).find(is_own);
         let commit = next.filter(|next| next.has_lasting_effect()).map_or(call, |commit| commit.moment);
         let pages_left =
             self.moments.iter().take(commit).skip(call).filter(|it| it.host == *host && it.point == "write");
-        is_of_sqlite && !(point == "write" && pages_left.count() == 2)
+        // Without a journal, a kill before the last page tears the file. The pages that are left include this one.
+        let is_before_last_page = point == "write" && pages_left.count() == 2;
+        is_of_sqlite && !is_before_last_page
     }
 
     fn accesses_at(&self, position: usize) -> impl Iterator<Item = &'a Access> {

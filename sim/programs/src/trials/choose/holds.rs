@@ -49,6 +49,7 @@ pub(super) fn against(access_set: &AccessSet, rival: &Usage, earliest: Earliest)
             Earliest::FirstEffect if !phase.is_background => {
                 places.retain(|place| first_effect.is_some_and(|effect| effect < *place));
             }
+            // The rival can be served at every place of this phase.
             _ => {}
         }
         for place in phase.likeliest(&places, rival) {
@@ -110,10 +111,12 @@ impl Phase {
     pub(super) fn both(access_set: &AccessSet) -> [Self; 2] {
         let mut merged: Vec<Access> = Vec::new();
         for access in access_set.accesses.iter().filter(|access| access.kind != AccessKind::Control) {
+            // An access without a step is one that no hold can stop.
             let Some(last) = merged.last_mut().filter(|last| last.step == access.step) else {
                 merged.push(access.clone());
                 continue;
             };
+            // The merged access takes the kind of its first lasting write, or else of its last write.
             if !access.writes.is_empty() && !last.has_lasting_effect() {
                 last.kind = access.kind;
             }
@@ -150,22 +153,20 @@ impl Phase {
         resources.any(|resource| {
             let mut later = self.accesses[place + 1..].iter().filter(|it| it.step.is_some());
             let next_use = later.find(|it| it.resources().any(|other| other == resource));
-            self.accesses[..place].iter().any(|earlier| earlier.reads.contains(resource))
-                && next_use.is_some_and(|next| next.writes.contains(resource))
+            let was_read_before = self.accesses[..place].iter().any(|earlier| earlier.reads.contains(resource));
+            was_read_before && next_use.is_some_and(|next| next.writes.contains(resource))
         })
     }
 
     /// The positions of the accesses before which a hold can matter.
     fn places(&self, rival: &Usage) -> Vec<usize> {
-        let (mut places, mut previous) = (Vec::new(), None::<&Access>);
+        let (mut places, mut last_conflict) = (Vec::new(), None::<&Access>);
         for (place, access) in self.accesses.iter().enumerate() {
             let conflicts = Usage::of_access(access).conflicts_with(rival);
             let writes = !access.writes.is_empty();
-            let matters = match previous {
-                Some(previous) => {
-                    access.is_call_to_provider()
-                        || conflicts && (writes || previous.has_lasting_effect() || self.may_lock_late(place))
-                }
+            let matters = match last_conflict {
+                Some(_) if access.is_call_to_provider() => true,
+                Some(previous) => conflicts && (writes || previous.has_lasting_effect() || self.may_lock_late(place)),
                 // A job may write what its request has read, and a file may get what was read from memory.
                 None => conflicts && writes && (self.is_background || access.writes.iter().any(is_file)),
             };
@@ -173,21 +174,23 @@ impl Phase {
                 places.push(place);
             }
             if conflicts {
-                previous = Some(access);
+                last_conflict = Some(access);
             }
         }
         places
     }
 
+    /// Of `places`: the first write of something that was read, the first write of all, and the commits of those two.
     fn likeliest(&self, places: &[usize], rival: &Usage) -> Vec<usize> {
         let mut writing: Vec<usize> =
             places.iter().copied().filter(|place| !self.accesses[*place].writes.is_empty()).collect();
-        // Of encrypted messages, only the commit is certain to follow the reads.
+        // Guessed writes go last: of encrypted messages, only the commit is certain to follow the reads.
         writing.sort_by_key(|place| is_guessed_write(&self.accesses[*place]));
+        // Writes of what the rival does not use go even after those.
         writing.sort_by_key(|place| writes_elsewhere(&self.accesses[*place], rival));
         let writes = || writing.iter().copied();
-        let mut likeliest: Vec<usize> =
-            [writes().find(|place| self.writes_what_was_read(*place)), writes().next()].into_iter().flatten().collect();
+        let after_read = writes().find(|place| self.writes_what_was_read(*place));
+        let mut likeliest: Vec<usize> = after_read.into_iter().chain(writes().next()).collect();
         for write in likeliest.clone() {
             if self.accesses[write].kind == AccessKind::PendingWrite {
                 likeliest.extend(writes().find(|it| *it > write && self.accesses[*it].kind == AccessKind::Commit));
@@ -216,6 +219,7 @@ fn writes_elsewhere(access: &Access, rival: &Usage) -> bool {
     !written.is_empty() && written.is_disjoint(&rival.reads) && written.is_disjoint(&rival.writes)
 }
 
+/// Whether it is a message that cannot be read, and is only assumed to write.
 fn is_guessed_write(access: &Access) -> bool {
     access.unseen.clarity == Clarity::Unreadable && access.kind == AccessKind::PendingWrite
 }

@@ -25,7 +25,7 @@ use crate::{
     },
 };
 
-/// What the requests of a target have in common.
+/// What the requests of a target have in common. A *target* is a group of alike requests, of which one gets all trials.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Likeness<'a> {
     route: &'a str,
@@ -76,13 +76,16 @@ impl TestModel {
 
     /// The parts of a request that may select other code without that being visible in its accesses.
     pub(super) fn content(&self, id: u32) -> BTreeSet<String> {
+        // A usage is precise if it shows what the request writes, which state in memory or in plain files does not.
         let (request, is_precise) = (self.request(id), self.usage(id).is_precise());
         let mut content = field_names(request);
         if is_precise && self.shows_statements(id) {
             return content;
         }
+        // A *flow* is a value that comes from an earlier response. `literal` has `null` in its place, and `message` has the value.
         let literal = request::without_flows(request);
-        let mut values = request::fields_with_uploads(&if is_precise { literal.clone() } else { message(request) });
+        let compared = if is_precise { literal.clone() } else { message(request) };
+        let mut values = request::fields_with_uploads(&compared);
         if values.is_empty() {
             values.push((String::new(), String::from_utf8_lossy(&literal.body).into_owned()));
         }
@@ -125,7 +128,8 @@ pub(super) fn field_names(request: &TrialRequest) -> BTreeSet<String> {
     names
 }
 
-/// Each verb with what it writes. Reads vary with caches, and the names of keys and files with the object.
+/// Each verb with what it writes, apart from `housekeeping`: what requests write whatever they ask for, such as an access log.
+/// Reads are left out since they vary with caches, and the names of keys and files since they vary with the object.
 fn outline<'a>(access_set: &'a AccessSet, housekeeping: &BTreeSet<Resource>) -> BTreeSet<(&'a str, Resource)> {
     let mut outline = BTreeSet::new();
     for access in &access_set.accesses {

@@ -277,7 +277,7 @@ impl Suite {
         let model = &self.analyser.model;
         let steps = model.own_requests().filter(|id| !model.request(*id).is_read).map(|id| model.step(id));
         let mut steps: Vec<_> = steps.filter(|step| !Answer::is_detour(step.recorded)).collect();
-        // Of a route's requests, the last counts.
+        // Of a route's requests, the last counts. So one that changes something prevails, and then one that cannot be repeated.
         steps.sort_by_key(|step| (step.changes, step.unrepeatable.is_some()));
         let why = |changes| if changes { "its turn has not come" } else { "it never succeeds in the test" };
         let mut routes: BTreeMap<&str, &str> =
@@ -297,8 +297,9 @@ impl Suite {
     pub fn plan(&self, seed: u64) -> Result<Plan, String> {
         let Analyser { runs, blank, model } = &self.analyser;
         let Draft { trial, form } = self.draft(seed)?;
-        let (mut plan, mut details, mut trial) =
-            (Plan { seed, ..blank.clone() }, blank.details(), Trial::clone(&trial));
+        let mut plan = Plan { seed, ..blank.clone() };
+        let mut details = blank.details();
+        let mut trial = Trial::clone(&trial);
         match form {
             Form::Timing(nth) => {
                 let linux = details.linux.insert(trial.schedule(nth));
@@ -343,10 +344,12 @@ impl Suite {
         let mut rivalries = Vec::new();
         for &pair in &self.pairs.chosen {
             let [earlier, later] = pair.ids.map(|id| self.analyser.model.step(id));
-            if route == if earlier.changes { &earlier.route } else { &later.route } {
+            let route_if_earlier_is_held = if earlier.changes { &earlier.route } else { &later.route };
+            let route_if_later_is_held = if later.changes { &later.route } else { &earlier.route };
+            if route == route_if_earlier_is_held {
                 rivalries.push(Rivalry::EarlierIsHeld(pair));
             }
-            if pair.conflicts && route == if later.changes { &later.route } else { &earlier.route } {
+            if pair.conflicts && route == route_if_later_is_held {
                 rivalries.push(Rivalry::LaterIsHeld(pair));
             }
         }

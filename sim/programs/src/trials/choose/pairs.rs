@@ -71,7 +71,7 @@ struct Racer<'a> {
 /// The class of a request. Requests of one kind are interchangeable in a pair.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind<'a> {
-    /// Holds the position of its target, and the id of the first request that runs the same code.
+    /// Holds the position of its target, and its *variant*: the id of the first request that runs the same code.
     Change(usize, u32),
     /// Holds the route and the status.
     Refused(&'a str, u16),
@@ -97,9 +97,11 @@ struct Rank {
 impl TestModel {
     pub(crate) fn pairs(&self, targets: &[Target]) -> Pairs {
         let (racers, mut pairs) = (self.racers(targets), Pairs::default());
-        pairs.has_distant =
-            racers.windows(DISTANCE_MAX + 2).any(|it| self.test_case(it[0].id).contains(&it[DISTANCE_MAX + 1].id));
-        let (mut spent, conflicting) = (vec![0; targets.len()], self.conflicting(&racers));
+        let spans_one_case = |window: &[Racer<'_>]| self.test_case(window[0].id).contains(&window[DISTANCE_MAX + 1].id);
+        pairs.has_distant = racers.windows(DISTANCE_MAX + 2).any(spans_one_case);
+        // How many pairs have been charged to each target.
+        let mut spent = vec![0; targets.len()];
+        let conflicting = self.conflicting(&racers);
         // Every two targets get one pair before their variants get any.
         let mut seen = BTreeSet::new();
         let (firsts, variant_pairs): (Vec<_>, Vec<_>) =
@@ -111,7 +113,8 @@ impl TestModel {
             let can_race = !rank.comes_too_late && !rank.is_indirect;
             // A repetition starts its own job, so it does not test the job of the object that the second request names.
             let needs_job = rank.is_indirect && !self.writes_before_response(rank.ids[0], &other);
-            let is_repeated = (!can_race || self.uses_response(rank.ids)) && !needs_job && self.may_overwrite(rank.ids);
+            let depends_on_first = !can_race || self.uses_response(rank.ids);
+            let is_repeated = depends_on_first && !needs_job && self.may_overwrite(rank.ids);
             let is_wanted = can_race || is_repeated;
             let Some(target) = payer.filter(|target| is_wanted && spent[*target] < budget) else {
                 pairs.unchosen.push((rank.ids, rank.why_unchosen(is_wanted)));
@@ -121,6 +124,7 @@ impl TestModel {
             pairs.chosen.extend(can_race.then_some(Pair { ids: rank.ids, conflicts: true, is_adjacent: false }));
             pairs.repeated.extend(is_repeated.then_some(rank.ids));
         }
+        // Changes that are never near each other in one case can race only by a repetition.
         for ids in self.remote_pairs(targets, conflicting.keys().map(|rank| rank.ids)) {
             let own = (0..targets.len()).filter(|target| ids.contains(&targets[*target].requests[0]));
             match own.min_by_key(|target| spent[*target]).filter(|target| spent[*target] < PAIRS_OF_TARGET_MAX) {
@@ -163,7 +167,8 @@ impl TestModel {
         for (&first, own) in &writes {
             for (&second, other) in writes.range(first + 1..) {
                 let both = routes([first, second]);
-                if both.len() == 2 && !own.intersection(other).all(is_session) && known.insert(both) {
+                let are_different_routes = both.len() == 2;
+                if are_different_routes && !own.intersection(other).all(is_session) && known.insert(both) {
                     remote.push([first, second]);
                 }
             }
@@ -202,6 +207,7 @@ impl TestModel {
             let mut handlers = BTreeMap::new();
             for (id, stand_in) in self.representatives(target, target.requests[0]) {
                 let first = *handlers.entry(self.handler(id)).or_insert(id);
+                // Where statements are visible, they alone tell variants apart. Elsewhere, what the requests send does so too.
                 let representative = stand_in.filter(|_| !self.shows_statements(id)).unwrap_or(first);
                 kinds.insert(id, Kind::Change(position, representative));
             }
@@ -235,17 +241,16 @@ impl TestModel {
             let test_case = self.test_case(first.id);
             for second in racers[position + 1..].iter().take(DISTANCE_MAX).take_while(|it| test_case.contains(&it.id)) {
                 let Some(kinds) = Kind::of_pair(first.kind, second.kind) else { continue };
-                let Some(resource_users) =
-                    first.usage.contested(&second.usage).map(|it| resource_users[it].len()).min()
-                else {
-                    continue;
-                };
+                let user_counts = first.usage.contested(&second.usage).map(|it| resource_users[it].len());
+                // Without a contested resource, which one writes and the other uses, they do not conflict.
+                let Some(users) = user_counts.min() else { continue };
+                // The first two fields begin at their best. They are computed below, if the pair can win at all.
                 let mut rank = Rank {
                     comes_too_late: false,
                     is_indirect: false,
                     lacks_refusal: !matches!(second.kind, Kind::Refused(..)),
                     lacks_common_object: first.objects.is_disjoint(&second.objects),
-                    users: resource_users,
+                    users,
                     distance: second.id - first.id,
                     ids: [first.id, second.id],
                 };

@@ -4,7 +4,8 @@
 //! 2. The first race of every other route, then its first crash, then its first pair.
 //! 3. The rest, in ascending order.
 //!
-//! Each seed comes exactly once. If all routes are new, the order is ascending. A *track* is the list of trials of one route.
+//! Each seed comes exactly once. If all routes are new, the order is ascending. A *track* is the list of trials of one route,
+//! and a *round* is a position in it. The seeds 1, 2, ... are the first races of the targets at the positions 0, 1, ...
 //!
 //! A campaign that has tested nothing is inconclusive. So if no read can show the first trial's effect, another goes first.
 
@@ -72,6 +73,7 @@ impl Suite {
         let crashes = tracks.clone().filter_map(|track| self.search(track, TrialFilter::Crash).next());
         let pairs = tracks.filter_map(|track| self.search(track, TrialFilter::Pair).next());
         let mut all = changed.chain(races).chain(crashes).chain(pairs).chain(self.seeds_from(1)).peekable();
+        // The seed that goes first, if the first trial could show nothing.
         let opening = match all.peek() {
             Some(first) if self.is_untested(*first) => {
                 (1..=self.targets.len() as u64).find(|seed| !self.is_untested(*seed))
@@ -122,6 +124,7 @@ impl Suite {
         self.tracks.of_routes.iter().map(|track| track.route.as_str()).chain(paired).collect()
     }
 
+    /// The seeds of `routes`: the first races of their targets, then their own tracks, then their pairs in other tracks.
     fn all_seeds_of<'a>(&'a self, routes: BTreeSet<&'a str>) -> impl Iterator<Item = u64> {
         let tracks = &self.tracks.of_routes;
         let (own, others): (Vec<usize>, Vec<usize>) =
@@ -173,7 +176,9 @@ impl Suite {
             return self.waiting_pairs(track).into_iter().any(|pair| filter.has_pair(pair));
         }
         let backlog = lock(&track.backlog);
-        (backlog.awaits_targets() && !self.allowed.kinds.is_empty())
+        // Targets that are not analysed yet may get crashes, if any kind of fault is allowed.
+        let may_get_crashes = backlog.awaits_targets() && !self.allowed.kinds.is_empty();
+        may_get_crashes
             || backlog.queue.items().any(|entry| matches!(entry, Entry::Ready(draft) if self.is_match(draft, filter)))
     }
 

@@ -1,4 +1,7 @@
 //! Builds the races of a request with each rival: which requests come before them, and which holds and timings they get.
+//!
+//! A *hold* pauses a request at an access while its rival runs. A *timing* is a numbered schedule, without a hold.
+//! `single` is a trial that tries one request alone. A usage is *precise* if it shows what its request writes.
 
 use std::sync::Arc;
 
@@ -79,6 +82,7 @@ impl Analyser {
         } else {
             Pairing { trial: model.with_rival(single, pair.ids[1]), access_set_ahead: None }
         };
+        // From when on can the later request be served, while the earlier one is held?
         let earliest = match access_set_ahead {
             Some(access_set) => {
                 rival.add(self.model.usage_in(&access_set));
@@ -129,9 +133,11 @@ impl Analyser {
         for mut trial in self.model.with_second_object(single) {
             let run = self.trace(&trial)?;
             flows::take_fallbacks(&mut trial.requests, &run);
+            // The request that creates the second object, if any, follows those that `single` sends first.
             let is_made = trial.before.get(single.before.len()).is_none_or(|id| is_confirmed(&run, *id));
             let sent = |id| trial.request(id).map(|request| (plain(&request.path), plain(&request.body)));
-            if is_made && is_confirmed(&run, trial.tried[0]) && sent(trial.tried[0]) != sent(trial.tried[1]) {
+            let racers_differ = || sent(trial.tried[0]) != sent(trial.tried[1]);
+            if is_made && is_confirmed(&run, trial.tried[0]) && racers_differ() {
                 let access_set = AccessSet::of(&run, Part::Tried(0), trial.tried[0]);
                 let (trial, usage) = (Arc::new(trial), self.model.usage_in(&access_set));
                 drafts.add(Tier::Likely, &trial, holds::against(&access_set, &usage, Earliest::Start).likely);
@@ -156,6 +162,7 @@ impl Analyser {
                     });
                 }
             }
+            // No trial shows both writes, so the weaker test decides.
             let ahead = self.trace(&Self::reversed(&shortest))?;
             if self.may_succeed(&ahead, ids[1]) && self.may_succeed(&*self.trace(&shortest)?, ids[0]) {
                 let access_set_ahead = Some(AccessSet::of(&ahead, Part::Tried(0), ids[1]));
@@ -167,7 +174,7 @@ impl Analyser {
 
     /// Like `succeeds`, but the status alone decides for a request whose write may not be visible in the run.
     fn may_succeed(&self, run: &ScriptRun, id: u32) -> bool {
-        self.succeeds(run, id) || is_confirmed(run, id) && self.model.usage(id).may_pass_for_logging()
+        self.succeeds(run, id) || (is_confirmed(run, id) && self.model.usage(id).may_pass_for_logging())
     }
 
     /// Whether the request has a success status and, if it writes in the test, writes here too. A refusal may have a good status.

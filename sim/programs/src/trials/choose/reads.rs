@@ -58,6 +58,7 @@ impl TestModel {
         for reads in routes.values() {
             let Some(&last) = reads.iter().rfind(|id| self.step(**id).status < 400) else { continue };
             let mut lists = self.pairs_by_contrast(reads, &users);
+            // The route has no pair of its own. Its last good read is paired with that of a similar route, or waits for one.
             if lists.is_empty() {
                 match unpaired.iter().position(|other| self.may_share_route([*other, last])) {
                     Some(position) => {
@@ -78,6 +79,7 @@ impl TestModel {
 
     fn is_repeatable_read(&self, id: u32) -> bool {
         let step = self.step(id);
+        // Sent once more, such a read has another status or finds nothing.
         let is_used_up = self.intrusions.get(&step.route) == Some(&Deviation::Outcome);
         self.request(id).is_read && (200..500).contains(&step.status) && !is_used_up
     }
@@ -88,6 +90,7 @@ impl TestModel {
         for distance in 1..=NEIGHBOURS_MAX {
             pairs.extend(reads.windows(distance + 1).rev().map(|window| [window[0], window[distance]]));
         }
+        // Pairs with fewer redirects and errors go first. The sort is stable.
         pairs.sort_by_key(|ids| ids.iter().filter(|id| self.step(**id).status >= 300).count());
         let mut lists: BTreeMap<Contrast, Vec<ReadPair>> = BTreeMap::new();
         for [earlier, later] in pairs {
@@ -96,7 +99,8 @@ impl TestModel {
             let Some(contrast) = self.contrast([other, id], users) else { continue };
             let rival = self.request(other);
             let is_full = lists.get(&contrast).is_some_and(|list| list.len() == CANDIDATES_MAX);
-            if !is_full && rival.pieces().filter_map(Piece::source).all(|source| self.test_case(id).contains(&source)) {
+            let mut sources = rival.pieces().filter_map(Piece::source);
+            if !is_full && sources.all(|source| self.test_case(id).contains(&source)) {
                 let mut rival = rival.clone();
                 rival.is_as_other_user = contrast == Contrast::User;
                 lists.entry(contrast).or_default().push(ReadPair { id, rival });
@@ -121,13 +125,14 @@ impl TestModel {
     fn may_share_route(&self, ids: [u32; 2]) -> bool {
         let [one, other] = ids.map(|id| self.step(id).route.split('/').collect::<Vec<_>>());
         let [own, others] = ids.map(|id| self.step(id).access_set.accesses.iter().map(|access| &access.name));
-        self.request(ids[0]).service == self.request(ids[1]).service
-            && one.len() > 2
-            && (one.len(), one[0]) == (other.len(), other[0])
-            && one.iter().zip(&other).filter(|(one, other)| one != other).count() == 1
-            && own.eq(others)
+        // The first part is the method. A path of one segment is not taken for a parameter.
+        let has_same_shape = one.len() > 2 && one.len() == other.len() && one[0] == other[0];
+        let differing_count = one.iter().zip(&other).filter(|(one, other)| one != other).count();
+        let is_same_service = self.request(ids[0]).service == self.request(ids[1]).service;
+        is_same_service && has_same_shape && differing_count == 1 && own.eq(others)
     }
 
+    /// Makes the trial of one read into a race with its rival. `look` lists the reads that follow the race.
     fn with_other_read(&self, mut trial: Trial, ReadPair { id, rival }: &ReadPair) -> Trial {
         trial.after.clear();
         trial.asks_one_instance = true;

@@ -60,6 +60,7 @@ impl Analyser {
             moved_beside(self.model.request(earlier), single.request(later).expect("it is tried"))
         };
         (repetition.id, repetition.fixture) = (id, None);
+        // Each of the two is held once. `tried` has their ids in the trial, and `held` and `rival` are their ids in the test.
         for (tried, [held, rival]) in [([id, later], [earlier, later]), ([later, id], [later, earlier])] {
             let mut trial = single.clone();
             trial.requests.push(repetition.clone());
@@ -71,6 +72,7 @@ impl Analyser {
                 break;
             }
             if access_set.writes().is_empty() {
+                // A write to a file may have been taken for logging, so the other order is still worth trying.
                 if self.model.usage(held).may_pass_for_logging() {
                     continue;
                 }
@@ -89,6 +91,7 @@ fn moved_beside(request: &TrialRequest, other: &TrialRequest) -> TrialRequest {
     let mut moved = request.clone();
     moved.headers.retain(|(name, _)| !is_secret(name));
     moved.headers.extend(other.headers.iter().filter(|(name, _)| is_secret(name)).cloned());
+    // A route is a method, a space and a path.
     let [own, others] = [request, other].map(|it| it.route.split(' ').nth(1).unwrap_or_default().split('/'));
     let common = own.zip(others).take_while(|(own, others)| own == others).count();
     moved.path = [split_path(&other.path, common).0, split_path(&request.path, common).1].concat();

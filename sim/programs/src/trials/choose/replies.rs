@@ -33,7 +33,8 @@ impl Analyser {
     /// the trial itself fails too, and reports the reason. `analysis` is the held request's, if it has one.
     pub(super) fn with_passable_hold(&self, trial: &Trial, analysis: Option<&Analysis>) -> Option<Trial> {
         let (Some(Aim::Hold(hold)), [_, _]) = (&trial.aim, &trial.tried[..]) else { return None };
-        if *hold != Hold::of(hold.step.clone()) {
+        let is_plain_hold = *hold == Hold::of(hold.step.clone());
+        if !is_plain_hold {
             return None;
         }
         if analysis.is_some_and(|it| self.lets_copy_pass(&it.trial, &it.access_set.accesses, &hold.step)) {
@@ -43,6 +44,7 @@ impl Analyser {
         unaimed.aim = None;
         let own = self.access_set(&unaimed).ok()?.accesses;
         let held = own.iter().position(|access| access.step.as_ref() == Some(&hold.step))?;
+        // An access without a *link* (a lasting connection) is no message, so it has no reply. It may be a call on SQLite's file.
         if own[held].link.is_none() {
             let earlier = end_of_last_connection(&own[..held], &hold.step)?;
             unaimed.aim = Some(Aim::Hold(Hold::of(earlier)));
@@ -74,9 +76,11 @@ impl Analyser {
 
     fn is_rival_stuck(&self, trial: &Trial, step: &Step) -> bool {
         let mut short = trial.clone();
-        (short.aim, short.look, short.after) = (Some(Aim::Hold(Hold::of(step.clone()))), Vec::new(), Vec::new());
+        short.aim = Some(Aim::Hold(Hold::of(step.clone())));
+        (short.look, short.after) = (Vec::new(), Vec::new());
         short.tidy();
         let mut script = Script::of(&short, SendMode::AsTried, REST_US);
+        // The script is cut off after `Meet`, the move in which the two race.
         while script.0.pop_if(|last| !matches!(last, Move::Meet(_))).is_some() {}
         let run = self.runs.play_once(&baseline(&self.blank, &short), script);
         run.is_ok_and(|run| run.encounter.is_some_and(|encounter| encounter.is_rival_stuck))
@@ -94,12 +98,14 @@ fn end_of_last_connection(earlier: &[Access], step: &Step) -> Option<Step> {
 
 /// The reply to hold in place of the access at the position `held`.
 fn reply_before<'a>(own: &'a [Access], held: usize, rival: &'a [Access]) -> Option<Reply<'a>> {
-    let mut step = Usage::default();
+    let mut held_usage = Usage::default();
     for access in own.iter().filter(|access| access.step == own[held].step) {
-        step.add(Usage::of_access(access));
+        held_usage.add(Usage::of_access(access));
     }
     let is_message = |access: &Access| access.link.is_some() && access.kind != AccessKind::Control;
-    let is_acted_on = |access: &Access| is_message(access) && !Usage::of_access(access).reads.is_disjoint(&step.writes);
+    let is_acted_on =
+        |access: &Access| is_message(access) && !Usage::of_access(access).reads.is_disjoint(&held_usage.writes);
+    // The last read of what the held step writes, or else the last message before that step.
     let read = own[..held].iter().rposition(is_acted_on).or_else(|| own[..held].iter().rposition(is_message))?;
     let (link, read_usage) = (own[read].link, Usage::of_access(&own[read]));
     // The read has used another store, which the rival may reach freely.
@@ -108,6 +114,8 @@ fn reply_before<'a>(own: &'a [Access], held: usize, rival: &'a [Access]) -> Opti
     }
     let up_to_read = messages(&own[..=read], link);
     let before_write = messages(&rival[..start_of_write(rival, &read_usage).unwrap_or(0)], link);
+    // The two alternate, so go back from the read by as many messages as the rival sends before its write.
+    // If there are too few, a reply of the rival is held instead.
     match up_to_read.iter().rev().nth(before_write.len()) {
         Some(step) => Some(Reply::OfFirst(step)),
         None => before_write.get(before_write.len() - up_to_read.len()).copied().map(Reply::OfRival),

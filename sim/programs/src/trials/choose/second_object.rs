@@ -27,6 +27,8 @@ impl TestModel {
     /// Candidate trials in which the tried request races with itself on a second object. The caller takes the first that works.
     pub(super) fn with_second_object(&self, single: &Trial) -> Vec<Trial> {
         let request = self.request(single.tried[0]);
+        // A *maker* is an earlier change. The `maker` of the object is the first one from which the path, read backwards,
+        // or else the body, takes a value.
         let is_maker = |id: &u32| self.step(*id).changes && single.before.contains(id);
         let mut sources = request.path.iter().rev().chain(&request.body).filter_map(Piece::source);
         let Some(maker) = sources.find(is_maker).filter(|_| !request.is_signed) else { return Vec::new() };
@@ -53,6 +55,7 @@ impl TestModel {
 }
 
 impl Cloner {
+    /// Repeats for the second object what the test did to the first, and adds the rival and the reads of the second object.
     fn finish(mut self, single: &Trial) -> Trial {
         for id in &single.before {
             let is_needed = !self.original(*id).is_read || self.is_source(*id);
@@ -93,6 +96,7 @@ impl Cloner {
         self.last_id
     }
 
+    /// Whether its path or body takes a value from a request that has a replacement.
     fn names_object(&self, id: u32) -> bool {
         let TrialRequest { path, body, .. } = self.original(id);
         path.iter().chain(body).filter_map(Piece::source).any(|source| self.replaced.contains_key(&source))

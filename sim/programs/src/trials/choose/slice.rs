@@ -25,8 +25,11 @@ impl TestModel {
         let after: Vec<u32> = (id + 1..=last).take(if count <= SHORT { count } else { AFTER_MAX }).collect();
         let needed = [&after[..], &[id]].concat();
         let changing = (first..id).filter(|id| self.step(*id).changes).chain(needed.clone()).collect();
+        // A *prefix* is what is sent before. From short to long: only what is needed, also all changes of the test case,
+        // the whole test case, and the whole recording.
         let mut prefixes = if count <= SHORT { vec![] } else { vec![self.needs(needed, id), self.needs(changing, id)] };
-        if first > 1 {
+        let has_earlier_cases = first > 1;
+        if has_earlier_cases {
             prefixes.push(self.needs((first..id).chain([id]).chain(after.clone()).collect(), id));
         }
         prefixes.push((1..id).collect());
@@ -85,6 +88,7 @@ impl TestModel {
     }
 
     /// Chooses distinct follow-up reads from the test case of `id`, whose paths can be formed once the `done` requests are answered.
+    /// Outside its path, a read may also use values of the `later` requests.
     pub(crate) fn follow_ups(&self, id: u32, done: &dyn Fn(u32) -> bool, later: &[u32], limit: usize) -> Vec<u32> {
         let can_be_formed = |read: &&TrialRequest| {
             read.path.iter().filter_map(Piece::source).all(done)
@@ -94,16 +98,20 @@ impl TestModel {
         let reads =
             self.test_case(id).map(|id| self.request(id)).filter(|it| it.is_read && shows(self.step(it.id).status));
         let mut reads: Vec<_> = reads.filter(|read| !self.is_for_provider(read.id)).filter(can_be_formed).collect();
-        // What the test reads next is likeliest to show the effect.
+        // What the test reads next is likeliest to show the effect. The distance of an earlier read counts three times.
         reads.sort_by_key(|read| if read.id > id { read.id - id } else { 3 * (id - read.id) });
         let (mut seen, mut per_route) = (BTreeSet::new(), BTreeMap::new());
         reads.retain(|read| {
             let users = read.headers.iter().filter(|(name, _)| is_secret(name)).flat_map(|(_, value)| value);
+            // A user is known by the request that issued a credential, or else by the credential's text.
             let user: Vec<_> = users.map(|piece| piece.source().ok_or(piece)).collect();
-            seen.insert((&read.service, &read.method, plain(&read.path), without_envelope(plain(&read.body)), user))
-                && (self.steps.len() <= SHORT
-                    || *per_route.entry(&self.step(read.id).route).and_modify(|n| *n += 1).or_insert(1)
-                        <= LOOK_PER_ROUTE_MAX)
+            if !seen.insert((&read.service, &read.method, plain(&read.path), without_envelope(plain(&read.body)), user))
+            {
+                return false;
+            }
+            let count_of_route: &mut usize = per_route.entry(&self.step(read.id).route).or_default();
+            *count_of_route += 1;
+            self.steps.len() <= SHORT || *count_of_route <= LOOK_PER_ROUTE_MAX
         });
         reads.into_iter().take(limit).map(|read| read.id).collect()
     }
@@ -143,12 +151,8 @@ impl TestModel {
             let object = request.path.iter().rev().find_map(Piece::source);
             let is_of_object = |other: &u32| self.request(*other).path.iter().rev().find_map(Piece::source) == object;
             wanted.extend(earlier.clone().filter(|other| object.is_some() && is_of_object(other)));
-            wanted.extend(
-                self.step(id)
-                    .names
-                    .iter()
-                    .filter_map(|name| earlier.clone().find(|it| self.step(*it).names.contains(name))),
-            );
+            let first_to_use = |name: &String| earlier.clone().find(|it| self.step(*it).names.contains(name));
+            wanted.extend(self.step(id).names.iter().filter_map(first_to_use));
             // A session on the server needs its log-in, even if that has set no cookie.
             let session = |id: u32| {
                 self.request(id)

@@ -66,11 +66,12 @@ impl TestModel {
         for mut requests in groups {
             // A request that a read follows is likeliest to show its effect. In a short test, each trial has all reads anyway.
             let kept_in_place = usize::from(self.steps.len() <= SHORT);
-            requests[kept_in_place..].sort_by_key(|id| {
-                !self.whole.request(id + 1).is_some_and(|next| next.is_read && next.fixture.is_none())
-            });
+            let is_followed_by_read =
+                |id: u32| self.whole.request(id + 1).is_some_and(|next| next.is_read && next.fixture.is_none());
+            requests[kept_in_place..].sort_by_key(|id| !is_followed_by_read(*id));
             let turn: &mut usize = per_route.entry(&self.step(requests[0]).route).or_default();
             *turn += 1;
+            // A *spelling* is the words of a path that its route hides. Each gets a target, even beyond the limit.
             let is_new_spelling = spellings.insert((&self.step(requests[0]).route, self.words(requests[0])));
             if *turn <= TARGETS_OF_ROUTE_MAX || is_new_spelling {
                 targets.push((*turn, Target { requests }));
@@ -90,8 +91,10 @@ impl TestModel {
     /// Pairs each request of a target, the tried one first, with the request that represents it. Beyond the limit of variants a
     /// request has no representative, unless both have run the same statements.
     pub(super) fn representatives(&self, target: &Target, tried: u32) -> Vec<(u32, Option<u32>)> {
+        // `handlers` has the first request that runs each code, and `contents` the first that sends each content to that code.
         let (mut handlers, mut contents, mut all) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         for id in [tried].into_iter().chain(target.requests.iter().copied().filter(|id| *id != tried)) {
+            // Each handler's first request has an entry in both maps, so the difference counts the variants.
             let has_room = contents.len() - handlers.len() < VARIANTS_MAX;
             let first = *handlers.entry(self.handler(id)).or_insert(id);
             let content = (first, self.content(id));

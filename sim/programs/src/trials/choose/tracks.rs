@@ -4,7 +4,7 @@
 //!    seed goes to one more timing of another target.
 //! 2. Then the routes take turns. Each has a *track*: its trials, the likeliest first (`order`), and then its circumstances.
 //!    A route whose track has ended leaves its turn empty, so some numbers are not seeds. In return, the seeds of one route are
-//!    known without the baselines of any other, and a campaign can begin with any route.
+//!    known without the baselines of any other, and a campaign can begin with any route. A *round* is one turn of each route.
 //! 3. The last track is that of the whole application: scheduled jobs, and the remaining circumstances.
 //!
 //! A baseline is run only when the next trial of a track needs it.
@@ -205,6 +205,7 @@ impl Suite {
             if let Some(draft) = self.draft_in(turn % tracks, round) {
                 return Slot::Later(draft.into());
             }
+            // A round belongs to the routes as long as any of them has a trial in it.
             if turn < self.tracks.turns() || (0..tracks).any(|other| self.draft_in(other, round).is_some()) {
                 return Slot::Empty;
             }
@@ -225,6 +226,7 @@ impl Suite {
 
     /// Returns the `nth` trial of a track. All earlier trials of the track get their seeds too.
     fn nth_draft(&self, track: &Track, nth: usize) -> Option<Draft> {
+        // `known` is asked again once the backlog is locked, since another thread may have added the trial meanwhile.
         let known = || lock(&track.numbered).get(nth).cloned();
         if known().is_none() {
             let mut backlog = lock(&track.backlog);
@@ -232,7 +234,8 @@ impl Suite {
                 let next = self.take_next(track, &mut backlog)?;
                 let mut numbered = lock(&track.numbered);
                 numbered.push(next);
-                if !std::ptr::eq(track, &raw const self.tracks.of_application) {
+                let is_of_application = std::ptr::eq(track, &raw const self.tracks.of_application);
+                if !is_of_application {
                     self.tracks.rounds.fetch_max(numbered.len(), Ordering::SeqCst);
                 }
             }
@@ -270,7 +273,9 @@ impl Suite {
             let Ok(analysis) = self.analysis(position) else { continue };
             analyses.push(analysis);
             let (id, mut copies) = (analysis.trial.tried[0], self.races_with_copy(analysis));
+            // The first race already has one of the first seeds.
             copies.take_first();
+            // `untested` holds the reason why the trials of this target can show only little.
             if analysis.trial.untested.is_some() {
                 // A race can still create something twice, or end a program.
                 last.extend(copies.into_all());
@@ -321,7 +326,8 @@ impl Suite {
 
     fn add_reads(&self, candidates: &[ReadPair], backlog: &mut Backlog) {
         let drafts = self.analyser.races_of_reads(candidates);
-        if !drafts.as_ref().is_ok_and(|it| it.why_none.is_none()) {
+        let has_trials = drafts.as_ref().is_ok_and(|it| it.why_none.is_none());
+        if !has_trials {
             backlog.record_analysis(Some(Rival::OtherRead(candidates[0].id)), &drafts);
         }
         match drafts {

@@ -62,7 +62,8 @@ impl Credentials {
             [self, other].map(|it| it.0.iter().map(|(name, value)| (name, stable_words(&plain(value)))));
         // The credentials of another login have the text of the original until a run fills them in.
         let has_other_text = self.0.iter().zip(&other.0).any(|((_, own), (_, others))| plain(own) != plain(others));
-        self.identity() == other.identity() || has_other_text && own.eq(others)
+        let is_reissued = has_other_text && own.eq(others);
+        self.identity() == other.identity() || is_reissued
     }
 
     /// Returns `request` with these credentials in place of its own.
@@ -94,8 +95,10 @@ impl<'a> Users<'a> {
         let (mut first_routes, mut headers) = (BTreeMap::new(), BTreeSet::new());
         for request in &model.whole.requests {
             for header @ (name, _) in &request.headers {
+                // The same header with the same value was first sent to another route.
                 let is_reused = *first_routes.entry(header).or_insert(&request.route) != &request.route;
-                if is_secret(name) || is_reused && !IMPERSONAL_HEADERS.iter().any(|begin| name.starts_with(begin)) {
+                let is_impersonal = || IMPERSONAL_HEADERS.iter().any(|begin| name.starts_with(begin));
+                if is_secret(name) || (is_reused && !is_impersonal()) {
                     headers.insert(name.as_str());
                 }
             }
@@ -121,6 +124,7 @@ impl<'a> Users<'a> {
         }
         let mut senders: Vec<u32> = model.ids().collect();
         senders.retain(|it| model.request(*it).service == request.service && model.step(*it).status != 401);
+        // First those of the same test case, then of the same route, then those with most credentials, then the nearest.
         senders.sort_by_cached_key(|it| {
             let is_of_route = model.step(*it).route == request.route;
             (!test_case.contains(it), !is_of_route, Reverse(self.credentials(*it).pieces().count()), it.abs_diff(id))
@@ -129,7 +133,8 @@ impl<'a> Users<'a> {
         for other in senders.into_iter().map(|it| self.credentials(it)).chain(self.issued_like(&own, id)) {
             let is_new = !other.is_same_user(&own) && !others.iter().any(|known| known.is_same_user(&other));
             let is_usable = other.pieces().filter_map(Piece::source).all(|it| it != id && test_case.contains(&it));
-            if is_new && is_usable && own.0.iter().any(|(name, _)| other.has(name)) && others.len() < USERS_MAX {
+            let shares_a_header = own.0.iter().any(|(name, _)| other.has(name));
+            if is_new && is_usable && shares_a_header && others.len() < USERS_MAX {
                 others.push(other);
             }
         }
@@ -166,7 +171,7 @@ impl TestModel {
             }
         }
         for id in self.needs(sources, recorded + 1) {
-            let can_come_first = id < tried || id > tried && self.are_independent([tried, id]);
+            let can_come_first = id < tried || (id > tried && self.are_independent([tried, id]));
             if can_come_first && !trial.before.contains(&id) {
                 trial.before.push(id);
                 trial.after.retain(|later| *later != id);
@@ -209,6 +214,7 @@ impl Analyser {
         let usage = self.model.usage(id);
         for user in Users::of(&self.model).others(id) {
             let mut trial = self.model.with_other_user(single, &user);
+            // First the rival, which is the second tried request, is sent alone to see whether this user may send it.
             let mut truncated = trial.clone();
             (truncated.look, truncated.after) = Default::default();
             let script = Script::of(&truncated, SendMode::InTurn(&[1]), REST_US).traced();

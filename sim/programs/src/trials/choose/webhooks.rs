@@ -109,7 +109,8 @@ fn looks_like_webhook(request: &TrialRequest) -> bool {
     let has_header = |word: &str| request.headers.iter().any(|(name, _)| name.contains(word));
     let has_credentials = has_header("authorization") || has_header("cookie");
     let is_signed = has_header("signature") || has_header("hmac");
-    request.method == "POST" && (is_signed || request.route.contains("hook") && !has_credentials)
+    let is_open_hook = request.route.contains("hook") && !has_credentials;
+    request.method == "POST" && (is_signed || is_open_hook)
 }
 
 fn can_swap(model: &TestModel, ids: [u32; 2]) -> bool {

@@ -51,7 +51,8 @@ impl Rule for Burst {
             let is_eligible = request.is_read || tested.iter().any(|it| it.route == step.route);
             let is_served = (200..500).contains(&step.status) && !Answer::is_detour(step.status);
             let is_own = !model.providers.contains(&request.service);
-            if is_eligible && is_served && is_own && seen.insert((&step.route, step.status >= 400)) {
+            let is_refusal = step.status >= 400;
+            if is_eligible && is_served && is_own && seen.insert((&step.route, is_refusal)) {
                 proposals.push(Proposal::of(ending_at(trial, id, &step.route), Circumstance::Burst));
             }
         }
@@ -62,6 +63,7 @@ impl Rule for Burst {
         if failures(run).is_empty() {
             return Ok(None);
         }
+        // The failures of a run that the baseline in this mode does not have. `None` if there are none.
         let mismatch = |run: &ScriptRun, mode| {
             let (baseline, mut differences) = (judge.baseline(mode)?, Vec::new());
             for own in failures(run) {
@@ -72,11 +74,12 @@ impl Rule for Burst {
             Ok::<_, String>((!differences.is_empty()).then_some(Mismatch { mode, differences }))
         };
         let Some(with_single) = mismatch(run, WITHOUT_BURST)? else { return Ok(None) };
+        // The trial is run again with time to recover.
         let late = (judge.play)(Conditions::OfTrial, SendMode::AsTried, RECOVERY_US)?;
         if mismatch(&late, WITHOUT_BURST)?.is_none() {
             return Ok(None);
         }
-        // A leak may also end the program.
+        // The report compares with the copies in turn, if they do no harm. That baseline may fail, since a leak may end the program.
         let nearest = mismatch(run, BURST_IN_TURN).ok().flatten().unwrap_or(with_single);
         Ok(Some(Anomaly::of(Verdict::RecoversFromBurst, nearest)))
     }
@@ -104,13 +107,14 @@ fn ending_at(whole: &Trial, id: u32, route: &str) -> Trial {
     let in_order = whole.before.iter().chain(&whole.tried).chain(&whole.after);
     trial.before = in_order.copied().take_while(|other| *other != id).collect();
     (trial.tried, trial.after, trial.route) = (vec![id], Vec::new(), route.to_owned());
+    // The reads are chosen to follow the tried request of `whole`, so none is kept for an earlier request.
     trial.look.retain(|read| *read != id && id >= whole.tried[0]);
     trial.look.truncate(LOOK_MAX);
     trial.tidy();
     trial
 }
 
-/// The requests after the burst that have failed.
+/// The requests after the burst that have failed. Parts are ordered as they are sent, and `Look` is the first after the burst.
 fn failures(run: &ScriptRun) -> Vec<&RunResponse> {
     let has_failed = |it: &&RunResponse| if it.is_read { it.answer.has_failed() } else { it.answer.is_unhandled() };
     run.responses.iter().filter(|response| response.part >= Part::Look).filter(has_failed).collect()

@@ -48,6 +48,7 @@ impl Alteration {
     pub(in crate::trials) fn of(self, plan: &Plan, run: &ScriptRun) -> Plan {
         let (mut altered, mut details) = (plan.clone(), plan.details());
         let trial = details.trial.get_or_insert_default();
+        // Adds a restart at the `nth` time that the script reaches the stage `Answered`, such as each time that a store is back.
         let mut restart = |host: &NodeName, nth| {
             let id = altered.faults.iter().map(|fault| fault.id).max().unwrap_or_default() + 1;
             altered.faults.push(Fault { id, trigger: at(host, ANSWER, nth), ..crashes::when_idle(host) });
@@ -78,6 +79,7 @@ impl TestFacts<'_> {
 
     /// Trials that each send a whole test case. Of a suite, the cases are chosen that together cover the most routes.
     pub(super) fn whole_tests(&self) -> Vec<Trial> {
+        // For each test case, by its first id, the trial of its earliest target.
         let mut test_cases: BTreeMap<u32, &Trial> = BTreeMap::new();
         for trial in self.analyses.iter().map(|analysis| &analysis.trial) {
             let first = test_cases.entry(*self.model.test_case(trial.tried[0]).start()).or_insert(trial);
@@ -88,6 +90,7 @@ impl TestFacts<'_> {
         let routes = |trial: &Trial| -> BTreeSet<&str> {
             self.model.test_case(trial.tried[0]).map(|id| self.model.step(id).route.as_str()).collect()
         };
+        // Each round takes the case that adds the most routes, as long as it adds any.
         let (mut covered, mut chosen) = (BTreeSet::new(), Vec::new());
         while chosen.len() < TESTS_MAX
             && let Some(best) = test_cases.values().max_by_key(|trial| routes(trial).difference(&covered).count())
@@ -116,9 +119,11 @@ impl TestFacts<'_> {
             }
             ids.push(request.id);
         }
-        let (last, at) = (*ids.last()?, ids.iter().position(|id| *id == tried)?);
-        trial.before = single.before.iter().filter(|id| *id < test_case.start()).chain(&ids[..at]).copied().collect();
-        (trial.route, trial.tried, trial.after) = (single.route.clone(), vec![tried], ids[at + 1..].to_vec());
+        let (last, position) = (*ids.last()?, ids.iter().position(|id| *id == tried)?);
+        let of_earlier_cases = single.before.iter().filter(|id| *id < test_case.start());
+        trial.before = of_earlier_cases.chain(&ids[..position]).copied().collect();
+        trial.route.clone_from(&single.route);
+        (trial.tried, trial.after) = (vec![tried], ids[position + 1..].to_vec());
         trial.look = model.follow_ups(last, &|id| ids.contains(&id) || trial.before.contains(&id), &[], LOOK_MAX);
         trial.look.retain(|read| !model.request(*read).is_intrusive && !model.request(*read).is_signed);
         trial.untested.clone_from(&single.untested);
@@ -132,6 +137,7 @@ pub(super) fn is_effect(call: &Call, idle_calls: &[&Call], trial: &Trial) -> boo
     let changes = trial.requests.iter().filter(|request| !request.is_read);
     let mut texts = changes.flat_map(|it| request::fields(&request::without_flows(it))).map(|(_, text)| text);
     let has = |call: &Call, text: &str| content(call).contains(text);
+    // A number or a very short text could be in a call by chance.
     let is_of_test = |text: &str| text.len() >= 3 && text.contains(char::is_alphabetic) && has(call, text);
     if texts.any(|text| is_of_test(&text) && !idle_calls.iter().any(|other| has(other, &text))) {
         return true;
@@ -178,7 +184,8 @@ pub(super) fn callers<'a>(run: &'a ScriptRun, store: &NodeName) -> Vec<&'a HostR
 
 /// Whether a host is down at the end of `run`, but running at the end of its baseline.
 pub(super) fn stays_down(host: &NodeName, run: &ScriptRun, baseline: &ScriptRun) -> bool {
-    [run, baseline].map(|it| report(it, host).is_some_and(|host| host.is_running)) == [false, true]
+    let is_running_in = |it: &ScriptRun| report(it, host).is_some_and(|host| host.is_running);
+    !is_running_in(run) && is_running_in(baseline)
 }
 
 /// Describes a host's state and last output, such as `worker stays down, and last wrote: connection refused`.

@@ -32,6 +32,7 @@ pub(super) struct HoursPass;
 impl Rule for HoursPass {
     fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
         let mut trials: Vec<&Trial> = facts.analyses.iter().map(|analysis| &analysis.trial).collect();
+        // Tested trials come first, and of those the longest, which reach the most services.
         trials.sort_by_key(|trial| (trial.untested.is_some(), Reverse((trial.requests.len(), trial.look.len()))));
         let (mut reached, mut proposals) = (BTreeSet::new(), Vec::new());
         for trial in trials {
@@ -48,6 +49,7 @@ impl Rule for HoursPass {
         if !after_the_wait(run).any(|response| response.answer.has_failed()) {
             return Ok(None);
         }
+        // The *control* is the same run, in which only seconds pass.
         let control = judge.baseline(WITHOUT_HOURS)?;
         let Some(pair) = first_failure(run, &control) else { return Ok(None) };
         if run.waited.is_disturbed && first_failure(&*judge.baseline(WITHOUT_LEAPS)?, &control).is_none() {
@@ -87,6 +89,7 @@ fn services_of<'a>(model: &'a TestModel, trial: &Trial) -> BTreeSet<&'a ServiceN
     services
 }
 
+/// The responses after the hours. The script sends those requests as `Unheard` and `Before`, after the tried one.
 fn after_the_wait(run: &ScriptRun) -> impl Iterator<Item = &RunResponse> {
     let from_tried = run.responses.iter().skip_while(|response| response.part != Part::Tried(0));
     from_tried.filter(|response| matches!(response.part, Part::Unheard | Part::Before))

@@ -53,6 +53,7 @@ impl Intent {
         if idempotency_key(&message, &body).is_some_and(|key| !key.is_empty()) {
             return Some(Self::Key);
         }
+        // The *subject* says what the request is about: the last fixed segment of its route, and the last word of each table.
         let fields = fields_with_uploads(&message);
         let segment = request.route.rsplit('/').find(|it| !it.is_empty() && !it.starts_with('{'));
         // A row of `post_comments` is a comment.
@@ -61,9 +62,10 @@ impl Intent {
             subjects.extend(table.rsplit('_').next());
         }
         let subject = subjects.join(" ").to_lowercase();
-        let own = fields.iter().filter(|(name, _)| is_own_field(name, &subject)).map(|(_, value)| &**value);
-        let mut own = own.chain(path(&message).rsplit('/').next().filter(|_| request.method == "PUT"));
-        if let Some(uuid) = own.find(|value| is_uuid(value) && !is_known_before(trial, value)) {
+        let own_values = fields.iter().filter(|(name, _)| is_own_field(name, &subject)).map(|(_, value)| &**value);
+        // A PUT may create the object whose UUID ends its path.
+        let path_end = path(&message).rsplit('/').next().filter(|_| request.method == "PUT");
+        if let Some(uuid) = own_values.chain(path_end).find(|value| is_uuid(value) && !is_known_before(trial, value)) {
             return Some(Self::Uuid(uuid.to_owned()));
         }
         let names_object = request.route.contains('{')
@@ -76,6 +78,7 @@ impl Intent {
 
 /// Whether the request is a POST that sends only ids and values from earlier responses, as a button does.
 pub(super) fn is_button(request: &TrialRequest) -> bool {
+    // A value from an earlier response reads `null` here.
     let fields = fields_with_uploads(&without_flows(request));
     request.method == "POST" && fields.iter().all(|(name, value)| is_id_name(name) || value == "null")
 }
@@ -87,12 +90,14 @@ fn is_own_field(path: &str, subject: &str) -> bool {
     // The items of a batch are its own objects, whatever their list is called.
     for name in path.rsplit('.').take_while(|name| !is_index(name)) {
         for ch in name.chars().chain([' ']) {
-            spaced.extend((ch.is_uppercase() && spaced.ends_with(char::is_lowercase)).then_some(' '));
+            let begins_word = ch.is_uppercase() && spaced.ends_with(char::is_lowercase);
+            spaced.extend(begins_word.then_some(' '));
             spaced.push(ch);
         }
     }
     let spaced = spaced.to_lowercase();
     let mut words = spaced.split(|ch: char| !ch.is_alphanumeric()).filter(|word| !word.is_empty());
+    // Without its `y`, a word such as `entry` is also found in `entries`.
     !spaced.is_empty() && words.all(|word| OWN_WORDS.contains(&word) || subject.contains(word.trim_end_matches('y')))
 }
 

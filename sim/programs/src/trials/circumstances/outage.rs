@@ -47,6 +47,7 @@ impl Rule for Outage {
     fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
         let (tests, mut proposals) = (facts.whole_tests(), Vec::new());
         for host in facts.hosts_with_role(HostRole::Store).into_iter().map(|store| &store.name) {
+            // The outage with the id `n` begins when the script is idle for the `n`th time.
             let leave = |id: u32| Fault {
                 id,
                 family: Family::GracefulRestart,
@@ -54,6 +55,7 @@ impl Rule for Outage {
                 duration_us: AWAY_US,
                 what: Harm::Leave { host: host.clone() },
             };
+            // Both calls say whether such a fault may be done to this host. The faults that they narrow are thrown away.
             let is_allowed = facts.allowed.admits(&mut crashes::when_idle(host))
                 && left_out::narrow(&mut leave(1), &facts.allowed.hosts);
             for trial in tests.iter().filter(|_| is_allowed) {
@@ -77,6 +79,7 @@ impl Rule for Outage {
         if early.is_empty() && !is_down {
             return Ok(None);
         }
+        // A `patient` run has minutes for recovery. `early` is the damage of the usual run, and `lasting` what is left of it here.
         let [late, baseline] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Baseline)?];
         // A recurring job has missed its ticks. It has recovered if its results keep changing with time in both runs.
         let with_time =
@@ -93,6 +96,7 @@ impl Rule for Outage {
         }
         let restarted = patient(judge, Conditions::Altered(Alteration::RestartedCallers))?;
         let remaining = judge.rules.between(&restarted, &baseline);
+        // A difference stays if the restart leaves one in the same place. For a failed request, that must be a failure too.
         let stays = |it: &Difference| {
             remaining.iter().any(|other| other.has_origin_of(it) && (other.is_breakdown() || !it.is_breakdown()))
         };
@@ -128,7 +132,8 @@ impl Rule for Outage {
     }
 }
 
-/// The differences that a lack of recovery can cause, in the order of the run.
+/// The differences that a lack of recovery can cause, in the order of the run. A *breakdown* is a request that gets a 5xx or
+/// no response, and does not in the baseline.
 fn damage(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Vec<Difference> {
     // Each attempt has two records.
     let was_repeated = |response: &RunResponse| run.steps.get(&response.operation).is_some_and(|steps| steps.len() > 2);
@@ -139,12 +144,14 @@ fn damage(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Vec<Diffe
         Origin::Table { name, .. } => judge.trial.is_state(name),
         Origin::Call { excess, .. } => *excess == CallExcess::Missing,
     });
+    // The first round of the test is the part `After`, and the second is `Retry`.
     all.sort_by_key(|it| (it.part != Part::After, it.part != Part::Retry));
     all
 }
 
 fn why_untested(run: &ScriptRun, store: &NodeName) -> Option<&'static str> {
-    match hosts::report(run, store).filter(|_| run.fault_step.is_some()) {
+    let has_fault_happened = run.fault_step.is_some();
+    match hosts::report(run, store).filter(|_| has_fault_happened) {
         None => Some("was never away"),
         Some(store) if !store.is_running || store.starts < 2 => Some("did not come back"),
         Some(_) => None,

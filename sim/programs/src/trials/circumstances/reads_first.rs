@@ -40,6 +40,7 @@ impl Rule for ReadsFirst {
     }
 
     fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
+        // The baseline sends the change without the early reads.
         let baseline = judge.baseline(ONLY_FIRST)?;
         let all = judge.rules.between(run, &baseline);
         let mut stale: Vec<Suspect<'_>> = all.iter().filter_map(|it| Suspect::of(judge, run, it)).collect();
@@ -47,6 +48,7 @@ impl Rule for ReadsFirst {
         if stale.is_empty() {
             return Ok(None);
         }
+        // Both omit the change. Only the second has the early reads.
         let (omitted, reads_only) = (judge.baseline(SendMode::Omitted)?, judge.baseline(READS_ONLY)?);
         stale.retain(|it| !it.is_equal_in([&baseline, &omitted]) && it.is_equal_in([run, &reads_only]));
         if stale.is_empty() {
@@ -86,10 +88,13 @@ impl<'a> Suspect<'a> {
 
     /// Whether the early read got the same value. A page may contain a one-time message, so of pages only the status counts.
     fn is_as_early(&self, run: &ScriptRun) -> bool {
+        // The early reads are the part `Unheard`, and `line` tells which request a response belongs to.
         let mut early = run.of(Part::Unheard).filter(|early| early.line == self.read.line);
-        early.any(|it| it.answer.is_page() && self.read.answer.is_page() || self.is_equal([run, run], [self.read, it]))
+        let are_pages = |early: &RunResponse| early.answer.is_page() && self.read.answer.is_page();
+        early.any(|it| are_pages(it) || self.is_equal([run, run], [self.read, it]))
     }
 
+    /// Whether this read shows the same value in both runs.
     fn is_equal_in(&self, runs: [&ScriptRun; 2]) -> bool {
         let [one, other] = runs.map(|run| run.of(self.read.part).find(|response| response.id == self.read.id));
         one.zip(other).is_some_and(|(one, other)| self.is_equal(runs, [one, other]))

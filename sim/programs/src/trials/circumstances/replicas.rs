@@ -78,7 +78,9 @@ impl Rule for Replicas {
                 return Ok(Some(found));
             }
         }
-        let has_baseline = is_front || one.is_some() && !pair.replicas[0].asked_by.is_empty();
+        // Alternation shows only against a run without it: one that asks only the first replica, or one with a single replica.
+        let is_reached_indirectly = one.is_some() && !pair.replicas[0].asked_by.is_empty();
+        let has_baseline = is_front || is_reached_indirectly;
         let differences = if has_baseline { pair.caused_by_alternation(run)? } else { Vec::new() };
         let is_blind = !is_front && one.is_none();
         Ok(anomaly(verdict, SendMode::AsTried, differences)
@@ -111,13 +113,16 @@ impl Rule for Replicas {
 /// Compares the runs with two replicas and with one.
 struct Comparison<'a> {
     judge: &'a Judge<'a>,
+    /// `asked_by` of each holds the requests that have reached it.
     replicas: Vec<&'a HostReport>,
     /// The test sends its requests directly to the service, so a script can choose the replica.
     is_front: bool,
+    /// The project declares several replicas of the service.
     is_demanded: bool,
 }
 
 impl Comparison<'_> {
+    /// What is doubled although all requests go to the first replica. `early` is seen after the usual waits, `late` after long ones.
     fn doubled_by_jobs(&self, one: &ScriptRun) -> Result<Vec<Difference>, String> {
         let is_of_job = |it: &Difference| it.amounts().is_some() && (it.part == Part::LookAgain || !is_of_response(it));
         let early = only(self.differences(&*self.with_two(TO_FIRST_REPLICA, REST_US)?, one)?, is_of_job);
@@ -132,9 +137,12 @@ impl Comparison<'_> {
         let at_idle = self.judge.rules.between(&empty[0], &empty[1]);
         // A proxy keeps alternating between the replicas, so a response may show what one replica has in memory.
         let alternates = !self.is_front && !self.replicas[1].asked_by.is_empty();
+        // Amounts come in pairs: with two replicas, and with one.
         let is_doubled = |early: &Difference, late: &Difference| match (early.amounts(), late.amounts()) {
+            // It is a call, which `differences` reports only if it is doubled.
             _ if !is_of_response(early) && table_of(early).is_none() => true,
             _ if alternates && is_of_response(early) => false,
+            // It does not grow with time, so it counts unless it also differs without the test's changes.
             (first, last) if first == last => !at_idle.iter().any(|other| other.is_at(early)),
             (Some([two, one]), Some([later_two, later_one])) => (later_two - two) / (later_one - one) >= DOUBLED,
             _ => false,
@@ -166,11 +174,12 @@ impl Comparison<'_> {
             let counts = is_of_response(it) || table_of(it).is_some_and(|table| trial.is_state(table));
             counts && !self.replicas[1..].iter().any(|host| it.is_only_of_name(host.name.as_str(), usual_name))
         });
+        // An extra day passes for nightly jobs. Its calls count only if its jumps of time have disturbed neither run.
         let is_day_sound = !run.waited.is_disturbed && !other.waited.is_disturbed;
         let [calls, usual] = [run, other].map(|run| rules.tally(run, &|it| is_day_sound || it.request.1 != IN_THE_DAY));
         for (kind, calls) in &calls.0 {
-            let counts = [calls.len(), usual.count(kind)];
-            if counts[1] > 0 && counts[0] as f64 >= DOUBLED * counts[1] as f64 {
+            let counts @ [count, usual_count] = [calls.len(), usual.count(kind)];
+            if usual_count > 0 && count as f64 >= DOUBLED * usual_count as f64 {
                 let empty = self.with_two(WITHOUT_CHANGES, REST_US)?;
                 if hosts::is_effect(calls[0], &rules.tally(&empty, &|_| true).on_route(kind), trial) {
                     all.push(rules.surplus_of(kind, calls[0], counts));

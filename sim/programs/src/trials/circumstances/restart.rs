@@ -67,12 +67,14 @@ impl Rule for Restart {
 
     fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
         let host = host_of(judge.trial);
-        if run.fault_step.is_none() || hosts::report(run, host).is_none_or(|host| host.starts < 2) {
+        let has_restarted = run.fault_step.is_some() && hosts::report(run, host).is_some_and(|host| host.starts >= 2);
+        if !has_restarted {
             return Ok(Some(Anomaly::bare(Verdict::StepIsMissed)));
         }
         let baseline = judge.baseline(SendMode::AsTried)?;
         let responses = only(judge.rules.between(run, &baseline), is_of_response);
         let is_down = hosts::stays_down(host, run, &baseline);
+        // A *breakdown* is a request that gets a 5xx or no response, and does not in the baseline. `patient` runs wait longer.
         if is_down || responses.iter().any(Difference::is_breakdown) {
             let [late, baseline] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Baseline)?];
             let empty = (judge.play)(Conditions::Baseline, WITHOUT_CHANGES, REST_US)?;
@@ -83,11 +85,13 @@ impl Rule for Restart {
                 SendMode::AsTried,
                 only(judge.rules.between(&late, &baseline), lasts),
             );
-            if found.is_some() || is_down && hosts::stays_down(host, &late, &baseline) {
+            let stays_down = is_down && hosts::stays_down(host, &late, &baseline);
+            if found.is_some() || stays_down {
                 return Ok(found.or(Some(Anomaly::bare(Verdict::RestartIsHarmless))));
             }
         }
         let harm = [repeated_effects(judge, run, &baseline)?, additions(judge, &responses)?].concat();
+        // The part `Retry` sends the test's last changes again, after the restart.
         let lost = only(responses, |it| it.part != Part::Retry && (it.is_loss() || it.is_breakdown()));
         Ok(anomaly(Verdict::RestartIsHarmless, SendMode::AsTried, harm)
             .or_else(|| anomaly(Verdict::ForgetsAtRestart, SendMode::AsTried, lost)))
@@ -127,7 +131,7 @@ pub(in crate::trials) fn in_place_of_crash(plan: &ParsedPlan, trial: &Trial, run
 }
 
 fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Result<Vec<Difference>, String> {
-    // Ignore the calls of later requests: if those repeat a call, the cause is lost state.
+    // Ignore the calls of later requests (the parts from `LogIn` on): if those repeat a call, the cause is lost state.
     let is_unasked = &|call: &Call| call.request.0 < Part::LogIn;
     let [mut suspects, usual] = [run, baseline].map(|run| judge.rules.tally(run, is_unasked));
     suspects.0.retain(|kind, calls| calls.len() > usual.count(kind));
@@ -139,9 +143,11 @@ fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) ->
     suspects.0.retain(|kind, calls| hosts::is_effect(calls[0], &idle.on_route(kind), judge.trial));
     for (kind, calls) in &suspects.0 {
         let count = |conditions| patient(judge, conditions).map(|run| judge.rules.tally(&run, is_unasked).count(kind));
+        // How often the call is made without a restart, and with one.
         let (never, once) = (count(Conditions::Baseline)?, count(Conditions::OfTrial)?);
-        let counts = once > never && (never < RECURRING || hosts::is_mail(calls[0]));
-        if counts && (never == 1 || count(Conditions::Altered(Alteration::RestartedTwice))? > once) {
+        let is_suspect = once > never && (never < RECURRING || hosts::is_mail(calls[0]));
+        // A call that is normally made once has been repeated. Any other must occur more often still with two restarts.
+        if is_suspect && (never == 1 || count(Conditions::Altered(Alteration::RestartedTwice))? > once) {
             found.push(judge.rules.surplus_of(kind, calls[0], [calls.len(), usual.count(kind)]));
         }
     }
@@ -150,6 +156,7 @@ fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) ->
 
 /// Finds what each restart adds. The last restart comes at the same time in both runs, so state in memory is equal.
 fn additions(judge: &Judge<'_>, responses: &[Difference]) -> Result<Vec<Difference>, String> {
+    // Whether an amount is higher or lower than in the baseline. `None` if the difference is not about an amount.
     let grows = |it: &Difference| it.amounts().map(|[here, baseline]| here > baseline);
     let suspects = only(responses.to_vec(), |it| it.part == Part::Look && grows(it).is_some());
     if suspects.is_empty() {

@@ -87,6 +87,7 @@ impl Rule for SentAgain {
         let Some(intent) = Intent::of(judge.trial, grown_tables(&all)).filter(|_| !all.is_empty()) else {
             return Ok(None);
         };
+        // Without the request, a read still shows a UUID of something that existed before. Such a UUID counts as an object.
         let omitted = judge.baseline(SendMode::Omitted)?;
         let exists = |uuid: &str| omitted.of(Part::Look).any(|it| it.answer.is_good() && it.answer.body.contains(uuid));
         let first = judge.rules.between(&once, &omitted);
@@ -95,11 +96,15 @@ impl Rule for SentAgain {
         let calls: Vec<_> = all.iter().filter_map(|it| Some((it, effects.repeated_call(it)?))).collect();
         let payment = calls.iter().map(|(_, call)| *call).find(|call| effects.is_payment(call));
         let is_double = match intent {
-            Intent::Key => payment.is_some() || effects.repeats(|_| true) || calls.iter().any(|it| !is_mail(it.1)),
+            Intent::Key => {
+                payment.is_some() || effects.repeats(|_| true) || calls.iter().any(|(_, call)| !is_mail(call))
+            }
             Intent::Uuid(uuid) if !exists(&uuid) => payment.is_some() || effects.repeats(is_addition),
+            // In the last two arms, the intent is an object.
             _ if !effects.settles(payment) => return Ok(None),
             _ => payment.is_some() || effects.books_price_again(),
         };
+        // A double effect is reported with all its differences. Otherwise only repeated mails are.
         let calls = calls.iter().filter(|(_, call)| is_double || is_mail(call)).map(|(difference, _)| *difference);
         let differences: Vec<_> = calls.chain(effects.second.iter().copied().filter(|_| is_double)).cloned().collect();
         let verdict = if is_double { Verdict::AgainAsOnce } else { Verdict::MailedAgain };
@@ -137,6 +142,7 @@ impl Effects<'_> {
         let Origin::Call { excess: CallExcess::Extra, route, .. } = &difference.origin else { return None };
         let made_in =
             |part| self.twice.calls.iter().find(|it| it.request.0 == part && it.status < 400 && route_of(it) == *route);
+        // The copy is sent as the part `Unheard`, the first request as `Tried(0)`, and the follow-up reads as `Look`.
         made_in(Part::Unheard).and(made_in(Part::Tried(0))).filter(|_| made_in(Part::Look).is_none())
     }
 
@@ -148,8 +154,8 @@ impl Effects<'_> {
             tables.flat_map(|table| table.added.iter().flatten()).any(|value| value.as_str() == Some(receipt))
         };
         let keeps_receipt = issued_by(call, &self.judge.rules).iter().any(|(_, receipt)| is_stored(receipt));
-        PAYMENT_HINTS.contains(&segment.trim_end_matches('s'))
-            || keeps_receipt && !amounts_of(call).is_empty() && !is_mail(call)
+        let has_payment_name = PAYMENT_HINTS.contains(&segment.trim_end_matches('s'));
+        has_payment_name || (keeps_receipt && !amounts_of(call).is_empty() && !is_mail(call))
     }
 
     /// Whether the copy repeats a change of the first request. Without a read, all rows must repeat: some may only log attempts.
@@ -157,10 +163,11 @@ impl Effects<'_> {
         let is_repeated = |one: &&Difference| self.second.iter().any(|other| counts(other) && is_alike(one, other));
         let (reads, mut rows): (Vec<&Difference>, Vec<_>) = self.first.iter().partition(|it| is_of_response(it));
         rows.retain(|it| counts(it));
-        reads.iter().any(is_repeated) || !rows.is_empty() && rows.iter().all(is_repeated)
+        let all_rows_repeat = !rows.is_empty() && rows.iter().all(is_repeated);
+        reads.iter().any(is_repeated) || all_rows_repeat
     }
 
-    /// The values that only the first request has changed.
+    /// The values that only the first request has changed. What it has added counts only if the copy changes nothing.
     fn settled(&self) -> impl Iterator<Item = &Difference> {
         let values = self.first.iter().copied().filter(|it| !is_addition(it) || self.second.is_empty());
         values.filter(|one| !self.second.iter().any(|other| is_alike(one, other)))
@@ -169,10 +176,11 @@ impl Effects<'_> {
     fn settles(&self, payment: Option<&Call>) -> bool {
         let is_of_object = |one: &Difference| self.settled().any(|other| source(one) == source(other));
         // If the first request brought a number to zero, that was the amount due, and not a count of payments.
-        let keeps_count = self.second.iter().any(|it| is_of_object(it) && numbers(it).is_some_and(|it| it[1] != 0.0));
+        let keeps_count =
+            self.second.iter().any(|it| is_of_object(it) && numbers(it).is_some_and(|[_, once]| once != 0.0));
         let amount = payment.and_then(|call| amounts_of(call).into_iter().reduce(f64::max));
         let has_room = amount.is_some_and(|amount| self.prices().iter().any(|total| *total >= 2.0 * amount));
-        let is_instalment = keeps_count || has_room && self.second.iter().any(|it| is_addition(it));
+        let is_instalment = keeps_count || (has_room && self.second.iter().any(|it| is_addition(it)));
         self.settled().next().is_some() && !is_instalment
     }
 
@@ -183,6 +191,7 @@ impl Effects<'_> {
 
     fn books_price_again(&self) -> bool {
         let (trial, prices) = (self.judge.trial, self.prices());
+        // Prices are equal within half a cent.
         let is_price = |amount: f64| prices.iter().any(|price| (price - amount.abs()).abs() < 0.005);
         let moves_by_price = |it: &Difference| numbers(it).is_some_and(|[twice, once]| is_price(twice - once));
         // A new row alone may be a version in the object's history, so a sum has to move.
@@ -254,6 +263,7 @@ fn amounts_in_row(run: &ScriptRun, difference: &Difference) -> Vec<f64> {
     let Origin::Table { name, keys: [Some(key), _], .. } = &difference.origin else { return Vec::new() };
     let mut tables = run.readings.iter().filter(|it| it.part == Part::Look).flat_map(|it| &it.tables);
     let Some(Table { columns, added, .. }) = tables.find(|table| table.name == *name) else { return Vec::new() };
+    // A key is the values of the key columns, or the whole row.
     let has_key =
         |row: &&Vec<Value>| *row == key || columns.iter().zip(*row).filter(|it| it.0.is_key).map(|it| it.1).eq(key);
     let cells = columns.iter().zip(added.iter().find(has_key).into_iter().flatten());

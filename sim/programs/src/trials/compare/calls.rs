@@ -52,7 +52,9 @@ pub(super) fn by_route<'a>(
     is_comparable: &dyn Fn(Part) -> bool,
 ) -> Vec<RouteCalls<'a>> {
     let mut routes = BTreeMap::new();
+    // Side 0 is the trial, and side 1 the baseline.
     for (side, run) in runs.into_iter().enumerate() {
+        // `latest` has the last method and body that went to each URL.
         let (mut keys, mut latest) = (BTreeSet::new(), BTreeMap::new());
         for call in run.calls.iter().filter(|call| is_comparable(call.request.0) && !is_read(call)) {
             if rules.ignored.iter().any(|pattern| is_named(pattern, call)) {
@@ -69,7 +71,8 @@ pub(super) fn by_route<'a>(
             let is_repeat = latest.insert((provider, &call.path), content) == Some(content);
             let is_harmless = matches!(&*call.method, "PUT" | "DELETE") || (400..500).contains(&call.status);
             let has_old_key = call.idempotency_key.as_ref().is_some_and(|key| !keys.insert((provider, route, key)));
-            if !(has_old_key || is_repeat && is_harmless) {
+            let is_counted_already = has_old_key || (is_repeat && is_harmless);
+            if !is_counted_already {
                 of_route.calls[side].push(call);
             }
         }
@@ -136,6 +139,7 @@ impl RouteCalls<'_> {
 }
 
 impl Comparison<'_> {
+    /// The differences at one route. If leaving out a call in doubt makes them fewer, that call is reported as a repeat of its own kind.
     pub(super) fn diff_calls(&self, route: &RouteCalls<'_>) -> Vec<Difference> {
         if self.rules.is_unstable(&route.scope(), &[]) {
             return Vec::new();
@@ -161,6 +165,7 @@ impl Comparison<'_> {
     fn diff_all_calls(&self, route: &RouteCalls<'_>) -> Vec<Difference> {
         let mut trees = route.classified(self.rules);
         self.relabel(&route.scope(), &BTreeMap::new(), &mut trees);
+        // Where numeric ids differ between the runs, so do signatures that cover them. Such opaque words are masked.
         if self.mapping.moved.keys().any(|(own, _)| is_number(own)) {
             for leaf in trees.iter_mut().flat_map(|tree| tree.leaves().into_values().flatten()) {
                 leaf.relabelled = Some(words::without_opaque(leaf.relabelled.as_ref().unwrap_or(&leaf.text), NOISE));
@@ -246,10 +251,11 @@ pub(in crate::trials) fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath
     let mut all = Vec::new();
     for (path, leaves) in response.leaves() {
         for text in leaves.iter().map(|leaf| &leaf.text).filter(|text| words::form_of(text).is_some()) {
-            let is_no_amount = text.contains(char::is_alphabetic) || text.len() >= LONG && is_number(text);
+            let is_no_amount = text.contains(char::is_alphabetic) || (text.len() >= LONG && is_number(text));
+            // An echo only returns what the call has sent.
             let is_echo = call.path.split(['/', '?', '=', '&']).any(|part| part == text)
                 || sent.contains(&(name_of(&path).to_owned(), text.clone()))
-                || is_no_amount && call.body.contains(text);
+                || (is_no_amount && call.body.contains(text));
             if !is_echo && (is_no_amount || is_id_name(name_of(&path))) {
                 all.push((path.clone(), text.clone()));
             }

@@ -73,6 +73,7 @@ impl ListDiff {
             }
         }
         candidates.sort_unstable();
+        // The most similar pairs come first. A pair is taken if both its items are still free.
         let mut changed = Vec::new();
         for (_, own, other) in candidates {
             if let (Ok(here), Ok(there)) = (extra.binary_search(&own), missing.binary_search(&other)) {
@@ -88,6 +89,7 @@ impl ListDiff {
 fn features(item: &Node) -> BTreeSet<(&PathStep, u64)> {
     let mut all = BTreeSet::from([(&PathStep::Item, item.digest(Detail::WithoutNumbers))]);
     for (step, child) in item.children().take(ITEMS_MAX) {
+        // One feature for having the field at all, and one for its value.
         all.extend([(step, 0), (step, child.digest(Detail::All))]);
     }
     all
@@ -126,6 +128,7 @@ fn add_changes(nodes: [&Node; 2], path: &mut FieldPath, found: &mut Changes) {
     }
 }
 
+/// Whether `other`, whose counterpart is a list, is compared as a list too. Two empty nodes of different types are not.
 fn is_list_beside(other: &Node, nodes: [&Node; 2]) -> bool {
     match other {
         Node::List(_) => true,
@@ -143,8 +146,10 @@ fn add_items([here, baseline]: [&[Node]; 2], path: &mut FieldPath, found: &mut C
         }
         path.pop();
     } else {
-        let (side, items, left) = if here.len() > baseline.len() { (0, here, extra) } else { (1, baseline, missing) };
-        let example = in_brief(&items[left.first().copied().unwrap_or_else(|| changed[0][side])]);
+        // The example comes from the longer list: an item without a partner, or else a changed one.
+        let (side, items, unpaired) =
+            if here.len() > baseline.len() { (0, here, extra) } else { (1, baseline, missing) };
+        let example = in_brief(&items[unpaired.first().copied().unwrap_or_else(|| changed[0][side])]);
         found.push((path.clone(), Change::Items { counts: [here.len(), baseline.len()], example }));
     }
 }
@@ -171,7 +176,8 @@ fn add_lines(lines: [&[Node]; 2], path: &[PathStep], found: &mut Changes) {
     }
     // Report first what a reader of the page sees, and what the other page does not have at all.
     changes.sort_by_key(|(line, change)| {
-        (!has_text(line), matches!(change, Change::Lines { counts, .. } if !counts.contains(&0)))
+        let is_in_both = matches!(change, Change::Lines { counts, .. } if !counts.contains(&0));
+        (!has_text(line), is_in_both)
     });
     for (line, change) in changes {
         let element = line.fields().first().map(|(step, _)| step);
@@ -179,6 +185,7 @@ fn add_lines(lines: [&[Node]; 2], path: &[PathStep], found: &mut Changes) {
     }
 }
 
+/// Whether a line shows a word. A line is a text, or a record whose only field is an element.
 fn has_text(line: &Node) -> bool {
     let text = line.fields().first().map_or(Some(line), |(_, element)| element.field(&PathStep::Content));
     matches!(text, Some(Node::Leaf(leaf)) if leaf.shown().split(' ').any(|it| it.starts_with(char::is_alphanumeric)))

@@ -105,9 +105,11 @@ impl Difference {
         let mut differing = Differing::default();
         let mut fields =
             self.path.iter().filter_map(|it| if let PathStep::Field(name) = it { Some(name) } else { None });
+        // In a row, the first field of the path is the column. Elsewhere the innermost field is named.
         let field = if matches!(self.origin, Origin::Table { .. }) { fields.next() } else { fields.next_back() };
         differing.field = field.cloned().unwrap_or_default();
         match &self.origin {
+            // `request` names only a later request, and never a tried one.
             Origin::Response { .. } if matches!(self.part, Part::Tried(_)) => {}
             Origin::Response { operation, .. } => {
                 differing.request = run.steps.get(operation).and_then(|steps| steps.first().copied());

@@ -22,6 +22,7 @@ pub(in crate::trials) struct Tally<'a>(pub(in crate::trials) BTreeMap<CallKind, 
 impl Rules {
     pub(in crate::trials) fn tally<'a>(&self, run: &'a ScriptRun, counts: &dyn Fn(&Call) -> bool) -> Tally<'a> {
         let mut kinds: BTreeMap<CallKind, Vec<&Call>> = BTreeMap::new();
+        // `by_route` groups the calls of two runs, so this run is given twice and only its first side is read.
         for of_route in calls::by_route(self, [run, run], &|_| true) {
             for call in of_route.calls[0].iter().filter(|call| counts(call)) {
                 let (path, body) = (without_tokens(&call.path), without_tokens(&call.body));
@@ -64,7 +65,9 @@ impl Tally<'_> {
 impl Difference {
     /// Whether a request gets a 5xx or no response, and does not in the baseline.
     pub(in crate::trials) const fn is_breakdown(&self) -> bool {
-        matches!(self.change, Change::Status { here, baseline } if matches!((here.code, baseline.code), (0 | 500.., 1..500)))
+        let Change::Status { here, baseline } = self.change else { return false };
+        // The code is 0 if no response came.
+        matches!(here.code, 0 | 500..) && matches!(baseline.code, 1..500)
     }
 
     /// Whether the trial gets a 401, a 403 or a redirect, as for a lost session.
@@ -112,6 +115,7 @@ impl Difference {
     pub(in crate::trials) fn has_origin_of(&self, other: &Self) -> bool {
         let has_same_origin = match (&self.origin, &other.origin) {
             (Origin::Response { operation: one, .. }, Origin::Response { operation: other, .. }) => {
+                // The id of an operation, modulo `Trial::IDS`, is that of its request.
                 one.abs_diff(*other).is_multiple_of(dacapo_harness::plan::Trial::IDS)
             }
             (Origin::Table { name: one, .. }, Origin::Table { name: other, .. }) => one == other,

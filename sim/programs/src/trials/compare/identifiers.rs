@@ -66,9 +66,10 @@ pub(super) fn mentions<'a>(text: &'a str, known: &BTreeSet<String>) -> Vec<Menti
     all
 }
 
-/// Returns `None` for the digits of a fraction, a time or a token.
+/// Returns `None` for the digits of a fraction, a time or a token. `word_end` is where the last word without a digit ends, or 0.
 fn setting_of(text: &str, digits: &Range<usize>, word_end: usize) -> Option<Setting> {
     let (before, rest) = (&text[..digits.start], &text[digits.end..]);
+    // Whether the digits come after one of these signs, and that sign after a character of this kind.
     let follows =
         |signs: &[char], kind: fn(char) -> bool| before.strip_suffix(signs).is_some_and(|it| it.ends_with(kind));
     let continues = rest.strip_prefix(['.', ':']).is_some_and(|rest| rest.starts_with(char::is_numeric));
@@ -76,9 +77,11 @@ fn setting_of(text: &str, digits: &Range<usize>, word_end: usize) -> Option<Sett
         return None;
     }
     let is_padded = digits.len() > 2 && text[digits.start..].starts_with('0');
+    // Outside a path, a slash between digits belongs to a date or a fraction.
+    let is_segment = before.ends_with('/') && (text.starts_with('/') || !follows(&['/'], char::is_numeric));
     Some(if digits.len() == text.len() {
         Setting::Alone
-    } else if before.ends_with('/') && (text.starts_with('/') || !follows(&['/'], char::is_numeric)) {
+    } else if is_segment {
         Setting::Segment
     } else if is_padded || before.ends_with('#') || follows(&['-', '_'], char::is_alphabetic) {
         Setting::Label
@@ -95,6 +98,7 @@ impl Rules {
         for (pieces, is_target) in [(&request.path, true), (&request.body, false)] {
             let mut before = "";
             for piece in pieces {
+                // A flow is the value at `place` in the responses `from`, and `or` is its fallback. `before` is the text that precedes it.
                 let Piece::Flow { from, place, or, .. } = piece else {
                     before = if let Piece::Text(text) = piece { text } else { "" };
                     continue;
@@ -135,6 +139,7 @@ impl Rules {
             self.at(&FieldScope::Everywhere, &[]).contains(&FieldClass::Addresses { after: word.to_owned() })
         };
         for (path, leaves) in tree.leaves() {
+            // Whether the whole leaf is an identifier. The keys of a map that is parsed as a list are, and an element's `id` is not.
             let is_whole = match &path[..] {
                 [.., PathStep::Item, PathStep::Key] => true,
                 [.., PathStep::Key] => false,
@@ -142,10 +147,12 @@ impl Rules {
                 _ => issues(name_of(&path)),
             };
             let is_bare_result = !response.is_read && matches!(name_of(&path), "body" | "result");
+            // Trials of revision 0 (`released`) took more numbers for identifiers.
             let was_id = self.released.is_some() && (is_bare_result || was_name_of_id(name_of(&path)));
             let leads_to_new_object = !response.is_read && path == [PathStep::Url];
             for leaf in leaves {
-                if is_whole && !matches!(&*leaf.text, "" | "true" | "false") || was_id && is_number(&leaf.text) {
+                let can_be_id = !matches!(&*leaf.text, "" | "true" | "false");
+                if (is_whole && can_be_id) || (was_id && is_number(&leaf.text)) {
                     take_whole(leaf);
                 } else if !leaf.is_noise {
                     take_mentions(leaf, |mention| match mention.setting {
@@ -193,6 +200,7 @@ impl Rules {
         }
     }
 
+    /// Of two versions with the same objects, records the spots that have as many numbers as before, but other ones.
     fn add_quantities(&mut self, scope: &FieldScope, versions: [Node; 2]) {
         let [earlier, later] = versions.map(Numbers::of);
         if !earlier.issued.is_subset(&later.issued) {

@@ -129,8 +129,10 @@ impl Mapping {
 }
 
 impl Pairs {
+    /// Pairs the objects of the trial with those of the baseline.
     pub(super) fn add(&mut self, mut objects: [Vec<Object>; 2]) {
         for side in &mut objects {
+            // Shorter ids first, so that numbers are in the order of their creation.
             side.sort_by(|one, other| (one.id.len(), &one.id).cmp(&(other.id.len(), &other.id)));
             side.dedup_by(|one, other| one.id == other.id);
         }
@@ -144,9 +146,11 @@ impl Pairs {
         let pair = |here: usize, there: usize| (own[here].id.clone(), baseline[there].id.clone());
         // Content that mentions renumbered objects matches only in part, and then by chance.
         let is_complete = by_content.values().all(|[own, baseline]| own.len() == baseline.len());
+        // If the outlines agree position by position, the objects are paired in that order instead.
         if !is_complete && own.iter().map(|it| it.outline).eq(baseline.iter().map(|it| it.outline)) {
             return self.same.extend((0..own.len()).map(|at| pair(at, at)));
         }
+        // Among objects of equal content, the nth of one side is the same as the nth of the other, and is tied with its neighbours.
         let (mut own_left, mut baseline_left) = (Vec::new(), Vec::new());
         for [heres, theres] in by_content.into_values() {
             for (nth, here) in heres.iter().enumerate() {
@@ -159,6 +163,7 @@ impl Pairs {
             own_left.extend(heres.iter().skip(theres.len()).map(|at| (own[*at].outline, *at)));
             baseline_left.extend(theres.iter().skip(heres.len()).map(|at| (baseline[*at].outline, *at)));
         }
+        // What is left over is paired by outline, and then by order.
         if own_left.len() == baseline_left.len() {
             own_left.sort_unstable();
             baseline_left.sort_unstable();
@@ -180,6 +185,7 @@ impl Pairs {
     }
 }
 
+/// Collects the identifiers in a tree, by their path and the word before them. The record of each is the parent of its leaf.
 fn collect_objects(node: &Node, path: &mut FieldPath, all: &mut BTreeMap<(FieldPath, String), Vec<Object>>) {
     let mut record = None;
     for (step, child) in node.children() {

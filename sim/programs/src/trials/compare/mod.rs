@@ -15,6 +15,8 @@
 //!    the differences, and a finding is identified by their `places`.
 //!
 //! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
+//!
+//! A `Part` is the role of a request in a run. In the order of parts, `Look`, the follow-up reads, comes after the tried requests.
 
 pub(super) mod calls;
 mod diff;
@@ -89,6 +91,7 @@ impl Rules {
             return unmapped;
         }
         let mut rules = self.clone();
+        // If identifiers have other values in the two runs, numbers that only look like them must be known as quantities.
         for run in runs.into_iter().filter(|_| !mapping.moved.is_empty()) {
             rules.learn_quantities(run);
         }
@@ -119,10 +122,12 @@ impl Comparison<'_> {
             // Skip reads of a provider's list of calls. The calls themselves are compared, by rules that such a list does not follow.
             let asks_provider = self.rules.requests.get(&own.id).is_some_and(|(to, _)| providers.contains(to));
             match (self.is_misled(pair), own.is_read) {
+                // A change has gone to different objects, so nothing from here on can be compared.
                 (true, false) => {
                     misled_in = Some(own.part);
                     break;
                 }
+                // A read of different objects says nothing, but leaves later requests comparable.
                 (true, true) => {}
                 (false, true) if is_current && asks_provider => {}
                 (false, _) => found.extend(self.diff_responses(pair)),

@@ -28,8 +28,9 @@ impl Rules {
         let mut diverged_in = None;
         for (one, other) in ones.zip(others) {
             // After a change that has succeeded in only one of the runs, their states differ.
-            if (one.part, one.id) != (other.part, other.id) || !one.is_read && one.answer.status != other.answer.status
-            {
+            let is_same_request = (one.part, one.id) == (other.part, other.id);
+            let change_has_diverged = !one.is_read && one.answer.status != other.answer.status;
+            if !is_same_request || change_has_diverged {
                 diverged_in = Some(one.part);
                 break;
             }
@@ -95,6 +96,7 @@ impl Rules {
             for (mut path, _) in changes {
                 // A field name with digits is data, and the next run will have a different one.
                 let is_data = |step: &PathStep| matches!(step, PathStep::Field(name) if words::form_of(name).is_some());
+                // The path of a column has two steps: the row, and the column's name.
                 let is_column = matches!(scope, FieldScope::Table(_)) && path.len() <= 2;
                 if !is_column && path.last().is_some_and(is_data) {
                     path.pop();
@@ -116,10 +118,12 @@ fn classify(path: &[PathStep], leaves: [&[&mut Leaf]; 2], classes: &mut BTreeSet
         return;
     }
     let are_links = texts.iter().flatten().all(|text| words::is_link(text));
+    // An attribute that differs everywhere, and is a single word, is noise as a whole.
     let are_tokens = matches!(path.last(), Some(PathStep::Attribute(_)))
         && texts[0].len() == leaves[0].len()
         && !texts[0].iter().any(|text| text.contains([' ', '"', '?']));
-    if are_links || leaves[0][0].syntax == Syntax::Prose && !are_tokens {
+    let is_prose = leaves[0][0].syntax == Syntax::Prose && !are_tokens;
+    if are_links || is_prose {
         classes.extend(noisy_words(&texts, classes));
         let [ones, others] = differing(leaves, classes);
         let rests: Vec<_> =

@@ -79,6 +79,7 @@ fn is_same_value(one: &Difference, other: &Difference) -> bool {
 pub(super) fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Location {
     match origin {
         Origin::Response { operation, .. } => {
+            // The id of an operation, modulo `Trial::IDS`, is that of its request.
             let route = route_of(trial, (operation % Trial::IDS) as u32);
             if matches!(change, Change::Status { .. }) {
                 Location::of_status(route)

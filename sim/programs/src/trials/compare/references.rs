@@ -8,6 +8,9 @@
 //! | any other number | skipped ids of a kind that no identifier in its own record accounts for |
 //!
 //! All values at one spot of a tree are excused together or not at all.
+//!
+//! Side 0 is the trial, and side 1 the baseline. The mapping's pairs are *moved* if one object has different ids in the two runs,
+//! and *tied* if objects cannot be told apart. A *swap* is a moved pair whose reverse has moved too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -119,6 +122,7 @@ impl Comparison<'_> {
         }
     }
 
+    /// The labels of the values at a spot. There are none if the mapping does not explain how they differ.
     fn labels(&self, scope: &FieldScope, meaning: Meaning<'_>, spot: &Spot) -> Labels {
         let [own, baseline] = spot.values.each_ref().map(|values| values.iter().collect::<BTreeSet<_>>());
         let left = surplus([&spot.values[0], &spot.values[1]]);
@@ -139,7 +143,8 @@ impl Comparison<'_> {
                 || self.mapping.kinds.0.len() == 1
                 || moves.iter().any(|pair| self.mapping.is_swap(pair));
             let is_one_to_one = frequencies(&spot.values[0]) == frequencies(&spot.values[1]);
-            if !is_explained(0) || !is_explained(1) || is_of_one_kind && !is_one_to_one {
+            let merges_or_splits = is_of_one_kind && !is_one_to_one;
+            if !is_explained(0) || !is_explained(1) || merges_or_splits {
                 return Labels::default();
             }
         }
@@ -149,6 +154,7 @@ impl Comparison<'_> {
     /// Pairs a value of the trial with each baseline value that it may correspond to. `is_same` says that both runs have the same
     /// values at this spot, though maybe in different records.
     fn partners(&self, scope: &FieldScope, meaning: Meaning<'_>, spot: &Spot, value: &str, is_same: bool) -> Vec<Pair> {
+        // The range of all pairs that begin with `value`. No text lies between `value` and `value` followed by a NUL.
         let of_value = || (value.to_owned(), String::new())..(format!("{value}\0"), String::new());
         let mut found = vec![(value.to_owned(), value.to_owned())];
         if let Meaning::Declared(kind) = meaning {
@@ -189,6 +195,7 @@ fn is_far((own, baseline): &Pair) -> bool {
 
 /// A lower bound on the distinct kinds of object in `kinds`. A table and several routes may all show the same objects.
 fn distinct_kinds(kinds: &[Kind]) -> usize {
+    // Each scope that is known by a hint is a view of its own. All other evidence shares the view `None`.
     let mut by_view: BTreeMap<Option<&FieldScope>, usize> = BTreeMap::new();
     for kind in kinds.iter().filter(|kind| kind.after.is_empty()) {
         *by_view.entry((kind.evidence == Evidence::Hint).then_some(&kind.scope)).or_default() += 1;

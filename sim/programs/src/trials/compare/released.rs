@@ -28,6 +28,7 @@ impl ReleasedNoise {
             return text.to_owned();
         }
         let is_separator = |sign: char| !sign.is_alphanumeric() && !"_-.:+/=%#".contains(sign);
+        // `before` is the last plain word. `skips` is set within a stretch of the form `word`, which one placeholder replaces.
         let (mut out, mut before, mut skips) = (String::new(), "the start", false);
         for part in text.split_inclusive(is_separator) {
             let (word, end) = part.split_at(part.trim_end_matches(is_separator).len());
@@ -50,7 +51,7 @@ impl ReleasedNoise {
 /// Whether version 0.2 treated a whole number under this name as an id, as under `tid` or `userid`.
 pub(super) fn was_name_of_id(name: &str) -> bool {
     let is_word = ["aid", "bid", "grid", "valid", "void"].iter().any(|word| name.to_lowercase().ends_with(word));
-    name == "jobid" || name.ends_with("id") && !is_word
+    name == "jobid" || (name.ends_with("id") && !is_word)
 }
 
 /// Returns `word`, `token`, or the punctuation pattern of a number, date or time.

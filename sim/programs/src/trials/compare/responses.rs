@@ -58,6 +58,7 @@ impl Rules {
         // A rate limit also counts the reads that a trial repeats.
         let is_limited = own.is_read && (own.answer.status == 429 || baseline.answer.status == 429);
         let [here, there] = [&own.answer, &baseline.answer].map(|it| (it.status, it.location(), &it.body));
+        // Even an unstable response is compared if it has failed in the trial.
         here != there && !is_limited && (!is_unstable || own.answer.has_failed())
     }
 
@@ -73,6 +74,7 @@ impl Rules {
                 continue;
             }
             kinds.add_trees(Evidence::Hint, &scope, &pair.map(|response| self.classified_response(response)));
+            // A flow may show that this route issues an identifier at a place. The responses are searched only if there is one.
             let mut places = None;
             for class in self.at(&scope, &[]) {
                 let FieldClass::Issues { place } = class else { continue };
@@ -107,6 +109,7 @@ impl Comparison<'_> {
         self.relabel(&self.rules.scope_of(pair[0].id), &BTreeMap::new(), &mut trees);
         let mut changes = diff::between(trees.each_ref());
         for (path, change) in &mut changes {
+            // A redirect is described by its target.
             if let ([PathStep::Url], Change::Value { here, baseline, .. }) = (&path[..], &*change) {
                 let [here, baseline] = [here, baseline].map(|target| format!("<to {}>", target.trim_matches('"')));
                 *change = Change::Line { here, baseline };

@@ -2,6 +2,8 @@
 //!
 //! Times are masked, but null stays null. The key of a new row is an identifier if the database issues it, or if its name looks like
 //! an id. The key of a row that all runs begin with is state. A store that either run could not read is not compared.
+//!
+//! In each array of two, side 0 is the trial and side 1 the baseline. A table lists an updated row as both removed and added.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,6 +67,7 @@ pub(super) fn updates(run: &ScriptRun) -> Vec<(FieldScope, [Node; 2])> {
     let (mut latest, mut all) = (BTreeMap::new(), Vec::new());
     for table in run.readings.iter().flat_map(|reading| &reading.tables) {
         let has_key = table.columns.iter().any(|column| column.is_key);
+        // Without a key, the versions of a row can be matched only if a single row has changed.
         if !has_key && table.added.len().max(table.removed.len()) > 1 {
             continue;
         }
@@ -146,6 +149,7 @@ impl<'a> TablePair<'a> {
         kinds.collect()
     }
 
+    /// Follows the foreign keys from a column to the one that issues its values. `None` if that one issues no identifiers.
     fn kind_of(&self, column: &'a Column, all: &[Self]) -> Option<Kind> {
         let kind = |table: &str, column: &str| Kind {
             evidence: Evidence::Catalogue,
@@ -177,10 +181,11 @@ impl<'a> TablePair<'a> {
     fn duplicate(&self, extra: usize, rows: [&[Node]; 2]) -> Option<Difference> {
         let mut columns = Vec::new();
         for (step, node) in rows[0][extra].fields() {
-            if let Node::Leaf(leaf @ Leaf { is_noise: false, .. }) = node
-                && (leaf.syntax == Syntax::Quoted || leaf.is_identifier)
-                && (leaf.issued.is_empty() && !leaf.text.is_empty())
-            {
+            let Node::Leaf(leaf) = node else { continue };
+            let is_text_or_reference = leaf.syntax == Syntax::Quoted || leaf.is_identifier;
+            // A key that was issued for this row is no value that it could share.
+            let has_value = !leaf.is_noise && leaf.issued.is_empty() && !leaf.text.is_empty();
+            if is_text_or_reference && has_value {
                 columns.push((leaf.is_identifier, step, node.digest(Detail::All)));
             }
         }
@@ -246,6 +251,7 @@ impl Rules {
         let history = |run, name| History::of(run, difference.part, store, name);
         let own = history(run, name);
         match keys {
+            // The baseline has the row too, and must have deleted it.
             [_, Some(twin)] => history(baseline, name).is_gone(twin),
             [None, None] => false,
             // The baseline never had such a row. If it deletes nothing there or in a parent table, the trial has cleaned the row up.
@@ -285,6 +291,7 @@ impl<'a> History<'a> {
         self.has_fewer(&|_, _| true)
     }
 
+    /// Whether the last reading has fewer such rows than that at the follow-up reads. Both list the changes since the start.
     fn has_fewer(&self, is_counted: &dyn Fn(&Table, &Row) -> bool) -> bool {
         let growth = |table: &Table| {
             let count = |rows: &[Row]| rows.iter().filter(|row| is_counted(table, row)).count() as i64;

@@ -143,7 +143,7 @@ impl Rules {
             let has_noisy_words = classes.iter().any(|class| matches!(class, FieldClass::NoisyWord { .. }));
             let was_noise = self.released.as_ref().is_some_and(|noise| noise.has_field(&path));
             for leaf in leaves {
-                leaf.is_noise |= classes.contains(&FieldClass::Noise) || was_noise && leaf.syntax != Syntax::Prose;
+                leaf.is_noise |= classes.contains(&FieldClass::Noise) || (was_noise && leaf.syntax != Syntax::Prose);
                 if has_noisy_words {
                     leaf.text = words::without_noise(&leaf.text, classes);
                 }

@@ -52,10 +52,10 @@ impl Difference {
             },
             _ => [field, here, baseline],
         };
-        let ([what, actual, expected], mut comparison) =
-            (self.fit_to_show(clauses, secrets, true), Comparison::default());
-        (comparison.subject, comparison.condition) =
-            (format!("{}: {what}", self.subject(secrets)), condition.to_owned());
+        let [what, actual, expected] = self.fit_to_show(clauses, secrets, true);
+        let mut comparison = Comparison::default();
+        comparison.subject = format!("{}: {what}", self.subject(secrets));
+        condition.clone_into(&mut comparison.condition);
         (comparison.expected, comparison.actual) = (expected, actual);
         comparison
     }
@@ -173,7 +173,8 @@ pub(super) fn format_path(path: &[PathStep]) -> String {
     text.trim_start_matches("[].").trim_start_matches('.').to_owned()
 }
 
-/// Whether this value, or list of values, must not be shown. A number in a field such as `tokens_left` is only a count.
+/// Whether this value, or list of values, must not be shown. A number in a field such as `tokens_left` is only a count, and so is
+/// one of fewer than three digits, which is too short for a PIN.
 pub(super) fn is_secret_value(path: &[PathStep], node: &Node) -> bool {
     let Node::Leaf(leaf) = node.items().first().unwrap_or(node) else { return false };
     match leaf.syntax {

@@ -82,6 +82,7 @@ impl Rules {
                 let ending = format!(".{}", name_of(&path));
                 let is_flow = |it: &FieldClass| matches!(it, FieldClass::Issues { place } if place.ends_with(&ending));
                 for (after, _) in leaves.iter().filter(|leaf| !leaf.is_noise).flat_map(|leaf| &leaf.issued) {
+                    // `after` is the word before the identifier, and empty if that is the whole value. One that a flow proves is no hint.
                     let field = match after.as_str() {
                         "" if self.at(&scope, &[]).iter().any(is_flow) => continue,
                         "" => describe_field(&path),

@@ -21,6 +21,7 @@ impl Judge<'_> {
             Fit::Fails(mismatches) => mismatches,
         };
         let mut all = mismatches.clone();
+        // If a restart of the idle host gives the same result, the crash has only lost what any restart loses.
         let restarts = self.plan.faults.first().and_then(crashes::idle_restart).is_some();
         for &mode in modes.iter().filter(|_| restarts) {
             let restarted = (self.play)(Conditions::Restarted, mode, self.rest_us)?;
@@ -38,6 +39,7 @@ impl Judge<'_> {
         Ok(Some(shown.unwrap_or_else(|| classify_damage(run, is_confirmed, mismatches, &all))))
     }
 
+    /// The baselines that may explain the run. Only a request that was confirmed as usual has `ONLY_FIRST` (carried out) alone.
     fn baselines_of(&self, run: &ScriptRun, tried: &RunResponse) -> Result<&'static [SendMode], String> {
         if run.of(Part::Retry).next().is_some() {
             return Ok(&[SendMode::Lost, SendMode::Unanswered]);
@@ -66,6 +68,7 @@ fn shown_by_later_responses(
 }
 
 /// Chooses the verdict by the first part in which the run is wrong. `all` also includes the baselines with a restart.
+/// The parts come in this order: `Look` (the follow-up reads), `Retry`, `LookAgain`, and `After` (the rest of the test).
 fn classify_damage(run: &ScriptRun, is_confirmed: bool, mut mismatches: Vec<Mismatch>, all: &[Mismatch]) -> Anomaly {
     let is_explained = |parts: &[Part]| all.iter().any(|mismatch| mismatch.agrees_in(parts));
     let can_read = run.of(Part::Look).all(|response| !response.answer.has_failed());

@@ -36,7 +36,8 @@
 //! A hold that outlasts its sender's timeout is not a race, and is not judged: silence and resets test that failure. A trial warns if
 //! its step is never reached, or if its rows cannot be read.
 //!
-//! A finding belongs to the route whose work was held or interrupted.
+//! A finding belongs to the route whose work was held or interrupted. A rule that checks a trial's `revision` does not apply to
+//! trials that an earlier version has saved. A verdict *may mend* if it says that state is wrong, which time may still repair.
 
 mod crash;
 mod detours;
@@ -183,11 +184,13 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptR
         return Ok(Some(story));
     }
     let Some(anomaly) = anomaly else { return Ok(None) };
+    // If an idle restart gives the same result as the crash, the restart itself is judged.
     match restarted::examine(runs, plan, run, &anomaly, play)? {
         restarted::Attribution::AsJudged => {}
         restarted::Attribution::Nothing => return Ok(None),
         restarted::Attribution::Harm(story) => return Ok(Some(*story)),
     }
+    // The runs on which the finding rests are repeated from cold. Only branched runs have a receipt for that.
     let play_baseline = |mismatch: &Mismatch| play(Conditions::Baseline, mismatch.mode, REST_US);
     let is_violation = matches!(severity_of(anomaly.verdict, trial), Severity::Violation);
     let baselines =
@@ -276,7 +279,8 @@ impl TrialNoise {
 impl Judge<'_> {
     fn decide(mut self, run: &ScriptRun, trial_noise: &TrialNoise) -> Judgement {
         self.check_that_it_tests(run)?;
-        if run.hit.as_ref().is_some_and(|hit| hit.is_given_up) {
+        let has_held_sender_timed_out = run.hit.as_ref().is_some_and(|hit| hit.is_given_up);
+        if has_held_sender_timed_out {
             return Ok(None);
         }
         if self.trial.job.is_some() {
@@ -295,6 +299,7 @@ impl Judge<'_> {
         if self.only_lacks_repeat_of_job(&anomaly)? {
             return Ok(None);
         }
+        // The verdict is softened if a power cut, a session or more time explains the anomaly.
         if excuses_power_cut(self.plan, self.trial) {
             if anomaly.verdict.may_mend() {
                 anomaly.verdict =
@@ -311,11 +316,9 @@ impl Judge<'_> {
         }
         let always_fails = anomaly.verdict != Verdict::NoCallDropped
             && severity_of(anomaly.verdict, self.trial) == Severity::Violation;
-        if always_fails
-            && anomaly.verdict.may_mend()
-            && self.rests_on_doubtful_tables(&anomaly)
-            && !self.lacks_outcome(run, &anomaly)?
-        {
+        // Rows that perhaps nothing reads, and events that may be a detour, fail only a strict campaign.
+        let is_doubtful = always_fails && anomaly.verdict.may_mend() && self.rests_on_doubtful_tables(&anomaly);
+        if is_doubtful && !self.lacks_outcome(run, &anomaly)? {
             anomaly.verdict = Verdict::NoRowDiffers;
         }
         self.unless_it_hides_a_repeated_call(run, anomaly).map(Some)
@@ -326,10 +329,8 @@ impl Judge<'_> {
         let is_own =
             |it: &&RunResponse| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
         // A burst also tries refusals.
-        if self.trial.circumstance() == Some(&Circumstance::Burst)
-            || self.trial.tries_refusal
-            || run.responses.iter().filter(is_own).any(|it| it.answer.is_good())
-        {
+        let may_be_refused = self.trial.circumstance() == Some(&Circumstance::Burst) || self.trial.tries_refusal;
+        if may_be_refused || run.responses.iter().filter(is_own).any(|it| it.answer.is_good()) {
             return Ok(());
         }
         let baseline = self.baseline(self.carried_out())?;
@@ -337,10 +338,8 @@ impl Judge<'_> {
             return Ok(());
         };
         // A 5xx in a baseline is reported separately.
-        if answer.status >= 500
-            && self.trial.revision >= 2
-            && matches!(self.trial.kind(), TrialKind::Timing | TrialKind::Hold)
-        {
+        let is_plain_race = matches!(self.trial.kind(), TrialKind::Timing | TrialKind::Hold);
+        if answer.status >= 500 && self.trial.revision >= 2 && is_plain_race {
             return Ok(());
         }
         // A body that mentions errors is not a refusal if the request has an effect.

@@ -21,16 +21,16 @@ impl Judge<'_> {
             return Ok(Some(Anomaly::bare(Verdict::CallTimesOut)));
         }
         let Some(mut anomaly) = self.crash(run)? else { return Ok(None) };
+        // The baselines in which the request is carried out once: it is confirmed, or it is lost and retried.
         let is_of_one_attempt = |it: &&Mismatch| matches!(it.mode, ONLY_FIRST | SendMode::Lost);
         let Some(once) = anomaly.mismatches.iter().find(is_of_one_attempt).filter(|_| anomaly.verdict.may_mend())
         else {
             return Ok(Some(anomaly));
         };
         let is_dropped = |it: &Difference| excess_of(it) == Some(CallExcess::MissingInDoubt);
-        if once.mode == ONLY_FIRST
-            && once.differences.iter().any(is_dropped)
-            && once.differences.iter().all(|it| is_dropped(it) || it.is_loss())
-        {
+        let is_confirmed = once.mode == ONLY_FIRST;
+        let only_lacks = once.differences.iter().all(|it| is_dropped(it) || it.is_loss());
+        if is_confirmed && once.differences.iter().any(is_dropped) && only_lacks {
             anomaly.verdict = Verdict::NoCallDropped;
         } else if self.writes_after_failure(run) && !self.repeats_a_call(run, once)? {
             anomaly.verdict = Verdict::FailureIsRecorded;

@@ -1,6 +1,7 @@
 //! Judges races of two requests (the *racers*), and webhooks.
 //!
-//! The state must equal that of some serial order. Only then do the racers' own responses matter.
+//! The state must equal that of some serial order. Only then do the racers' own responses matter. A rule that checks a trial's
+//! `revision` does not apply to trials that an earlier version has saved.
 
 use dacapo_harness::plan::{Piece, TrialRequest};
 
@@ -46,10 +47,7 @@ impl Judge<'_> {
         }
         // A guessed value may be valid only from a certain time, like a signed cookie. A race reaches its reads sooner than the serial
         // orders do, so compare with orders that are hurried by as much.
-        if !search.is_explained
-            && search.of_responses.is_empty()
-            && run.of(Part::Look).any(|response| response.is_guessed)
-        {
+        if !search.explains_state() && run.of(Part::Look).any(|response| response.is_guessed) {
             for mode in self.orders() {
                 let lag_us = end_of_racers_us(&*self.baseline(mode)?).saturating_sub(end_of_racers_us(run));
                 let hurried = (self.play)(Conditions::Hurried(lag_us), mode, self.rest_us)?;
@@ -59,7 +57,7 @@ impl Judge<'_> {
                 }
             }
         }
-        if !search.is_explained && search.of_responses.is_empty() {
+        if !search.explains_state() {
             let verdict = self.verdict_on_state(racers, &search.of_state)?;
             return Ok(Some(Anomaly { verdict, mismatches: search.of_state }));
         }
@@ -145,7 +143,8 @@ impl Judge<'_> {
         let is_used = self.trial.requests.iter().flat_map(TrialRequest::pieces).any(is_of_first);
         let rival = self.trial.request(self.trial.tried[1]);
         let needs_first = rival.is_some_and(|rival| rival.pieces().any(|it| it.source() == Some(first)));
-        if needs_first || self.is_copy() && !is_used { vec![IN_ORDER] } else { vec![IN_ORDER, REVERSED] }
+        let are_interchangeable = self.is_copy() && !is_used;
+        if needs_first || are_interchangeable { vec![IN_ORDER] } else { vec![IN_ORDER, REVERSED] }
     }
 
     /// The baselines that omit the refused racers, since a refused request may count as not sent.
@@ -178,12 +177,8 @@ impl Judge<'_> {
     /// Whether a racer gets such a response in some baseline order.
     fn in_some_order(&self, id: u32, is_such: impl Fn(&RunResponse) -> bool) -> Result<bool, String> {
         for mode in self.orders() {
-            if self
-                .baseline(mode)?
-                .responses
-                .iter()
-                .any(|it| it.id == id && matches!(it.part, Part::Tried(_)) && is_such(it))
-            {
+            let is_match = |it: &RunResponse| it.id == id && matches!(it.part, Part::Tried(_)) && is_such(it);
+            if self.baseline(mode)?.responses.iter().any(is_match) {
                 return Ok(true);
             }
         }
@@ -212,6 +207,7 @@ impl Judge<'_> {
             mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
         };
         let may_come_after = racer(&*self.baseline(IN_ORDER)?, 1).is_some_and(|rival| rival.answer.is_success());
+        // It has the calls of the order in which the job comes first, and the state of that in which the rival does.
         Ok(may_come_after && differs_only(IN_ORDER, false) && differs_only(SendMode::BeforeWork, true))
     }
 
@@ -285,7 +281,8 @@ impl Judge<'_> {
             && matches!(self.best_fit(&in_turn, &[ONLY_FIRST])?, Fit::Explains(_)))
     }
 
-    /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last.
+    /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last. The modes are the baselines
+    /// in which it comes last, comes first, and is not sent. A good status is a refusal only if the request then changes nothing.
     fn is_refused_when_last(&self, own: &RunResponse, [last, first, without]: [SendMode; 3]) -> Result<bool, String> {
         let (as_last, as_first) = (self.baseline(last)?, self.baseline(first)?);
         let Some((refusal, confirmation)) = as_last.of(own.part).zip(as_first.of(own.part)).next() else {
@@ -317,6 +314,10 @@ impl Judge<'_> {
 }
 
 impl Search {
+    const fn explains_state(&self) -> bool {
+        self.is_explained || !self.of_responses.is_empty()
+    }
+
     const fn is_over(&self) -> bool {
         self.is_explained && self.warning.is_none()
     }

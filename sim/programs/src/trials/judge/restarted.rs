@@ -18,6 +18,7 @@ pub(super) enum Attribution {
     Harm(Box<Story>),
 }
 
+/// Judges the trial in which the host restarts when it is idle, if the crash may have done more than lose state.
 pub(super) fn examine(
     runs: &Runs,
     plan: &ParsedPlan,
@@ -27,6 +28,7 @@ pub(super) fn examine(
 ) -> Result<Attribution, String> {
     let differences = || anomaly.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
     let is_suspect = anomaly.verdict == Verdict::ForgetsAtRestart && differences().any(may_be_harm);
+    // Neither a circumstance nor a trial that was saved before revision 2 is examined.
     let crash = plan.trial().filter(|it| is_suspect && it.revision >= 2 && it.circumstance().is_none());
     let Some((crash, restart)) = crash.and_then(|it| Some((it, in_place_of_crash(plan, it, run)?))) else {
         return Ok(Attribution::AsJudged);
@@ -44,16 +46,19 @@ pub(super) fn examine(
             of_state.any(|it| !may_be_harm(it) || it.is_breakdown() || effects.iter().any(|own| own.has_origin_of(it)));
         return Ok(if has_lost { Attribution::AsJudged } else { Attribution::Nothing });
     };
+    // `anyway` is what a restart changes even without the request.
     let [without, baseline] =
         [Conditions::Restarted, Conditions::Baseline].map(|it| play(it, SendMode::Omitted, REST_US));
     let anyway = rules.between(&*without?, &*baseline?);
     // In a test with fixtures, the restart's own trial has only the reads of one test case.
     let is_found_elsewhere = |it: &Difference| {
-        anyway.iter().any(|other| other.is_at(it) || crash.tables.is_empty() && it.has_place_of(other))
+        anyway.iter().any(|other| other.is_at(it) || (crash.tables.is_empty() && it.has_place_of(other)))
     };
     if differences().filter(|it| may_be_harm(it)).all(is_found_elsewhere) {
         return Ok(Attribution::Nothing);
     }
-    (story.finding.kind, story.steps, story.differing) = (crash.kind(), Vec::from_iter(run.fault_step), Vec::new());
+    // The harm of the restart is reported as a finding of the crash.
+    story.finding.kind = crash.kind();
+    (story.steps, story.differing) = (Vec::from_iter(run.fault_step), Vec::new());
     Ok(Attribution::Harm(story.into()))
 }

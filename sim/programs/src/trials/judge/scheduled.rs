@@ -48,6 +48,7 @@ pub(in crate::trials) fn repeated_call<'a>(run: &'a ScriptRun, rules: &Rules) ->
     let accesses: Vec<&Access> = own.iter().copied().filter(is_call).collect();
     let calls: Vec<(usize, &Call)> =
         run.calls.iter().enumerate().filter(|it| it.1.request.0 == Part::Tried(0)).collect();
+    // Both lists hold the same calls in the same order: one with their times, the other with their contents.
     if accesses.len() != calls.len() {
         return None;
     }
@@ -92,6 +93,7 @@ impl Judge<'_> {
         }
         match self.hold() {
             None => self.killed_job(run),
+            // Such a hold marks a job that has repeated its request's call in the baseline already.
             Some(hold) if hold.start_of_work.is_none() => self.job_after_request(),
             Some(_) if self.trial.tried.len() == 1 => self.job_and_peer(run),
             Some(_) => self.job_and_request(run),
@@ -99,6 +101,7 @@ impl Judge<'_> {
     }
 
     /// Whether the trial's only anomaly is that it lacks the call which a job repeats in baselines. That repeat has its own trial.
+    /// A trial that was saved before revision 2 is not excused.
     pub(super) fn only_lacks_repeat_of_job(&self, anomaly: &Anomaly) -> Result<bool, String> {
         let is_repeat = |it: &Difference| excess_of(it).is_some() && it.lacks_only_a_repeat();
         let mismatch = anomaly.mismatches.iter().find(|it| it.differences.iter().all(is_repeat));

@@ -10,7 +10,8 @@
 //! All but the first must recur with another seed and clock.
 //!
 //! A request that is sent ahead of its place in the test may name an object that does not exist yet. Its 5xx is not reported, unless
-//! it is a webhook whose effect this order loses. A 503 then only warns, since it asks the sender to retry.
+//! it is a webhook whose effect this order loses. A 503 then only warns, since it asks the sender to retry. None of this applies
+//! to a trial that was saved before revision 2. Parts of a run are compared by the order in which they are sent.
 
 use std::sync::Arc;
 
@@ -55,6 +56,7 @@ impl Judge<'_> {
         if self.trial.revision < 2 || self.trial.circumstance().is_some() {
             return Ok(None);
         }
+        // A failure *spoils* a baseline if it alone keeps that from explaining the trial. A grave anomaly yields to no other failure.
         let spoiling = anomaly.map(|anomaly| self.spoiling_failure(run, anomaly)).transpose()?.flatten();
         let is_spoiled = spoiling.is_some();
         let is_grave = anomaly.is_some_and(|it| severity_of(it.verdict, self.trial) != Severity::Warning);
@@ -64,17 +66,18 @@ impl Judge<'_> {
         let repeats = counterpart(&varied, &failure.response).is_some_and(is_server_error);
         self.rules.learn([&failure.baseline, &varied]);
         let effect = self.effect_of(&failure)?;
-        let verdict = if is_spoiled && is_grave || repeats && (effect.is_some() || self.is_broken_by_copy(&failure)?) {
+        let is_violation =
+            (is_spoiled && is_grave) || (repeats && (effect.is_some() || self.is_broken_by_copy(&failure)?));
+        let is_warning = is_spoiled || (repeats && anomaly.is_none());
+        let verdict = if is_violation {
             Verdict::NoErrorInTurn
-        } else if is_spoiled || repeats && anomaly.is_none() {
+        } else if is_warning {
             Verdict::RefusesWithError
         } else {
             return Ok(None);
         };
-        Ok(Some((
-            self.story_of(&failure, verdict, effect.as_ref(), self.last_steps(&failure, hosts)?),
-            failure.baseline,
-        )))
+        let story = self.story_of(&failure, verdict, effect.as_ref(), self.last_steps(&failure, hosts)?);
+        Ok(Some((story, failure.baseline)))
     }
 
     /// The anomaly of swapped webhooks of which the early one got a 5xx, if its effect is missing to the end of the test.
@@ -119,6 +122,7 @@ impl Judge<'_> {
         let has_error = (0..2).any(|place| racer(run, place).is_some_and(is_server_error));
         for mode in if has_error { self.orders() } else { vec![IN_ORDER] } {
             let Some(failure) = self.first_failure(mode, |_| true)? else { continue };
+            // The leader is the racer that this order sends first. It is ahead of its place if the test sends it after the other.
             let (leader, is_ahead) = if mode == IN_ORDER { (0, first > second) } else { (1, second > first) };
             if !is_ahead || failure.response.part != Part::Tried(leader) {
                 return Ok(Some(failure));
@@ -219,7 +223,7 @@ impl Failure {
     fn occasion(&self, trial: &Trial) -> String {
         let earlier = self.baseline.responses.iter().take_while(|it| it.operation != self.response.operation);
         let is_tried =
-            |it: &&RunResponse| matches!(it.part, Part::Tried(_)) || !it.is_read && trial.tried.contains(&it.id);
+            |it: &&RunResponse| matches!(it.part, Part::Tried(_)) || (!it.is_read && trial.tried.contains(&it.id));
         match earlier.filter(is_tried).collect::<Vec<_>>()[..] {
             [] => String::new(),
             [only] if only.id == self.response.id => ", when it was sent a second time".to_owned(),

@@ -7,7 +7,8 @@
 //! * A session's row differs, no other row or call does, and the differing responses are built only from compared rows. That does not
 //!   excuse a different status if both racers write another table: a lost update there may hide in noise, as with a salted password.
 //!
-//! A request that fails is never excused, and neither is a race of two users, who have no session in common.
+//! A request that fails is never excused, and neither is a race of two users, who have no session in common, or a trial that was
+//! saved before revision 2. `Part::Look` is the first part of a run that is compared after the tried requests.
 
 use dacapo_harness::plan::{Trial, TrialRequest};
 
@@ -37,9 +38,10 @@ impl Judge<'_> {
                 || self.sessions_differ([run, &*self.baseline(mismatch.mode)?], Part::Look);
             // A page that empties the session may show a lost message beside a lost update.
             let is_shown_once = self.request_of(first).is_some_and(|page| page.changes_only_session);
-            if tried().all(|request| request.changes_only_session) && may_differ && !is_shown_once
-                || mismatch.differences.iter().all(is_of_user) && self.fits_without_messages(mismatch.mode)?
-            {
+            let changes_only_session =
+                tried().all(|request| request.changes_only_session) && may_differ && !is_shown_once;
+            let are_all_of_user = mismatch.differences.iter().all(is_of_user);
+            if changes_only_session || (are_all_of_user && self.fits_without_messages(mismatch.mode)?) {
                 return Ok(Some(mismatch.clone()));
             }
         }
@@ -51,6 +53,7 @@ impl Judge<'_> {
         let run = (self.play)(Conditions::ReloadedTrial, SendMode::AsTried, self.rest_us)?;
         let baseline = (self.play)(Conditions::Reloaded, mode, self.rest_us)?;
         let Fit::Fails(Mismatch { differences, .. }) = self.fit(&run, &baseline, mode) else { return Ok(true) };
+        // What follows is the third case of the head.
         if !run.unread().is_empty() || !self.sessions_differ([&run, &baseline], differences[0].part.max(Part::Look)) {
             return Ok(false);
         }
@@ -85,8 +88,8 @@ impl Judge<'_> {
 
 /// The script in which each page that may show a message is loaded once before it is compared.
 pub(super) fn reloading(script: Script, trial: &Trial) -> Script {
-    let is_page =
-        |it: &TrialRequest| has_cookie(trial, it) && (it.is_read || it.method == "GET" && it.changes_only_session);
+    let only_shows = |it: &TrialRequest| it.is_read || (it.method == "GET" && it.changes_only_session);
+    let is_page = |it: &TrialRequest| has_cookie(trial, it) && only_shows(it);
     let mut moves = Vec::new();
     for step in script.0 {
         match step {
@@ -126,6 +129,7 @@ fn contents_of_sessions(trial: &Trial, run: &ScriptRun, part: Part) -> Vec<Strin
     contents
 }
 
+/// Of JSON, drops the texts that look like times. Of anything else, drops what follows the first colon, such as a signature.
 fn without_times(text: &str) -> String {
     if text.starts_with(['{', '[']) {
         let is_time = |part: &&str| part.starts_with(char::is_numeric) && part.contains(':');

@@ -47,6 +47,7 @@ struct Excerpt<'a> {
 pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly, given: &BTreeSet<String>) -> Story {
     let (verdict, severity) = (anomaly.verdict, severity_of(anomaly.verdict, trial));
     let tried: Vec<&RunResponse> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
+    // A circumstance or a scheduled job brings its own phrases, its *account*.
     let account = circumstances::rule_of(trial).map(|rule| rule.account(trial, run, anomaly));
     let account = account.or_else(|| super::scheduled::account(plan, trial, run, anomaly));
     let done = match (&tried[..], &account) {
@@ -55,11 +56,11 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
         (&[first, second], _) => done_to_pair(trial, run, [first, second]),
         _ => done_to_one(plan, trial, run),
     };
+    // The summary is one line: what was done, the first difference from each of two baselines, and the outcome.
     let mut summary = Vec::new();
     let among_others = || run.of(Part::After).find(|response| response.id == trial.tried[0]);
-    let mut story = Vec::from_iter(
-        tried.first().copied().or_else(among_others).map(|response| LineKind::Request.line(with_body(response))),
-    );
+    let subject = tried.first().copied().or_else(among_others);
+    let mut story = Vec::from_iter(subject.map(|response| LineKind::Request.line(with_body(response))));
     // A program may end before the response.
     story.extend((story.is_empty() && account.is_some()).then(|| LineKind::Request.line(&trial.route)));
     story.push(LineKind::Sentence.line(done.long));
@@ -108,6 +109,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly,
     let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
     let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
     let mut differs: Vec<Vec<Location>> = anomaly.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
+    // In the places that identify the finding, secrets that are surely data are erased. The remaining secrets are only masked.
     let values =
         given.union(&trial.secrets).filter(|secret| !may_be_name(secret, run)).cloned().collect::<BTreeSet<_>>();
     for location in differs.iter_mut().flatten() {
@@ -267,7 +269,7 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
     if let [first, second, ..] = mismatches[..]
         && trial.revision > 0
         && is_copy(trial)
-        && second.mode == SendMode::InTurn(&[1, 0])
+        && second.mode == super::REVERSED
         && second.differences.len() < first.differences.len()
     {
         mismatches.swap(0, 1);
@@ -289,6 +291,7 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
             excerpts.push(Excerpt { condition, differences });
         }
     }
+    // If all baselines give the same excerpt, its condition names them all.
     if let [only] = &mut excerpts[..]
         && anomaly.mismatches.len() > 1
         && !is_copy(trial)

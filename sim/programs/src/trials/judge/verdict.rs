@@ -74,7 +74,7 @@ pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterato
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
     let has_events = run.readings.iter().flat_map(|it| &it.tables).any(|it| Trial::event_type_in(&it.name).is_some());
     let judged = judged.chain((has_events || !trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
-    // A crash can also find the harm of a restart, so it must be able to report that as fixed.
+    // A crash can also find the harm of a restart, so it must be able to report that as fixed. Trials before revision 2 cannot.
     let is_crash = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
     let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);
     let judged = judged.chain((is_crash && has_restarted).then_some(V::RestartIsHarmless));

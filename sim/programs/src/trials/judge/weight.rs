@@ -41,6 +41,7 @@ impl TestModel {
         &self.tables_read(trial, true) - &self.tables_read(trial, false)
     }
 
+    /// The tables that requests read, without bookkeeping. `or_possibly` includes those that may be read where nothing shows it.
     fn tables_read(&self, trial: &Trial, or_possibly: bool) -> BTreeSet<String> {
         let is_of_webhook = matches!(trial.kind(), TrialKind::Twice | TrialKind::Swapped);
         let mut read: BTreeSet<&Resource> = self.read_elsewhere.iter().collect();
@@ -94,7 +95,8 @@ impl TestModel {
         let (sole, wider): (Vec<u32>, Vec<u32>) = changes.partition(|id| self.effects(*id).len() == 1);
         let routes = |ids: Vec<u32>| ids.into_iter().map(|id| &self.step(id).route).collect::<BTreeSet<_>>();
         let (sole, wider) = (routes(sole), routes(wider));
-        // A route that sometimes stops after this write may refuse with a good status.
+        // `sole` routes write nothing else, and `wider` ones do. One that is both sometimes stops after this write, and so may refuse
+        // with a good status.
         let guarded = &refusing | &(&sole & &wider);
         sole.difference(&guarded).count() <= guarded.len()
     }
@@ -176,6 +178,7 @@ impl Judge<'_> {
         }
     }
 
+    /// The tables that are wrong at the last follow-up reads, and right at the end of the test (the part `After`).
     fn repaired_tables<'d>(
         &self,
         run: &ScriptRun,
@@ -189,7 +192,7 @@ impl Judge<'_> {
         let last_look = if is_read_at(Part::LookAgain) { Part::LookAgain } else { Part::Look };
         let wrong: BTreeSet<&str> = differences.iter().filter(|it| it.part == last_look).filter_map(table_of).collect();
         let stays = |it: &&Difference| {
-            it.part == Part::After || it.part == last_look && self.rules.is_deleted_later(run, baseline, it)
+            it.part == Part::After || (it.part == last_look && self.rules.is_deleted_later(run, baseline, it))
         };
         let mut repaired: BTreeSet<&str> = &wrong - &differences.iter().filter(stays).filter_map(table_of).collect();
         repaired.retain(|table| self.rules.compares_to_the_end([run, baseline], table));

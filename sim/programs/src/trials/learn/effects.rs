@@ -25,6 +25,7 @@ use crate::script::{AccessKind, Answer, Resource, ScriptRun, shape};
 /// Who uses a resource.
 #[derive(Default)]
 struct Users<'a> {
+    /// Some access reads it.
     is_read: bool,
     /// The reads that use it, and those of them that write it.
     reads: BTreeSet<u32>,
@@ -37,6 +38,7 @@ impl TestModel {
         let mut all: BTreeMap<&Resource, Users<'_>> = BTreeMap::new();
         for (step, request) in self.steps.iter().zip(&self.whole.requests) {
             for access in &step.access_set.accesses {
+                // `late_us` is `None` before the response, which counts as prompt too.
                 let is_of_read = request.is_read && access.late_us <= Some(PROMPT_US);
                 for resource in access.reads.union(&access.writes) {
                     let users = all.entry(resource).or_default();
@@ -53,6 +55,7 @@ impl TestModel {
             (Resource::Provider(_) | Resource::Opaque(_), _) | (_, 0) => false,
             // The recording has shown that a request changes this table.
             (Resource::Table(name), _) if self.steps.iter().any(|step| step.written.contains(name)) => false,
+            // If the reads of only one route write it, it must be a log. Otherwise three quarters of the reads that use it must write it.
             (_, 1) => !users.is_read && matches!(resource, Resource::File(_)),
             _ => 4 * users.writing_reads.len() >= 3 * users.reads.len(),
         });
@@ -112,9 +115,13 @@ impl TestModel {
             let (id, answer) = (request.id, &response.answer);
             let is_contradicted =
                 if request.is_read { self.is_writing_read(id) } else { self.is_reading_post(id, answer) };
-            if is_contradicted && !sources.contains(&id) && !(request.is_read && self.shows_written(id, answer)) {
+            // A request whose values others need cannot be omitted, and a read that shows what the test has written stays a read.
+            let is_doubtful =
+                is_contradicted && !sources.contains(&id) && !(request.is_read && self.shows_written(id, answer));
+            let is_confirmed_change = !request.is_read && answer.is_success();
+            if is_doubtful {
                 doubtful.insert(id);
-            } else if is_contradicted || !request.is_read && answer.is_success() {
+            } else if is_contradicted || is_confirmed_change {
                 certain_routes.insert(&request.route);
             }
         }
@@ -136,11 +143,12 @@ impl TestModel {
         let state = &self.state_tables(&self.whole) - &self.doubtful_tables(&self.whole);
         for response in &replay.responses {
             let (id, route) = (response.id, &self.step(response.id).route);
-            let is_blank = response.answer.location().is_some() || response.answer.status == 204;
+            let shows_nothing = response.answer.location().is_some() || response.answer.status == 204;
+            let has_written_in_recording = !self.request(id).is_read && !self.step(id).written.is_empty();
             let changes = changing.contains(route)
-                || !self.request(id).is_read && !self.step(id).written.is_empty()
+                || has_written_in_recording
                 || self.changes_rows(id, &state)
-                || is_blank && self.is_writing_read(id);
+                || (shows_nothing && self.is_writing_read(id));
             let is_read = !changes && (reading.contains(route) || self.request(id).is_read);
             self.request_mut(id).is_read = is_read;
         }
@@ -152,8 +160,8 @@ impl TestModel {
         let access_set = &self.step(id).access_set;
         let (mut writes, reads) = (access_set.writes(), access_set.reads());
         // Each message in an unknown protocol counts as a read and a write, which says nothing.
-        writes
-            .retain(|it| !(self.housekeeping.contains(it) || matches!(it, Resource::Opaque(_)) && reads.contains(it)));
+        let says_nothing = |it: &Resource| matches!(it, Resource::Opaque(_)) && reads.contains(it);
+        writes.retain(|it| !self.housekeeping.contains(it) && !says_nothing(it));
         writes
     }
 

@@ -55,6 +55,7 @@ impl TestModel {
                     failed.insert(id);
                 }
             }
+            // One confirmed flow confirms all that go into the same slot.
             let confirmed = doubts.iter().filter(|it| self.is_confirmed(it, &failed, replay.answer(it.user)));
             let slots: BTreeSet<&String> = confirmed.map(|doubt| &doubt.slot).collect();
             for doubt in doubts.iter().filter(|doubt| !slots.contains(&doubt.slot)) {
@@ -73,11 +74,11 @@ impl TestModel {
         for request in &self.whole.requests {
             for (piece, (flow, slot)) in request.pieces().zip(Slot::of_pieces(request)).enumerate() {
                 let (Piece::Flow { place, or, .. }, Some(source)) = (flow, flow.source()) else { continue };
-                if or.len() < LONG
+                // `or` is the flow's value in the replay. A long one, a cookie, or one that the recording did not have is no coincidence.
+                let may_be_chance = or.len() < LONG
                     && !place.contains(COOKIE)
-                    && Places::of(&recorded[source as usize - 1]).at(place).as_ref() == Some(or)
-                    && !self.names_its_source(request, &slot, source, place)
-                {
+                    && Places::of(&recorded[source as usize - 1]).at(place).as_ref() == Some(or);
+                if may_be_chance && !self.names_its_source(request, &slot, source, place) {
                     let doubt = Doubt { source, user: request.id, piece, slot: slot.name };
                     all.entry(self.step(source).route.clone()).or_default().push(doubt);
                 }
@@ -93,7 +94,8 @@ impl TestModel {
         let effects = Vec::from_iter(self.effects(source));
         let is_of_table = matches!(effects[..], [Resource::Table(table)] if is_kind_of(&kind, table));
         let is_of_route = last_word.is_some_and(|word| is_kind_of(&kind, word));
-        user.is_signed || names_id(place) && (is_of_route || is_of_table || is_kind_of(&kind, place))
+        let has_same_kind = is_of_route || is_of_table || is_kind_of(&kind, place);
+        user.is_signed || (names_id(place) && has_same_kind)
     }
 
     /// Whether the flow is real. Without a sign-up all requests fail, whatever their ids, so a read must show what the source sent.

@@ -1,6 +1,7 @@
 //! Finds *flows*: values such as ids, tokens and cookies that a request copies from an earlier response, its *source*.
 //!
 //! A recording only suggests flows. [`drop_unconfirmed`] and the module `fixtures` remove those that replays do not confirm.
+//! A flow names its sources (`from`), its *place* in their responses (such as `body.id`), and its recorded value (`or`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,6 +55,7 @@ struct Offers<'a> {
     /// Each long value with its sources, the latest first, and its place. `lengths` indexes their lengths by their first bytes.
     long: BTreeMap<String, (Vec<u32>, String)>,
     lengths: BTreeMap<Vec<u8>, BTreeSet<usize>>,
+    /// Each short value with all requests that have offered it, and its place in each response.
     short: BTreeMap<String, Vec<(u32, String)>>,
     /// For each cookie's name and value: the requests that have set and renewed it, the latest first.
     cookies: BTreeMap<(String, String), Vec<u32>>,
@@ -71,7 +73,7 @@ pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialReque
         request.spellings.clone_from(&exchange.request.spellings);
         for (name, value) in headers {
             let pieces = match name.as_str() {
-                name if OWN_HEADERS.contains(&name) || *is_read && CONDITIONS.contains(&name) => continue,
+                name if OWN_HEADERS.contains(&name) || (*is_read && CONDITIONS.contains(&name)) => continue,
                 name if FIXED_HEADERS.contains(&name) => vec![Piece::Text(value.clone())],
                 "cookie" => offers.cookie_pieces(value),
                 _ => offers.pieces(value),
@@ -97,11 +99,11 @@ pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer
             let Some(answer) = other.answer_to(source).filter(|it| it.repeats(&recorded[source as usize - 1])) else {
                 continue;
             };
-            let (is_write, is_long, has_digit) =
-                (!reads.contains(&source), or.len() >= LONG, or.contains(char::is_numeric));
+            let is_write = !reads.contains(&source);
+            let (is_long, has_digit) = (or.len() >= LONG, or.contains(char::is_numeric));
             // A sequence issues the same value under each seed, and another after a crash.
             let may_change = match place.split('.').next() {
-                Some("body" | "text") => is_write && (is_long || names_id(place) || slot.is_segment && has_digit),
+                Some("body" | "text") => is_write && (is_long || names_id(place) || (slot.is_segment && has_digit)),
                 Some("location" | "header") => has_digit && (is_write || is_long),
                 _ => is_long || place.contains(COOKIE),
             };
@@ -131,7 +133,7 @@ pub(crate) fn take_fallbacks(requests: &mut [TrialRequest], baseline: &ScriptRun
 
 /// Whether the name of this place suggests the id of the object that its request has created.
 pub(super) fn names_id(place: &str) -> bool {
-    place == "body" || place == "body.result" || ends_like_id(last_name(place)) && is_shallow(place)
+    place == "body" || place == "body.result" || (ends_like_id(last_name(place)) && is_shallow(place))
 }
 
 /// Whether a name, such as `createOrder`, `shop_orders` or `body.order.id`, is that of this kind of object.
@@ -180,6 +182,7 @@ impl Slot {
     }
 
     fn after(text: &str) -> Self {
+        // `eq.` is the operator in a filter such as `id=eq.7`.
         let name = text.trim_end_matches("eq.").trim_end_matches(['"', '\\', ':', ' ', '=', '[', '/']);
         let name = name.rsplit(|letter| !is_word_char(letter)).next().unwrap_or_default();
         Self { name: name.to_owned(), is_segment: text.ends_with('/') && text.starts_with('/') }
@@ -219,7 +222,8 @@ impl Offers<'_> {
             if let Some(begin) = value.as_bytes().get(..LONG) {
                 self.lengths.entry(begin.to_vec()).or_default().insert(value.len());
                 self.add_long(request, place, value);
-            } else if !request.is_read || value.len() >= CODE_MIN && !self.short.contains_key(&value) {
+            } else if !request.is_read || (value.len() >= CODE_MIN && !self.short.contains_key(&value)) {
+                // Of what reads show, only a code that is new is an offer.
                 self.short.entry(value).or_default().push((request.id, place));
             }
         }
@@ -295,7 +299,8 @@ impl Offers<'_> {
         let literal = |text: &str| (!text.is_empty()).then(|| Piece::Text(text.to_owned()));
         for (at, _) in text.char_indices() {
             let (before, rest) = text.split_at(at);
-            if at < taken || before.ends_with(char::is_alphanumeric) && rest.starts_with(char::is_alphanumeric) {
+            let is_within_word = before.ends_with(char::is_alphanumeric) && rest.starts_with(char::is_alphanumeric);
+            if at < taken || is_within_word {
                 continue;
             }
             if let Some((length, flow)) = self.long_at(before, rest).or_else(|| self.short_at(before, rest)) {
@@ -319,12 +324,11 @@ impl Offers<'_> {
             let field = rest.split(['&', '/', '?', '=']).next()?;
             let value = decoded(field);
             if let Some(source) = self.long.get(&value) {
-                return Some((
-                    field.len(),
-                    flow(&value, source, is_field && encoded(&value) == field || value != field)?,
-                ));
+                let is_encoded = value != field || (is_field && encoded(&value) == field);
+                return Some((field.len(), flow(&value, source, is_encoded)?));
             }
         }
+        // The value must end where a word ends, and must not be the name of a JSON field, which `":` would follow.
         let fits = |value: &str| {
             let is_cut =
                 |after: &str| after.starts_with(char::is_alphanumeric) && value.ends_with(char::is_alphanumeric);
@@ -338,6 +342,7 @@ impl Offers<'_> {
 
     /// The flow of the short id or code with which `rest` begins, and its length.
     fn short_at(&self, before: &str, rest: &str) -> Option<(usize, Piece)> {
+        // A value begins only after one of these signs. One that `":` follows is the name of a JSON field.
         if !before.is_empty() && !before.ends_with(['/', '"', ':', ' ', '=', '[', '.', '\n']) {
             return None;
         }
@@ -361,6 +366,7 @@ impl Offers<'_> {
             // The id in `/issues/1` may come from any field of the response to `POST /issues`.
             let is_address = slot.is_segment && is_named && place.starts_with("body.") && is_shallow(place);
             if takes_ids && (names_id(place) || is_address) && self.has_created(*from, place, slot, value) {
+                // The highest rank wins: a route that the slot names, a place that names an id, and then the latest source.
                 let rank =
                     (is_named, names_id(place), *from, is_id_name(last_name(place)), std::cmp::Reverse(place.len()));
                 best = best.max(Some((rank, offer)));

@@ -31,6 +31,7 @@ pub(crate) enum Deviation {
 impl Gist {
     pub(crate) fn of(answer: &Answer) -> Self {
         let text = format!("{} {} {}", answer.status, answer.location().unwrap_or_default(), answer.body);
+        // A number is counted together with its label, the last plain word before it.
         let (mut words, mut label) = (BTreeMap::new(), "");
         for word in text.split(|letter: char| letter.is_whitespace() || "\"'<>,{}[]()&;?=".contains(letter)) {
             let word = word.trim_matches(':');
@@ -67,7 +68,7 @@ impl UsualResponse {
     }
 
     pub(super) fn deviation(&self, answer: &Answer) -> Option<Deviation> {
-        if answer.status != self.status || self.has_content && !answer.has_content() {
+        if answer.status != self.status || (self.has_content && !answer.has_content()) {
             return Some(Deviation::Outcome);
         }
         let gist = Gist::of(answer);

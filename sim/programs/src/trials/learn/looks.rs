@@ -94,13 +94,11 @@ impl TestModel {
             for read in self.whole.requests.iter().filter(|it| it.is_read) {
                 let is_source = is_failure && request.body.iter().any(|it| Piece::source(it) == Some(read.id));
                 if read.id == victim || is_source || !self.effects(read.id).is_disjoint(&used) {
-                    // An empty list may be a stale one, so the milder restriction is tried first.
+                    // `Content` is the milder restriction, and `Outcome` the stricter. An empty list may be a stale one, so the milder is tried first.
                     let is_first = request.is_read && !self.intrusions.contains_key(&read.route);
                     let known = self.intrusions.get(&read.route).copied().filter(|_| !is_failure);
-                    suspects.insert(
-                        read.route.clone(),
-                        if is_first { Deviation::Content } else { known.unwrap_or(deviation) },
-                    );
+                    let restriction = if is_first { Deviation::Content } else { known.unwrap_or(deviation) };
+                    suspects.insert(read.route.clone(), restriction);
                 }
             }
             if is_failure {
@@ -132,12 +130,12 @@ impl TestModel {
             }
             moves.push(Move::Send(Part::Before, id));
             // The test's own reads come first, since a page may show a message only once.
-            if let Some(tried) =
-                tried.take_if(|_| self.whole.request(id + 1).is_none_or(|next| !next.is_read || next.fixture.is_some()))
-            {
+            let has_next_read = self.whole.request(id + 1).is_some_and(|next| next.is_read && next.fixture.is_none());
+            if let Some(tried) = tried.take_if(|_| !has_next_read) {
                 let mut reads = self.follow_ups(tried, &|done| done <= tried, &[], LOOK_MAX);
                 reads.retain(|read| self.may_follow(*read, tried));
                 moves.push(Move::Rest(if id == tried { self.request(id).work_us } else { 0 }));
+                // Variation 0 skips the first round, whose responses are not compared.
                 for part in [Part::Unheard, Part::Look].into_iter().skip(1 - nth) {
                     moves.push(Move::Rest(2 * SETTLE_US));
                     moves.extend(reads.iter().map(|read| Move::Send(part, *read)));

@@ -127,7 +127,8 @@ impl Step {
         let names = request::fields(request).into_iter().map(|(_, value)| value).chain(segments);
         let names = names.filter(|name| (3..100).contains(&name.len())).collect();
         let (status, is_good) = (answer.status, Answer::of(answer).is_good());
-        let (changes, is_refused) = (!is_read && is_good && !Answer::is_detour(status), !is_read && !is_good);
+        let changes = !is_read && is_good && !Answer::is_detour(status);
+        let is_refused = !is_read && !is_good;
         Self {
             number: context.number,
             polls: context.polls.clone(),
@@ -170,6 +171,7 @@ impl TestModel {
         model.read_elsewhere = read_elsewhere;
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
+        // A HAR file may have been saved without its cookies. Then all that services set are sent back.
         model.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && model.whole.tables.is_empty();
         let failed = |why| format!("a baseline run of the test has failed: {why}");
         let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
@@ -218,12 +220,14 @@ impl TestModel {
             ));
         }
         let (reads, mut whole) = (seeming_reads(exchanges, &routes, named), Trial::default());
-        (whole.seed, whole.requests) = (SEED, flows::requests(exchanges, &reads));
+        whole.seed = SEED;
+        whole.requests = flows::requests(exchanges, &reads);
         whole.revision = Trial::REVISION;
         for (n, request) in whole.requests.iter_mut().enumerate() {
             request.route.clone_from(&routes[n]);
             let before = n.checked_sub(1);
             let waited_us = exchanges[n].sent_us.saturating_sub(before.map_or(0, |it| exchanges[it].answered_us));
+            // After a change, the system gets time to settle.
             let least_us = if before.is_some_and(|before| reads[before]) { 0 } else { SETTLE_US };
             request.pause_us =
                 ((waited_us + PAUSE_GRAIN_US / 2) / PAUSE_GRAIN_US * PAUSE_GRAIN_US).clamp(least_us, PAUSE_MAX_US);
@@ -278,8 +282,8 @@ impl TestModel {
             (step.status, step.has_content) = (response.answer.status, response.answer.has_content());
             if step.changes && (step.status != step.recorded || !response.answer.is_good()) {
                 let got = if step.status == step.recorded { "an error".to_owned() } else { step.status.to_string() };
-                (step.changes, step.unrepeatable) =
-                    (false, Some(format!("it got {}, and {got} in a replay", step.recorded)));
+                step.changes = false;
+                step.unrepeatable = Some(format!("it got {}, and {got} in a replay", step.recorded));
             }
         }
         let mut lost = self
@@ -287,9 +291,8 @@ impl TestModel {
             .iter()
             .zip(&replay.responses)
             .filter_map(|(step, response)| Some((step.unrepeatable.as_ref()?, response)));
-        if lost.clone().count() > self.steps.iter().filter(|step| step.changes).count()
-            && let Some((how, response)) = lost.next()
-        {
+        let are_most_lost = lost.clone().count() > self.steps.iter().filter(|step| step.changes).count();
+        if are_most_lost && let Some((how, response)) = lost.next() {
             let advice = if is_har {
                 "Record against services that have just started, from the log-in on, and save the file with its contents and \
                  sensitive data"

@@ -26,6 +26,8 @@ const NUMBERS_OF_WORD_MAX: usize = 2;
 
 /// The routes of a recording's requests, such as `POST /orders/{id}/pay` or `POST /graphql (addOrder)`.
 pub(crate) fn of(exchanges: &[Exchange]) -> Vec<String> {
+    // `values` has the names and ids that changes have sent or got, and `known` the beginnings of the routes so far.
+    // `names` has the last segments of PUTs and DELETEs, by what precedes them.
     let (mut values, mut known, mut routes) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for Exchange { request, answer, context, .. } in exchanges {
@@ -33,7 +35,9 @@ pub(crate) fn of(exchanges: &[Exchange]) -> Vec<String> {
         for (n, segment) in path(request).split('/').enumerate().skip(1) {
             let digits = segment.matches(char::is_numeric).count();
             let is_version = segment.strip_prefix('v').is_some_and(|rest| rest.parse::<f32>().is_ok());
-            let is_id = is_token(segment) || digits > 0 && !is_version && (n > 1 || digits == segment.len());
+            // In the first segment, only a plain number is an id.
+            let is_numbered = digits > 0 && !is_version && (n > 1 || digits == segment.len());
+            let is_id = is_token(segment) || is_numbered;
             // A user may be called `admin`, and `/admin` stays what it was.
             let is_value = !segment.is_empty()
                 && values.contains(&decoded(segment))
@@ -87,11 +91,11 @@ pub(crate) fn hidden_words(request: &Message, route: &str) -> Vec<String> {
 pub(crate) fn is_read(Exchange { request, answer, .. }: &Exchange, route: &str) -> bool {
     if READING_METHODS.contains(&request.method.as_str()) {
         // A logout always changes something. With the other words, a 200 may be a page that only asks for confirmation.
-        let changes = |word: &str| {
-            CHANGING_WORDS.iter().position(|it| *it == word).is_some_and(|n| n < 5 || answer.status != 200)
-        };
+        let (logouts, others) = CHANGING_WORDS.split_at(5);
+        let changes = |word: &str| logouts.contains(&word) || (others.contains(&word) && answer.status != 200);
         return !route.to_lowercase().split(['/', '(', ')', ' ', '.']).any(changes);
     }
+    // The first five are the words that may also end the path of a read, such as `search`.
     let by_path = || READING_WORDS[..5].contains(&last_word(request).trim_start_matches('_'));
     request.method == "POST" && answer.status != 201 && procedure(request).map_or_else(by_path, |(_, is_read)| is_read)
 }

@@ -33,6 +33,7 @@ impl TestModel {
         for key in self.housekeeping.iter().filter(|it| matches!(it, Resource::Key(_))) {
             let mut reads = self.ids().filter(|id| self.request(*id).is_read).map(|id| &self.step(id).access_set);
             let is_new = !routines.keys().any(|known| is_alike(known, key));
+            // A read writes the key, but not its value: it only renews the expiry.
             if is_new && reads.any(|it| it.writes().contains(key) && writes_of(it, key).is_empty()) {
                 routines.insert(key.clone(), Routine::default());
             }

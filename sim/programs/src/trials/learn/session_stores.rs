@@ -125,7 +125,7 @@ impl Tokens {
 }
 
 fn is_encoded(value: &Value) -> bool {
-    let is_data = |text: &str| text.starts_with('{') || text.len() >= ENCODED_BYTES_MIN && !text.contains(' ');
+    let is_data = |text: &str| text.starts_with('{') || (text.len() >= ENCODED_BYTES_MIN && !text.contains(' '));
     value.is_object() || value.as_str().is_some_and(is_data)
 }
 

@@ -31,6 +31,7 @@ impl TestModel {
         let needs_session = |id: &u32| {
             id > first && self.step(*id).changes && !all.contains(id) && credentials(self.request(*id)).next().is_some()
         };
+        // The first change that needs a session. Its id serves to test what restores one.
         let Some(user) = self.ids().find(needs_session).filter(|id| self.restores(replay, &all, *id)) else { return };
         let intrusive = self.intrusive_routes(replay, &all, user);
         let (harmful, harmless): (BTreeSet<u32>, _) =
@@ -50,6 +51,7 @@ impl TestModel {
         let mut own: BTreeSet<u32> = self.whole.requests.iter().flat_map(credentials).collect();
         for request in self.whole.requests.iter().filter(|it| self.step(it.id).status < 400) {
             let chosen = filled(&request.body, &mut |_, _| Some(String::new()));
+            // Flows are left out of the body, so a secret in it is one that the test has chosen.
             let has_password = !secrets::find(&String::from_utf8_lossy(&chosen)).is_empty();
             let sources: Vec<u32> = credentials(request).collect();
             if has_password && !sources.is_empty() && sources.iter().all(|id| self.request(*id).is_read) {
@@ -106,10 +108,10 @@ impl TestModel {
         let run = replay.play(&self.whole, script).unwrap_or_default();
         let responses: Vec<&RunResponse> = run.of(Part::Look).collect();
         let looks: Vec<&[&RunResponse]> = responses.chunks_exact(reads.len()).collect();
-        let differs = |three: [&[&RunResponse]; 3]| {
-            (0..reads.len()).any(|n| {
-                UsualResponse::of(&three[0][n].answer, &three[1][n].answer).deviation(&three[2][n].answer).is_some()
-            })
+        // Whether the last look deviates from what the two before it have in common.
+        let differs = |[one, other, last]: [&[&RunResponse]; 3]| {
+            (0..reads.len())
+                .any(|n| UsualResponse::of(&one[n].answer, &other[n].answer).deviation(&last[n].answer).is_some())
         };
         // Between the steps of one log-in, reads may be refused.
         if matches!(looks[..], [first, second, .., last] if differs([first, second, last])) {

@@ -40,6 +40,7 @@ impl TestModel {
             let changes = self.whole.requests.iter().filter(|request| !request.is_read);
             changes.map(|it| (it.id, self.step(it.id).access_set.work_us().min(PROMPT_US))).collect()
         };
+        // Each round replays the test with the waits. If a request then ends differently, the waits to blame are given up.
         for check in 0..=CHECKS_MAX {
             let settled = self.with_work(&work);
             let longer = self.longer_waits(&settled);
@@ -81,6 +82,7 @@ impl TestModel {
             delayed_times.entry(&access.name).or_default().push_back(at_us);
         }
         let (mut work, mut previous) = (BTreeMap::new(), BTreeMap::new());
+        // `queued` are the changes whose work a worker polls for, and `queued_us` is the longest time that one has waited for it.
         let (mut queued, mut queued_us) = (BTreeSet::new(), 0);
         for (at_us, access) in self.late_accesses(run) {
             let delayed_us = delayed_times.get_mut(access.name.as_str()).and_then(VecDeque::pop_front);
@@ -96,6 +98,7 @@ impl TestModel {
             }
             // An SQLite transaction counts as a read of all tables, so it does not identify a queue.
             let is_specific = !access.writes.is_empty() || access.reads.len() == 1;
+            // The change came after the previous poll, so this one is the first that can find its work.
             for (id, age_us) in changes {
                 if is_specific && age_us < since_previous_us && self.feeds(id, access) {
                     queued.insert(id);

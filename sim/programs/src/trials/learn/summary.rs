@@ -105,6 +105,7 @@ impl TestModel {
         ];
         let mut remarks: Vec<_> = facts.iter().filter(|fact| fact.1).map(|fact| (fact.0, route.clone())).collect();
         remarks.extend(request.pieces().filter_map(|piece| Some(("flows", self.name_of_flow(piece)?))));
+        // A replay sends no conditional reads, so it never gets the 304 of a recording.
         if step.status != step.recorded && step.recorded != 304 {
             remarks.push(("differs", format!("{route} got {}, and {} in a replay", step.recorded, step.status)));
         }

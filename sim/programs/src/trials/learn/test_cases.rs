@@ -44,11 +44,13 @@ impl<'a> TablePool<'a> {
 impl TestModel {
     /// The ids of the requests in the test case that contains request `id`.
     pub(crate) fn test_case(&self, id: u32) -> RangeInclusive<u32> {
-        let (last, begins) = (self.steps.len() as u32, |id: &u32| self.request(*id).fixture.is_some());
+        let last = self.steps.len() as u32;
         if self.whole.tables.is_empty() {
             return 1..=last;
         }
-        (1..=id).rfind(begins).unwrap_or(1)..=(id + 1..=last).find(begins).map_or(last, |next| next - 1)
+        let begins_case = |id: &u32| self.request(*id).fixture.is_some();
+        let start = (1..=id).rfind(begins_case).unwrap_or(1);
+        start..=(id + 1..=last).find(begins_case).map_or(last, |next| next - 1)
     }
 }
 
@@ -66,6 +68,7 @@ pub(super) fn attach(whole: &mut Trial, exchanges: &[Exchange]) {
         let Some((first, rows, borrows)) = test_case else { continue };
         for piece in request.pieces_mut() {
             let Piece::Flow { from, or, .. } = piece else { continue };
+            // A flow keeps its sources within the case. Without any, it becomes its recorded value (`or`), unless that is borrowed.
             if from.iter().any(|id| *id >= first) {
                 from.retain(|id| *id >= first);
             } else if !borrows || has_value(rows, or) {
@@ -81,5 +84,5 @@ pub(crate) fn has_value(rows: &Rows, text: &str) -> bool {
     // Some databases keep a UUID without its dashes.
     let (bare, number) = (text.replace('-', ""), text.parse::<i64>().ok());
     let mut values = rows.iter().flat_map(|table| &table.rows).flatten();
-    values.any(|value| value == text || *value == bare || number.is_some() && value.as_i64() == number)
+    values.any(|value| value == text || *value == bare || (number.is_some() && value.as_i64() == number))
 }

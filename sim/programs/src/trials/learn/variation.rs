@@ -30,6 +30,7 @@ impl Runs {
         mut script: Script,
         nth: usize,
     ) -> Result<Arc<ScriptRun>, String> {
+        // The trials of version 0.2, whose revision is 0, keep their timing.
         if trial.revision > 0 {
             vary_rests(&mut script.0, trial, nth);
         }
@@ -75,6 +76,7 @@ pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script 
 /// Shortens a script of two serial racers, so that its follow-up reads come `by_us` sooner. The least pause of a baseline remains.
 pub(crate) fn hurried(mut script: Script, by_us: u64) -> Script {
     let second = script.0.iter().rposition(|it| matches!(it, Move::Send(Part::Tried(_), _))).unwrap_or_default();
+    // The rest between the racers is shortened first, and then the rest after them.
     if let [Move::Rest(between @ REST_US), _, Move::Rest(after), ..] = &mut script.0[second.saturating_sub(1)..] {
         let first_us = by_us.min(REST_US - SETTLE_US);
         (*between, *after) = (REST_US - first_us, after.saturating_sub(by_us - first_us));

@@ -156,7 +156,9 @@ impl Databases {
             around.is_in_doubt |= database.is_shared_during(origin);
             let is_own_change =
                 database.has_changed_since(origin.since) && (evidence.is_of_thread || evidence.words > 0);
-            if evidence.is_used_meanwhile && !around.is_in_doubt && (!origin.is_nested || is_own_change) {
+            // A nested request becomes the last user only if the change is evidently its own.
+            let is_surely_used = evidence.is_used_meanwhile && !around.is_in_doubt;
+            if is_surely_used && (!origin.is_nested || is_own_change) {
                 database.served = Some((origin.clone(), now));
             }
         }

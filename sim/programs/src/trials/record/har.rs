@@ -1,4 +1,4 @@
-//! Reads and writes HTTP Archives, as browsers and Playwright save them.
+//! Reads and writes HTTP Archives, as browsers and Playwright save them. An entry with a `_service` is one that Dacapo has written.
 
 use std::{
     collections::BTreeSet,
@@ -163,6 +163,7 @@ fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
         kept.sort_by_key(|(exchange, _)| exchange.sent_us);
     }
     archive.began_us = kept.first().map_or(0, |(first, _)| first.sent_us);
+    // The exchanges are put one after the other from time 0, with their pauses capped. The first has none.
     let mut ended_us = u64::MAX;
     for (exchange, pause_max_us) in kept {
         let pause_us = exchange.sent_us.saturating_sub(ended_us).min(pause_max_us);
@@ -229,11 +230,13 @@ impl Archive {
                 return Ok(None);
             }
         };
-        (request.method, request.target, answer.status) = (method.to_owned(), path.to_owned(), status as u16);
+        (request.method, request.target) = (method.to_owned(), path.to_owned());
+        answer.status = status as u16;
         if request.header("host").is_none() {
             request.headers.push(("host".to_owned(), site.to_owned()));
         }
         let context = context_of(entry, tables).ok_or("has a damaged fixture; record the test again")?;
+        // `time` is in milliseconds, and is capped at an hour.
         let took_us = (entry["time"].as_f64().unwrap_or(0.0).clamp(0.0, 3.6e6) * 1e3) as u64;
         let answered_us = sent_us.saturating_add(took_us);
         Ok(Some(Exchange { service, port, request, answer, sent_us, answered_us, context }))
@@ -381,7 +384,7 @@ fn message(part: &Value, field: &str) -> Result<Message, &'static str> {
 fn is_static(method: &str, path: &str, entry: &Value) -> bool {
     let kind = text_at(&entry["response"]["content"]["mimeType"]);
     // The response of an event stream never ends.
-    method == "OPTIONS" || method == "GET" && (looks_static(path, kind) || kind.contains("event-stream"))
+    method == "OPTIONS" || (method == "GET" && (looks_static(path, kind) || kind.contains("event-stream")))
 }
 
 /// The service and port that a browser has reached under this name.
@@ -392,10 +395,11 @@ fn service_of(site: &str, hosts: &[HostSpec]) -> Option<(ServiceName, u16)> {
         let is_named = |host: &&HostSpec| host.network_names().any(|own| own == name);
         return Some((servers.find(is_named)?.service.clone(), port));
     }
+    // A local port is a published one, or a service's own port, or any port of the only service if that publishes none.
     let published = servers.clone().find_map(|host| Some((host.service.clone(), host.port_behind(port)?)));
     let is_alone = |host: &HostSpec| host.published.is_empty() && servers.clone().all(|it| it.service == host.service);
-    published
-        .or_else(|| Some((servers.clone().find(|it| it.port == Some(port) || is_alone(it))?.service.clone(), port)))
+    let unpublished = || servers.clone().find(|it| it.port == Some(port) || is_alone(it));
+    published.or_else(|| Some((unpublished()?.service.clone(), port)))
 }
 
 fn name_and_port(site: &str) -> (&str, u16) {

@@ -36,9 +36,11 @@ pub(crate) fn as_waits(exchanges: Vec<Exchange>, reads: &[bool]) -> Vec<(Exchang
     kept
 }
 
+/// For each change, how long the test repeats a read after it, if that read is a poll whose response changes. Otherwise 0.
 fn waits_us(exchanges: &[Exchange], reads: &[bool]) -> Vec<u64> {
     let (mut repeated, mut last_change) = (BTreeMap::<_, Vec<&Exchange>>::new(), None);
     for (at, exchange) in exchanges.iter().enumerate() {
+        // A fixture begins a new test case, whose reads do not wait for an earlier change.
         last_change.take_if(|_| exchange.context.fixture.is_some());
         if !reads[at] {
             last_change = Some(at);

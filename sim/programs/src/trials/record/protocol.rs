@@ -16,6 +16,7 @@ pub(super) enum Protocol {
 impl Protocol {
     pub(super) const fn of(first_bytes: &[u8]) -> Self {
         match first_bytes {
+            // A handshake record of TLS, and then the preface of HTTP/2.
             [0x16, 3, ..] => Self::Tls,
             [b'P', b'R', b'I', b' ', ..] => Self::Http2,
             _ => Self::Unknown,
@@ -24,6 +25,7 @@ impl Protocol {
 
     /// Whether a packet is a request of the client. The frames that only close a WebSocket or keep it open are not.
     pub(super) fn is_request(self, packet: &Packet) -> bool {
+        // These are the first bytes of the frames Close, Ping and Pong. Way 0 is from the client.
         let is_control = |first: &u8| self == Self::Upgraded && (0x88..=0x8a).contains(first);
         packet.way == 0 && packet.bytes.first().is_some_and(|first| !is_control(first))
     }

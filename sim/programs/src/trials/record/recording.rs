@@ -143,14 +143,15 @@ impl Recording {
             Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), protocol, unread_at: None }
         });
         let (service, port) = (&listener.service, packet.ports[1] as u16);
+        let (is_request, is_response) = (packet.way == 0, packet.way == 1);
         for mut message in connection.parser.feed(packet.way, &packet.bytes) {
-            if packet.way == 1 {
+            if is_response {
                 message.decompress(BODY_BYTES_MAX);
             }
             if message.is_too_large() {
                 message.body = Vec::new();
             }
-            if let Some(&index) = connection.open.front().filter(|_| packet.way == 1)
+            if let Some(&index) = connection.open.front().filter(|_| is_response)
                 && static_files::is_left_out(&self.exchanges[index].request, &message, &self.exchanges[..index])
             {
                 message = Message { status: message.status, ..Message::default() };
@@ -158,7 +159,7 @@ impl Recording {
             }
             self.bytes += message.body.len();
             check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes)?;
-            if packet.way == 0 {
+            if is_request {
                 message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
                 self.own_servers.hand_to_service(&message);
                 connection.open.push_back(self.exchanges.len());
@@ -199,9 +200,10 @@ impl Recording {
 
     /// Builds the text that helps the user to see why the test has failed.
     pub(crate) fn advice(&self, hosts: &[HostSpec]) -> String {
+        let (_, request_count) = self.progress();
         let advice = match self.others.first() {
             Some((protocol @ (Protocol::Tls | Protocol::Http2), whom)) => protocol.note(whom),
-            reached if self.progress().1 == 0 => {
+            reached if request_count == 0 => {
                 let seen = match reached {
                     Some((_, whom)) => format!(
                         "The test has reached {whom}, but has failed before any request was recorded. Check that it \
@@ -255,6 +257,7 @@ impl Recording {
         omitted.extend(self.cases.take_omitted());
         let (of_hooks, mut notes) = self.cases.finish();
         let case_notes = notes.len();
+        // Whether the test runs the application in its own process, and not only servers that may be mocks.
         let has_application =
             of_hooks.iter().any(|it| it.context.unproven.is_none() || !it.context.written().is_empty());
         for (protocol, whom) in &self.others {
@@ -267,9 +270,9 @@ impl Recording {
             }
             if !is_expected || *protocol != Protocol::Unknown {
                 let unread = self.connections.values().filter(|it| it.unread_at.as_ref() == Some(whom));
-                unread
-                    .filter(|it| it.protocol == *protocol)
-                    .for_each(|_| protocol.omit(whom, is_expected, &mut omitted));
+                for _ in unread.filter(|it| it.protocol == *protocol) {
+                    protocol.omit(whom, is_expected, &mut omitted);
+                }
             }
         }
         if let Some(Exchange { request, .. }) = self.exchanges.iter().find(|it| it.answer.status == 0) {
@@ -304,8 +307,10 @@ impl Recording {
         for exchange in kept.iter_mut().filter(|it| it.context.fixture.is_some() || it.context.client.is_some()) {
             exchange.context.time_us.get_or_insert(self.began_us + exchange.sent_us);
         }
+        if !kept.is_empty() {
+            return Ok((kept, Remarks { notes, omitted }));
+        }
         let why = match self.others.first() {
-            _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
             _ if !self.static_files.is_empty() => "the test asks only for static files, which are left out".to_owned(),
             Some((protocol, whom)) if *protocol != Protocol::Unknown => protocol.note(whom),
             _ => advice::on_nothing_recorded(&test.command, &test.directory),

@@ -20,6 +20,7 @@ pub(super) fn looks_static(path: &str, kind: &str) -> bool {
 pub(crate) fn is_left_out(request: &Message, answer: &Message, earlier: &[Exchange]) -> bool {
     let (path, kind) = (request::path(request), answer.header("content-type").unwrap_or_default());
     if request.method != "GET" || !looks_static(path, kind) || answer.header("set-cookie").is_some() {
+        // Of all else, only the preflight of CORS is left out.
         return request.method == "OPTIONS" && request.header("access-control-request-method").is_some();
     }
     let is_code = CODE_TYPES.iter().any(|part| kind.contains(part));
@@ -29,13 +30,14 @@ pub(crate) fn is_left_out(request: &Message, answer: &Message, earlier: &[Exchan
         let texts = [change.request.target.as_bytes(), &change.request.body, &change.answer.body];
         // A page merely names its scripts and its logo, so its body is no evidence.
         let is_page = change.answer.header("content-type").is_some_and(|kind| kind.contains("html"));
-        texts[..if is_page { 2 } else { 3 }].iter().any(|text| decoded(&String::from_utf8_lossy(text)).contains(&name))
-            || !is_code
-                && !answer.body.is_empty()
-                && change.request.body.windows(answer.body.len()).any(|it| it == answer.body)
+        let searched = &texts[..if is_page { 2 } else { 3 }];
+        let names_file = searched.iter().any(|text| decoded(&String::from_utf8_lossy(text)).contains(&name));
+        let may_be_upload = !is_code && !answer.body.is_empty();
+        names_file || (may_be_upload && change.request.body.windows(answer.body.len()).any(|it| it == answer.body))
     };
     let mut changes = earlier.iter().filter(|exchange| exchange.request.method != "GET");
-    (is_code || has_ending(path) && is_stored) && !changes.any(has_created)
+    let is_static = is_code || (has_ending(path) && is_stored);
+    is_static && !changes.any(has_created)
 }
 
 fn has_ending(target: &str) -> bool {

@@ -131,7 +131,9 @@ impl Race {
     }
 
     pub(super) fn on_packet(&mut self, packet: &Packet, is_of_customer: bool) {
-        if packet.way == 1 || packet.bytes.is_empty() || !self.has_begun() || self.period == Period::Over {
+        let is_observing = self.has_begun() && self.period != Period::Over;
+        let is_reply = packet.way == 1;
+        if is_reply || packet.bytes.is_empty() || !is_observing {
             return;
         }
         let [caller, listener] = packet.hosts;
@@ -139,6 +141,7 @@ impl Race {
             if self.marks.is_empty() {
                 self.front = listener;
             }
+            // All `FastCGI` and uwsgi requests have the mark `GATEWAY`, so a racer may have that at a later hop.
             self.marks.extend([mark, GATEWAY]);
             if let Some(cut) = packet.bytes.get(..PREFACE_BYTES).and_then(mark_of) {
                 self.whole_marks.insert(cut, mark);
@@ -181,9 +184,11 @@ impl Race {
 
     fn on_sign(&mut self, mut sign: Sign) {
         use StepKind::{Create, Delete, Lock, Rename, Responds, Transfer, Write};
-        if let Some((_, stopped)) = self.hold.filter(|it| it.0 == sign.process.0 && self.period == Period::Together) {
+        let hold_on_this_host = self.hold.filter(|(host, _)| *host == sign.process.0);
+        if let Some((_, stopped)) = hold_on_this_host.filter(|_| self.period == Period::Together) {
             let is_held = stopped == HoldTarget::Thread(sign.thread);
             match sign.kind {
+                // The held thread has reached its step, so its hold is over.
                 Create | Delete | Lock | Rename | Write | Responds if is_held => self.period = Period::Released,
                 Transfer => self.during_hold.extend([OverlapSign::HostTransfers]),
                 Lock if matches!(stopped, HoldTarget::Thread(_)) => {
@@ -217,6 +222,7 @@ impl Race {
         self.all(kind).filter(|sign| sign.period != Period::Over && self.marks.contains(&sign.mark))
     }
 
+    /// Applies the four rules for a hold on `host`. Returns the verdict, and the host that it is about.
     fn by_hold(&self, host: usize) -> (Overlap, usize) {
         if self.has_seen(OverlapSign::RivalIsAnswered) {
             return (Overlap::Met, host);
@@ -242,7 +248,8 @@ impl Race {
             let was_unread =
                 during_hold(StepKind::SendsRequest, read.mark) > during_hold(StepKind::ReadsRequest, read.mark);
             // A proxy may keep the rival until the worker is free.
-            was_unread || read.process.0 == held && self.marks.contains(&read.mark)
+            let is_racer_at_held_host = read.process.0 == held && self.marks.contains(&read.mark);
+            was_unread || is_racer_at_held_host
         };
         let mut late = self.all(StepKind::ReadsRequest).filter(|read| read.period == Period::Released);
         late.find(has_waited).map(|read| read.process.0)
@@ -255,6 +262,7 @@ impl Race {
         has_answered_both && workers.len() == 1 && !threads(StepKind::ReadsRequest).any(|it| workers.contains(&it))
     }
 
+    /// Applies the rule for a race without a hold. A request is *open* from when a worker reads it until it responds.
     fn by_timing(&self) -> (Overlap, usize) {
         let readers: BTreeSet<Process> = self.racer_signs(StepKind::ReadsRequest).map(|sign| sign.process).collect();
         let proxies: BTreeSet<Process> = self.racer_signs(StepKind::SendsRequest).map(|sign| sign.process).collect();

@@ -84,6 +84,7 @@ impl Go {
     fn calling_goroutine(&self, memory: &Memory, thread_pointer: u64) -> Option<u64> {
         let machine_of = |goroutine: u64| memory.word(goroutine + MACHINE);
         let mut locals = (1..=THREAD_LOCAL_BYTES / 8).filter_map(|n| memory.word(thread_pointer.checked_sub(8 * n)?));
+        // An `m` begins with its scheduler's `g`, which points back to it. The caller is another `g` among its fields.
         let machine = locals.find_map(|local| {
             let machine = machine_of(local)?;
             let scheduler = memory.word(machine)?;
@@ -94,7 +95,7 @@ impl Go {
         fields.find(|&field| is_goroutine(memory, field) && machine_of(field) == Some(machine) && is_in_call(field))
     }
 
-    /// Follows a stack from the stack pointer and the return address at this offset of its goroutine.
+    /// Follows a stack from the stack pointer and return address at this offset of its `g`, which begins with the stack's bounds.
     fn unwind(&mut self, memory: &Memory, goroutine: u64, saved: u64) -> Option<Vec<Call>> {
         let fields = memory.block(goroutine, saved + 16)?;
         let bounds = fields.word(0)?..fields.word(8)?;
@@ -166,7 +167,7 @@ fn is_goroutine(memory: &Memory, address: u64) -> bool {
     address != 0 && memory.word(address + ITSELF) == Some(address)
 }
 
-/// Returns the elements of a slice, if it is one of goroutines.
+/// Returns the elements of a slice (three words: start, length and capacity), if it is one of goroutines.
 fn goroutines_in(memory: &Memory, slice: &[u64]) -> Option<Vec<u64>> {
     let &[start, length @ 1..=GOROUTINES_MAX, capacity] = slice else { return None };
     if !(length..=4 * length).contains(&capacity) || !is_goroutine(memory, memory.word(start)?) {

@@ -8,7 +8,7 @@ use crate::observe::stacks::{
     memory::{Block, Memory},
 };
 
-/// The indices of fields among the words of `moduledata`.
+/// The indices of fields among the words of `moduledata`. A slice takes three words: its start, length and capacity.
 const NAMES: usize = 1;
 const UNITS: usize = 4;
 const FILES: usize = 7;
@@ -107,6 +107,7 @@ impl Table {
     pub(super) fn site(&self, memory: &Memory, address: u64) -> Option<Site> {
         let (function, mut offset) = self.function(memory, address)?;
         let frame_bytes = self.value(memory, function.fields.u32(FRAME_SIZES)?, offset)?.try_into().ok()?;
+        // After a `_func` come 4-byte offsets: those of its `table_count` tables of values, and then those of its data.
         let tables = function.address + self.layout.function_bytes;
         let table_count = u64::from(function.fields.u32(TABLE_COUNT)?);
         let indices = if table_count > INLINED_INDICES { memory.u32(tables + 4 * INLINED_INDICES)? } else { 0 };
@@ -166,6 +167,7 @@ impl Table {
 fn value_at(mut table: impl Iterator<Item = u8>, offset: u32) -> Option<i32> {
     let (mut value, mut end) = (-1_i32, 0_u32);
     while end <= offset {
+        // A change of 0 ends the table, except in the first pair.
         let change = varint(&mut table).filter(|change| *change != 0 || end == 0)?;
         let size = (change >> 1) as i32;
         value = value.checked_add(if change & 1 == 0 { size } else { !size })?;

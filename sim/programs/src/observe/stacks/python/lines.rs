@@ -51,7 +51,8 @@ fn among_ranges(ranges: impl Iterator<Item = (u64, Option<i64>)>, offset: u64) -
     None
 }
 
-/// Returns the length of an entry's range in bytes, and its change of the line.
+/// Returns the length of an entry's range in bytes, and its change of the line. The first byte has the kind in bits 3 to 6,
+/// and the number of two-byte instructions minus 1 in bits 0 to 2. The kind 15 has no line.
 fn location(entry: &[u8]) -> (u64, Option<i64>) {
     let (kind, instructions) = ((entry[0] >> 3) & 15, u64::from(entry[0] & 7) + 1);
     let change = match kind {

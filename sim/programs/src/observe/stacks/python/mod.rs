@@ -160,7 +160,7 @@ impl Python {
         Some(())
     }
 
-    /// Reads a `str`.
+    /// Reads a `str`. Its state has the bytes per character in bits 2 to 4, `compact` in bit 5, and `ascii` in bit 6.
     fn text(&self, memory: &Memory, address: u64) -> Option<String> {
         let (length, state) = (memory.word(address + LENGTH)?, memory.u32(address + TEXT_STATE)?);
         let (width, is_compact, is_ascii) = ((state >> 2) & 7, state & 32 != 0, state & 64 != 0);

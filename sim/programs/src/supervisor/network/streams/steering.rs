@@ -1,4 +1,5 @@
 //! Lets a trial hold, mute or cut off one connection. Positions in a connection are byte offsets in what a side has sent.
+//! Side 0 is the caller, and side 1 is the listener.
 
 use super::{Event, InFlight, Network, Part, World};
 use crate::supervisor::network::Socket;

@@ -2,6 +2,9 @@
 //!
 //! Each recorded request has a number. Its claim begins as a gap, so a request that is dropped without a reason never counts as
 //! tested. A change counts as tried by the trials in which it comes first. A read or a refused request does if it is a rival.
+//!
+//! A *number* is an index in the recording, and an *id* names a request in trials. A claim's `otherwise` is its state if
+//! no trial of it has run, and no other claim stands in for it.
 
 use std::collections::BTreeMap;
 
@@ -77,6 +80,7 @@ impl<'a> ClaimsBuilder<'a> {
             let step = model.step(id);
             builder.requests[step.number] = Claim::new(&step.route, model.state_without_trial(id));
         }
+        // A request that polls represents its later repetitions.
         for step in &model.steps {
             for &poll in step.polls.iter().filter(|poll| **poll > step.number) {
                 builder.represent(step.number, poll);
@@ -185,6 +189,7 @@ impl<'a> ClaimsBuilder<'a> {
 }
 
 impl TestModel {
+    /// Whether the test has this request. Those that trials add have higher ids.
     pub(super) fn has_step(&self, id: u32) -> bool {
         id as usize <= self.steps.len()
     }
@@ -211,14 +216,20 @@ impl TestModel {
     pub(super) fn rival_in(&self, trial: &Trial) -> Option<Rival> {
         let [one, other] = trial.tried[..] else { return None };
         let [first, second] = [one.min(other), one.max(other)];
-        Some(match self.original_of(second) {
-            _ if !self.has_step(first) => return None,
-            _ if first == second => Rival::Copy(first),
-            _ if self.has_step(second) => Rival::Pair([first, second]),
-            _ if races_two_reads(trial) => Rival::OtherRead(first),
-            _ if trial.request(second).is_some_and(|it| it.is_as_other_user) => Rival::OtherUser(first),
-            Some(original) => Rival::Pair([original, first]),
-            None => Rival::Derived(first),
+        if !self.has_step(first) {
+            return None;
+        }
+        Some(if first == second {
+            Rival::Copy(first)
+        } else if self.has_step(second) {
+            Rival::Pair([first, second])
+        } else if races_two_reads(trial) {
+            Rival::OtherRead(first)
+        } else if trial.request(second).is_some_and(|it| it.is_as_other_user) {
+            Rival::OtherUser(first)
+        } else {
+            // The added request may repeat one of the test.
+            self.original_of(second).map_or(Rival::Derived(first), |original| Rival::Pair([original, first]))
         })
     }
 }

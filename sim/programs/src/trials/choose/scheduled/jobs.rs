@@ -46,6 +46,7 @@ pub(super) fn of(run: &ScriptRun) -> Vec<Job> {
         let periodic = periodic_effects(all);
         for (start, end) in job_ranges(all, &periodic) {
             let own = &all[start..=end];
+            // The job's *poll* is the access by which it looks for work. `delay_us` says how much later another access repeats it.
             let poll = own.iter().find(|it| it.kind == AccessKind::Read).unwrap_or(&own[0]);
             let delay_us = |other: &&Access| at_us(other).checked_sub(at_us(poll)).filter(|_| other.name == poll.name);
             let peers = hosts.iter().filter(|(other, _)| *other != host);
@@ -93,7 +94,8 @@ fn job_ranges(all: &[&Access], periodic: &BTreeSet<&str>) -> Vec<(usize, usize)>
         let extends_job = |&mut (start, end): &mut (usize, usize)| {
             let is_at_once = at_us(access) <= at_us(all[end]) + READS_GAP_US;
             let is_same_work = is_rare(access) && all[start..=end].iter().any(|it| is_rare(it));
-            is_soon && (is_same_work || is_at_once && (is_new || position == end + 1))
+            let follows_directly = is_at_once && (is_new || position == end + 1);
+            is_soon && (is_same_work || follows_directly)
         };
         if let Some((start, _)) = found.pop_if(extends_job) {
             found.push((start, position));
@@ -112,12 +114,15 @@ fn start_of(all: &[&Access], effect: usize) -> usize {
     let mut start = effect;
     while let Some(earlier) = start.checked_sub(1).map(|at| all[at]) {
         // A write to SQLite includes a read of its own, with the same step.
-        let known = all[start..effect].iter().find(|it| it.step != all[effect].step);
-        let longest_gap_us = match known {
+        let has_lead_up = all[start..effect].iter().any(|it| it.step != all[effect].step);
+        let is_other_read = earlier.writes.is_empty() && earlier.name != all[effect].name;
+        let longest_gap_us = if !has_lead_up && is_other_read {
             // A job may compute for a while after it has found its work.
-            None if earlier.writes.is_empty() && earlier.name != all[effect].name => u64::MAX,
-            _ if all[start..=effect].iter().any(|it| it.name == earlier.name) => PAUSE_US,
-            _ => READS_GAP_US,
+            u64::MAX
+        } else if all[start..=effect].iter().any(|it| it.name == earlier.name) {
+            PAUSE_US
+        } else {
+            READS_GAP_US
         };
         if at_us(all[start]).saturating_sub(at_us(earlier)) > longest_gap_us {
             break;

@@ -61,6 +61,7 @@ impl Analyser {
 
     /// The targets that may leave work for a timer.
     fn feeding_timers<'a>(&self, analyses: &[&'a Analysis]) -> Vec<&'a Analysis> {
+        // With many targets, one run after the latest of them shows what timers use. Without that run, all may leave work.
         let latest = analyses.iter().max_by_key(|analysis| analysis.trial.before.len());
         let run = latest.filter(|_| analyses.len() > FEW_TARGETS).and_then(|it| self.trace_timers(&it.trial).ok());
         let Some(run) = run else { return analyses.to_vec() };
@@ -75,6 +76,7 @@ impl Analyser {
         analyses.iter().copied().filter(feeds).collect()
     }
 
+    /// Adds the trials of the jobs that follow one target. `known` has the effects of the jobs that already have trials.
     fn add_jobs_after(
         &self,
         analysis: &Analysis,
@@ -83,6 +85,7 @@ impl Analyser {
         drafts: &mut Drafts,
     ) -> Result<(), String> {
         let run = self.trace_timers(&analysis.trial)?;
+        // A call that a job has made twice, although nothing went wrong.
         let repeat = repeated_call(&run, &Rules::of(&analysis.trial, &self.runs.test.ignored));
         // The last leap of time is cut short when the hours end, so no trial would find a job there again.
         for job in jobs::of(&run).into_iter().filter(|job| job.ends_us() < HOURS_US - REST_US) {
@@ -97,6 +100,7 @@ impl Analyser {
                 continue;
             }
             let mut background = analysis.access_set.accesses.iter().filter(|it| it.late_us.is_some());
+            // The request waits for this job, which is thus tried as its background work.
             let is_awaited = background.any(|it| !it.writes.is_empty() && job.effects().contains(&it.name));
             if !job.is_periodic {
                 job.add_peer(&analysis.trial, drafts);
@@ -122,6 +126,7 @@ impl Analyser {
                 && routes.insert(&model.step(*rival).route)
         });
         let written = Usage::of(&job.access_set).writes;
+        // Those that write what the job writes come first.
         rivals.sort_by_key(|rival| model.usage(*rival).writes.is_disjoint(&written));
         for rival in drafts.at_most(RIVALS_MAX, rivals) {
             let race = model.with_rival(single, rival);
@@ -148,6 +153,7 @@ impl Analyser {
             let run = self.play(&aimed, SendMode::BeforeWork)?;
             Ok::<_, String>(run.of(Part::Tried(1)).all(|rival| self.model.step(rival.id).is_like(&rival.answer)))
         };
+        // Collects the requests from which the rival's headers take their values, directly or not, as `log_ins` to repeat.
         let (mut renewed, mut wanted) = (Trial::clone(&race), vec![race.tried[1]]);
         while let Some(id) = wanted.pop() {
             for piece in self.model.request(id).headers.iter().flat_map(|(_, value)| value) {
@@ -195,6 +201,7 @@ impl Job {
     fn add_peer(&self, single: &Trial, drafts: &mut Drafts) {
         let Some(next_us) = self.peer_us.or(self.next_poll_us) else { return };
         let accesses = &self.access_set.accesses;
+        // The job claims its work by its first lasting write.
         let claim = accesses.iter().position(|it| it.has_lasting_effect() && !it.is_call_to_provider());
         let mut holds = self.holds_for(&Usage::of(&self.access_set));
         let position = |hold: &Hold| accesses.iter().position(|it| it.step.as_ref() == Some(&hold.step));
@@ -203,9 +210,11 @@ impl Job {
             position(hold).map(|at| (accesses[at].is_call_to_provider(), accesses[at].kind == AccessKind::Commit, at))
         });
         let is_call = |hold: &Hold| position(hold).is_some_and(|at| accesses[at].is_call_to_provider());
+        // Calls are held only if nothing else can be.
         holds.truncate(holds.iter().filter(|hold| !is_call(hold)).count().clamp(1, HOLDS_MAX));
         for hold in holds {
-            let hold_us = if self.may_have_lease || claim.is_some_and(|claim| position(&hold) > Some(claim)) {
+            let is_after_claim = claim.is_some_and(|claim| position(&hold) > Some(claim));
+            let hold_us = if self.may_have_lease || is_after_claim {
                 next_us.min(LEASED_US)
             } else {
                 self.peer_us.unwrap_or_default().max(OVERLAP_US)
@@ -215,6 +224,7 @@ impl Job {
     }
 
     fn add_kills(&self, single: &Trial, run: &ScriptRun, allowed: &AllowedFaults, drafts: &mut Drafts) {
+        // A *moment* is a point of the run at which a crash can strike. They are renumbered to begin with the job's first.
         let mut access_set = self.access_set.clone();
         let moments = || self.access_set.accesses.iter().map(|access| access.moment);
         let (Some(first), Some(last)) = (moments().min(), moments().max()) else { return };

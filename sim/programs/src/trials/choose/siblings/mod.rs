@@ -60,6 +60,7 @@ impl Suite {
         let fields = |id| field_names(model.request(id));
         for &(target, Analysis { trial, .. }) in analyses {
             let tried = trial.tried[0];
+            // `raced` has the pairs of sets of fields that race already. A chosen pair on one object counts.
             for ids in self.pairs_within(&trial.route) {
                 let [one, other] = ids.map(|id| moving::address(model.request(id)));
                 if one == other {
@@ -89,6 +90,7 @@ impl Suite {
         let (analysis, model) = (self.analysis(siblings.target)?, &self.analyser.model);
         for &other in &siblings.candidates {
             let Some(mut sibling) = moving::to_object(model.request(other), &analysis.trial) else { continue };
+            // A sibling's id is counted down from `LAST_ID`. It is sent first, to see whether the object accepts it.
             let (id, mut trial) = (LAST_ID - other, analysis.trial.clone());
             sibling.id = id;
             trial.requests.push(sibling);
@@ -139,6 +141,7 @@ impl Suite {
         for [held, rival] in [[0, 1], [1, 0]] {
             let holds = holds::against(access_sets[held], &usages[rival], Earliest::Start).likely;
             let shared = Arc::new(trial.clone());
+            // Without a hold, or with state that no access shows, a timing is tried. Each order gets another one: number 0 or 1.
             if holds.is_empty() || !usages[held].is_precise() {
                 drafts.add(tier, &shared, [Form::Timing(held)]);
             }
@@ -152,12 +155,14 @@ impl Suite {
     fn missing_request(&self, analysis: &Analysis) -> Result<Option<String>, String> {
         let Analysis { trial: single, access_set, .. } = analysis;
         let usage = self.analyser.model.usage_of_state(single, access_set);
+        // Without a likely hold, it writes without reading first.
         if usage.is_precise() && holds::against(access_set, &usage, Earliest::Start).likely.is_empty() {
             return Ok(None);
         }
         let effects = self.analyser.effects(single)?.unwrap_or_default();
         let mut rows = effects.iter().filter(|it| matches!(it.origin, Origin::Table { .. })).peekable();
-        if rows.peek().is_some() && !rows.any(is_update) {
+        let only_adds_or_deletes = rows.peek().is_some() && !rows.any(is_update);
+        if only_adds_or_deletes {
             return Ok(None);
         }
         let sent = message(self.analyser.model.request(single.tried[0]));
@@ -167,6 +172,7 @@ impl Suite {
         if names.len() <= LOG_IN_FIELDS_MAX && names.iter().any(|name| is_secret(request::last_word(name))) {
             return Ok(None);
         }
+        // A field that is no id is the better example.
         let how = if let Some(name) = names.iter().min_by_key(|it| request::is_id_name(it)) {
             let name = masked(name.trim_start_matches('.'), &request::secrets_in(&single.requests));
             format!("with another field, or another value of `{name}`")

@@ -20,6 +20,7 @@ pub(super) fn to_object(request: &TrialRequest, single: &Trial) -> Option<TrialR
     let mut moved = tried.clone();
     moved.fixture = None;
     moved.work_us = moved.work_us.max(request.work_us);
+    // No path has that many slashes, so each is split before its query.
     moved.path = [split_path(&tried.path, usize::MAX).0, split_path(&request.path, usize::MAX).1].concat();
     moved.body.clone_from(&request.body);
     moved.headers.retain(|(name, _)| !is_about_content(name));
@@ -28,7 +29,9 @@ pub(super) fn to_object(request: &TrialRequest, single: &Trial) -> Option<TrialR
     for keeps_ids in [false, true] {
         let mut sibling = moved.clone();
         for (name, value) in fields_with_uploads(&message(&moved)) {
-            if is_form_token(&name) || name.to_lowercase().ends_with("version") || is_id_name(&name) && !keeps_ids {
+            let is_version = name.to_lowercase().ends_with("version");
+            let addresses_object = is_form_token(&name) || is_version || (is_id_name(&name) && !keeps_ids);
+            if addresses_object {
                 take_field(&mut sibling, (&name, &value), tried);
             }
         }
@@ -84,8 +87,10 @@ fn take_field(request: &mut TrialRequest, (name, old): (&str, &str), other: &Tri
     }
 }
 
-/// Splits `pieces` into those before the value of a field, those of the value, and those after it.
+/// Splits `pieces` into those before the value of a field, those of the value, and those after it. `word` is the last word of
+/// the field's name. The value is a whole flow (a value from an earlier response, whose fallback is `or`), or part of a text.
 fn around(pieces: &[Piece], word: &str, value: &str) -> Option<[Vec<Piece>; 3]> {
+    // Whether a text ends with the name and a separator, such as `"id": "` or `id=`.
     let ends_with_name = |text: &str| {
         let name = text.trim_end_matches(['"', ':', '=', ' ', ']', '\r', '\n']);
         name.len() < text.len() && last_word(name) == word && name.ends_with(word)

@@ -81,6 +81,7 @@ impl TestModel {
         let run = replay.play(&self.whole, Script(marks.moves).traced());
         let run = run.map_err(|why| format!("the run that reads the counters has failed: {why}"))?;
         let ended = "the run that reads the counters has ended early";
+        // The last interval, which has no request, begins at the last mark but one.
         let idle = Tally::of(&interval(&run, marks.count - 2).ok_or(ended)?, catalogue, false);
         let polled = &idle.reads | &idle.writes;
         for (id, mark) in marks.before {
@@ -137,7 +138,7 @@ impl<'a> Marks<'a> {
     }
 }
 
-/// The interval from one mark to the next.
+/// The interval from one mark to the next. Each mark has two reports: the counters before its reading of rows, and after it.
 fn interval(run: &ScriptRun, mark: usize) -> Option<Interval<'_>> {
     Some(Interval {
         rows: [run.readings.get(mark)?, run.readings.get(mark + 1)?],

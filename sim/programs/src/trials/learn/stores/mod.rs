@@ -10,7 +10,8 @@
 //!    command. That makes requests conflict, but is not evidence of a read or an effect.
 //!
 //! All servers of SQL count as one store, so a pooler or a replica in between does not matter. SQLite needs none of this: its
-//! writes are taken from its pages, and each transaction counts as a read of all its tables.
+//! writes are taken from its pages, and each transaction counts as a read of all its tables. An access's `unseen` holds what it
+//! may use without showing it, and an `Opaque` resource stands for unknown state of a store.
 
 mod measuring;
 mod tally;
@@ -145,7 +146,7 @@ impl Stores {
         let cascades = access.verb != "INSERT" && written().any(|name| cascading.contains(name));
         if names.iter().any(may_be_function) || written().any(is_indirect) || is_diverted {
             Reach::Anything
-        } else if written().any(|name| triggering.contains(name)) || cascades && reads_more {
+        } else if written().any(|name| triggering.contains(name)) || (cascades && reads_more) {
             Reach::Triggers
         } else if cascades {
             Reach::Cascades
@@ -166,6 +167,7 @@ impl Stores {
         for (index, (access, reach)) in accesses.iter_mut().zip(reaches).enumerate() {
             match tally.filter(|_| access.unseen.is_sql) {
                 _ if reach == Reach::Nothing => {}
+                // An encrypted message gets its kind from the syncs of the server. After the last commit, it can only read.
                 Some(tally) if access.unseen.clarity == Clarity::Unreadable => {
                     let is_over = last_commit.is_some_and(|last| last < index);
                     add_measured(access, if is_over { Reach::Reads } else { reach }, tally, &named);

@@ -75,7 +75,8 @@ impl Tally {
 /// Whether the table was read. `None` if the counter is ambiguous: one `UPDATE` without an index fetches any number of rows.
 const fn was_read(counter: &Counter, checks_of_keys: u64) -> Option<bool> {
     let own_scans = if counter.updated + counter.deleted > 0 { 1 } else { 0 };
-    if counter.scans > counter.written() + checks_of_keys || counter.fetched > 0 && counter.written() == 0 {
+    let has_unexplained_scans = counter.scans > counter.written() + checks_of_keys;
+    if has_unexplained_scans || (counter.fetched > 0 && counter.written() == 0) {
         Some(true)
     } else if counter.scans <= own_scans && counter.fetched <= counter.updated + counter.deleted {
         Some(false)

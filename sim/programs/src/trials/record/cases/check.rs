@@ -133,6 +133,7 @@ pub(super) fn misses(
 }
 
 impl Handling<'_> {
+    /// How the service's handling differs from the recording. `None` if the request repeats.
     pub(super) fn difference(&self, exchange: &Exchange) -> Option<String> {
         let recorded = Answer::of(&exchange.answer);
         if !self.answer.repeats(&recorded) {

@@ -75,7 +75,7 @@ impl Checker<'_> {
             }
         }
         let misses = self.check(&sent)?;
-        // If no port repeats anything, prefer one that refuses the requests, since it at least knows their routes.
+        // The port with the fewest misses wins. Among those, prefer one that refuses the requests, since it at least knows their routes.
         let scores = misses.chunks(samples.len()).map(|own| {
             let unknown = own.iter().flatten().filter(|miss| matches!(miss.status, 0 | 404 | 405));
             (own.iter().flatten().count(), unknown.count())

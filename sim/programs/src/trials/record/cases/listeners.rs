@@ -58,6 +58,7 @@ impl Checker<'_> {
         let sent: Vec<Exchange> = samples.iter().flat_map(|sample| [sample.clone(), control_of(sample)]).collect();
         let (misses, mut reactions) = (self.check(&sent)?, BTreeMap::new());
         for (sample, [own, control]) in samples.iter().zip(misses.as_chunks().0) {
+            // A request without a miss has got the recorded status.
             let status = |miss: Option<&Miss>| miss.map_or(sample.answer.status, |miss| miss.status);
             let [own_status, control_status] = [own, control].map(|miss| status(miss.as_ref()));
             let distinguishes = own_status != control_status && !matches!(own_status, 404 | 405);

@@ -89,6 +89,7 @@ impl Checker<'_> {
         for exchange in all.iter_mut().filter(|_| !has_tables) {
             exchange.context.fixture = None;
         }
+        // `inside` are the requests that the test has served in its own process. `outside` are those that it has sent to a service.
         let (inside, mut outside): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.context.client.is_some());
         self.decide_on_borrowing(&mut outside)?;
         if inside.is_empty() {

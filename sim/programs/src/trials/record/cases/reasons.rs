@@ -153,8 +153,9 @@ fn redirect_to_https(facts: &Facts<'_>) -> Option<Blame> {
 /// The service must mention CSRF for this request, and not also for requests that it accepts.
 fn refused_csrf_token(facts: &Facts<'_>) -> Option<Blame> {
     let is_named = facts.texts().any(|text| names_csrf(&text));
-    let is_usual = names_csrf(&visible_text(&Answer::of(&facts.exchange.answer)))
-        || facts.others.logs_csrf_anyway && !names_csrf(&visible_text(facts.handling.answer));
+    let is_named_in_test = names_csrf(&visible_text(&Answer::of(&facts.exchange.answer)));
+    let is_only_logged = facts.others.logs_csrf_anyway && !names_csrf(&visible_text(facts.handling.answer));
+    let is_usual = is_named_in_test || is_only_logged;
     (is_named && !is_usual && !facts.handling.answer.has_failed())
         .then(|| Reason::CsrfToken.since("the service says so"))
 }
@@ -186,7 +187,7 @@ fn unknown_path(facts: &Facts<'_>) -> Option<Blame> {
 fn called_mock(facts: &Facts<'_>) -> Option<Blame> {
     let suspects = facts.client.mocks.iter().filter(|name| !facts.others.harmless_mocks.contains(name));
     let names: BTreeSet<String> = suspects.cloned().collect();
-    if names.is_empty() || facts.is_refused() && facts.others.most_are_refused {
+    if names.is_empty() || (facts.is_refused() && facts.others.most_are_refused) {
         return None;
     }
     Some(Reason::Mock.since(format!("in the test it has called {}", listed(names))))

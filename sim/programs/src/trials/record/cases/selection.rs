@@ -89,15 +89,14 @@ impl Selection {
         let mut first_updates = BTreeMap::new();
         for test_case in all.chunk_by(|_, next| next.context.fixture.is_none()) {
             let first = test_cases.len();
+            // `follows` is the route of the case's last confirmed change, and `last_new` its last request that has added a kind.
             let (mut follows, mut last_new) = (None, first);
             for (at, exchange) in (first..).zip(test_case) {
                 let (route, InProcess { written, .. }) = (routes[at].as_str(), client(exchange));
                 let would_change = !written.is_empty() || !routes::is_read(exchange, route);
                 let status = exchange.answer.status;
-                if would_change
-                    && !Answer::is_detour(status)
-                    && (status < 400 || follows.is_some() || !written.is_empty())
-                {
+                let is_plain_refusal = status >= 400 && follows.is_none() && written.is_empty();
+                if would_change && !Answer::is_detour(status) && !is_plain_refusal {
                     // A GET gets no rival: a test often follows the redirect of a form to a page that writes as a side effect.
                     let rival = follows.filter(|_| exchange.request.method != "GET");
                     let mut kind = Kind { follows: rival, ..Kind::of(exchange, route) };
@@ -107,6 +106,7 @@ impl Selection {
                         kind.has_other_values = own.keys().eq(usual.keys()) && own != *usual;
                     }
                     let alike = kinds.entry(kind).or_default();
+                    // Only the first request of a kind in each case is a candidate.
                     if alike.last().is_none_or(|other| *other < first) {
                         alike.push(at);
                         last_new = at;
@@ -121,12 +121,9 @@ impl Selection {
         let (all_kinds, mut kinds) = (kinds.len(), within_limits(kinds));
         for alike in &mut kinds {
             alike.sort_by_cached_key(|at| {
-                (
-                    client(&all[*at]).obstacles(),
-                    may_do_nothing(&all[*at]),
-                    at + 1 == test_cases[*at].end,
-                    test_cases[*at].len(),
-                )
+                let (exchange, test_case) = (&all[*at], &test_cases[*at]);
+                let is_last = at + 1 == test_case.end;
+                (client(exchange).obstacles(), may_do_nothing(exchange), is_last, test_case.len())
             });
         }
         let (attempted, kept, repeated, misses) = Default::default();
@@ -155,6 +152,7 @@ impl Selection {
         let mut exchanges = Vec::new();
         for &at in lender.iter().chain(requests) {
             let mut exchange = self.all[at].clone();
+            // Only the lender and the first request get their rows.
             if at <= requests[0] && self.has_fixture(at) {
                 exchange.context.fixture = Some(client(&exchange).rows.clone());
                 exchange.context.borrows = lender.is_some_and(|lender| lender != at);
@@ -169,6 +167,7 @@ impl Selection {
         let mut results = results.into_iter();
         for attempt in attempts {
             let mut own: Vec<_> = results.by_ref().take(attempt.len()).collect();
+            // The result of a lender comes first.
             let lender_failed = attempt.lender.is_some() && own.remove(0).is_some();
             if self.expect_queued(&attempt.requests, &own) {
                 continue;
@@ -265,6 +264,7 @@ impl Selection {
         for (at, exchange) in self.all.iter().enumerate().filter(|(at, _)| !kept.contains(at)) {
             let (route, status, writes) =
                 (&self.routes[at], exchange.answer.status, !client(exchange).written.is_empty());
+            // On a route that writes rows elsewhere in the suite, a request that writes none was refused too.
             let is_refused = status >= 400 || Answer::is_detour(status) || writing.contains(route);
             let fate = if !writes && routes::is_read(exchange, route) {
                 Disposal::Is(State::OnlyReads)
@@ -408,6 +408,7 @@ fn drop_refused_forms(kinds: &mut BTreeMap<Kind<'_>, Vec<usize>>) {
 /// Limits the kinds per route, and orders them round robin by route. In a round, those that follow a change come first: they include it.
 fn within_limits(kinds: BTreeMap<Kind<'_>, Vec<usize>>) -> Vec<Vec<usize>> {
     let mut kinds = Vec::from_iter(kinds);
+    // Successes come first, and of those the ones that write.
     kinds.sort_by_key(|(kind, _)| (kind.status >= 400, kind.written.is_empty(), kind.follows.is_some()));
     // Kinds that differ from another only by their fields must not crowd out the rest.
     let mut seen = BTreeSet::new();

@@ -17,9 +17,11 @@ pub(super) fn session_in_store(facts: &Facts<'_>) -> Option<Blame> {
 
 /// Blames a session key that Redis lacks. Signed tokens are exempt: a service looks those up only to see that they are not revoked.
 pub(super) fn session_not_in_redis(facts: &Facts<'_>) -> Option<Blame> {
+    // The payload of a JSON Web Token begins with `eyJ`.
     let has_signed_token = facts.exchange.request.headers.iter().any(|(_, value)| value.contains(".eyJ"));
     let credentials = credentials(facts.exchange);
     let tables = facts.client.rows.iter().filter(|table| table.kind == REDIS);
+    // Each key of Redis is a table, whose first cell is its name.
     let loaded: Vec<&str> = tables.filter_map(|table| table.rows.first()?.first()?.as_str()).collect();
     let has_credential = |name: &str| credentials.iter().any(|token| name.contains(token));
     let keys =
@@ -37,6 +39,7 @@ pub(super) fn data_in_store(facts: &Facts<'_>) -> Option<Blame> {
     let is_asked =
         |name: &str| facts.handling.reads.iter().any(|it| matches!(it, Resource::Opaque(own) if own.as_str() == name));
     let mut stores = facts.exchange.context.stores.iter().map(|it| &it.store);
+    // A store that repeating requests use too is harmless, unless it is a server. A service's server counts if the request asks it.
     let store = stores.find(|store| match store {
         _ if facts.others.harmless_stores.contains(store) && !matches!(store, Store::Server { .. }) => false,
         Store::Server { service: Some(service), .. } => is_asked(service),

@@ -133,6 +133,7 @@ impl Cases {
             Event::Rows(table) if table.rows.is_none() => worker.tables.remove(&table.into_rows()),
             Event::Rows(table) => worker.tables.set(self.versions.share(table.into_rows())),
             Event::Request(request) => {
+                // A request outside of any case begins one without a name.
                 let case = *worker.case.get_or_insert(self.all.len());
                 if case == self.all.len() {
                     self.all.push(Case::default());
@@ -298,6 +299,7 @@ impl OpenExchange {
         let mut answer = Message { status: response.status, ..message(response.headers, response.body) };
         answer.decompress(BODY_BYTES_MAX);
         let mut around = dumped.around(&self.origin, [&request, &answer]);
+        // The rows that the hook has reported replace the dumped ones, which then leave no doubt.
         for (all, own) in [(&mut around.before, self.before), (&mut around.after, after)] {
             // A hook that reports any rows reports those of all SQLite files.
             all.retain(|table| databases.is_empty() || table.kind != SQLITE);
@@ -337,7 +339,8 @@ impl Case {
             (Some(then), Some(now)) => now.abs_diff(then.saturating_add(passed_us)),
             _ => 0,
         };
-        ticks.start < self.answered_at || rows.before == self.last_rows && drift_us <= CLOCK_DRIFT_MAX_US
+        let has_overlapped = ticks.start < self.answered_at;
+        has_overlapped || (rows.before == self.last_rows && drift_us <= CLOCK_DRIFT_MAX_US)
     }
 }
 

@@ -6,6 +6,8 @@
 //!   as answered once its head is sent.
 //! * A request that is recorded elsewhere counts only there: a hook reports it, or its listener forwards it to a service.
 //! * Every other request that is not recorded is counted as left out.
+//!
+//! A request's id is the tick at which it began. In a connection, way 0 is from the client and way 1 from the server.
 
 mod roles;
 #[cfg(test)]
@@ -106,6 +108,7 @@ impl OwnServers {
         } else {
             self.take_responses(at_us, &mut connection, messages, cases);
         }
+        // The connection has ended, or has left HTTP/1, so its open requests will get no response.
         if packet.bytes.is_empty() || connection.parser.is_foreign() {
             self.waiting.retain(|id| !connection.open.contains(id));
             connection.has_unread |= connection.protocol.is_request(packet);
@@ -194,6 +197,7 @@ impl OwnServers {
 
     fn take_requests(&mut self, at_us: u64, connection: &mut Connection, whole: Vec<Message>, cases: &mut Cases) {
         for mut request in whole {
+            // This is how a client of `WebDriver` asks for a session.
             self.listeners[connection.listener].steers_browser |= request.target.ends_with("/session")
                 && String::from_utf8_lossy(&request.body).contains("\"capabilities\"");
             let (body, body_bytes) = (std::mem::take(&mut request.body), request.body_bytes);
@@ -246,6 +250,7 @@ impl OwnServers {
                 self.respond(id, at_us, response, cases);
             }
         }
+        // A response has begun, and may be a stream that never ends.
         if let Some(id) = connection.open.front().filter(|_| connection.parser.unfinished(1).is_some()) {
             self.waiting.remove(id);
         }
@@ -266,6 +271,7 @@ impl OwnServers {
         callers.retain(|caller| self.waiting.contains(caller) || cases.waiting().any(|other| other == *caller));
         let (is_used, is_awaited, mock) = (rows.is_used, !callers.is_empty(), format!("{} of {PEER}", asked.route()));
         asked.outcome = Ok(Response { message, at_us, tick: cases.databases.tick(), rows, is_awaited });
+        // A request that has used no database was a call to a mock. Each caller that still waits for it records that.
         for caller in callers.into_iter().filter(|_| !is_used) {
             match self.requests.get_mut(&caller) {
                 Some(own) => _ = own.mocks.insert(mock.clone()),

@@ -42,19 +42,21 @@ pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, ServerRequest
     }
     let of_mocks = routes_of(all.iter().filter(|signs| signs.as_mock > 0));
     let of_application = routes_of(all.iter().filter(|signs| signs.as_application > 0));
-    let may_lack_sql = of_application.is_empty() && all.iter().any(|signs| signs.nested < signs.requests);
+    let is_called_by_test = |signs: &Signs| signs.nested < signs.requests;
+    let may_lack_sql = of_application.is_empty() && all.iter().any(is_called_by_test);
     let role = |(listener, signs): (usize, &Signs)| {
         let is_like_mock = signs.routes.is_subset(&of_mocks);
         let is_like_application = signs.routes.is_subset(&of_application);
+        let only_acts_as_mock = signs.as_mock == signs.requests;
         if listeners[listener].steers_browser {
             Role::Browser
-        } else if signs.as_mock == signs.requests && !is_like_application && !may_lack_sql {
+        } else if only_acts_as_mock && !is_like_application && !may_lack_sql {
             Role::Mock
-        } else if is_like_application && !is_like_mock && signs.nested < signs.requests {
+        } else if is_like_application && !is_like_mock && is_called_by_test(signs) {
             Role::Application
         } else {
-            let is_called = is_like_mock || signs.nested > 0;
-            Role::Unproven(UnprovenServer { listener, is_called: is_called && !signs.changes_rows })
+            let may_be_mock = is_like_mock || signs.nested > 0;
+            Role::Unproven(UnprovenServer { listener, is_called: may_be_mock && !signs.changes_rows })
         }
     };
     all.iter().enumerate().map(role).collect()

@@ -78,6 +78,7 @@ pub(super) fn attach(history: &History, exchanges: &mut [Exchange]) -> Vec<Strin
 
 impl<'a> Roles<'a> {
     fn of(history: &'a History, exchanges: &[Exchange]) -> Self {
+        // The times of the commands that were sent to serve requests, each with whether the test's own process has sent it.
         let (mut roles, mut times_of_requests) = (Self::default(), BTreeSet::new());
         let (mut appended, mut read) = (BTreeSet::new(), BTreeSet::new());
         let names = |it: &'a Use| it.keys.iter().map(|id| history.keys[*id].key.name.as_slice());
@@ -88,7 +89,8 @@ impl<'a> Roles<'a> {
         }
         roles.queues = &appended - &read;
         for it in &history.uses {
-            if it.is_of_test || times_of_requests.contains(&(it.at_us, false)) {
+            let serves_request = times_of_requests.contains(&(it.at_us, false));
+            if it.is_of_test || serves_request {
                 roles.used.entry(&it.database).or_default().extend(names(it));
             } else {
                 roles.of_background.extend(names(it));
@@ -115,9 +117,11 @@ impl<'a> Roles<'a> {
 }
 
 impl Builder<'_> {
+    /// Gives keys to the requests that the test has served in its own process.
     fn attach_inside(&mut self, exchanges: &mut [&mut Exchange]) {
         let mut ends_us: Vec<u64> = exchanges.iter().map(|it| it.answered_us).collect();
         ends_us.sort_unstable();
+        // For each fixture, the keys that the test itself has changed since the previous response. Those are its *seeds*.
         let mut seeded = Vec::new();
         for Exchange { sent_us, context, .. } in exchanges.iter_mut().map(|it| &mut **it) {
             let previous_us = ends_us[..ends_us.partition_point(|us| us < sent_us)].last().copied().unwrap_or(0);
@@ -146,6 +150,7 @@ impl Builder<'_> {
         }
     }
 
+    /// Gives keys to the requests that the test has sent to a service.
     fn attach_outside(&mut self, exchanges: &mut [&mut Exchange]) {
         let (mut previous_us, mut has_changed) = (0, false);
         for exchange in exchanges.iter_mut() {
@@ -171,6 +176,7 @@ impl Builder<'_> {
         let is_taken = |name: &[u8]| self.roles.of_background.contains(name);
         let queues: BTreeSet<String> = filled
             .filter(|it| {
+                // A queue is worth a note if a service takes from it, or if a dump has seen it.
                 self.roles.queues.contains(&*it.key.name) && (is_taken(&it.key.name) || !it.versions.is_empty())
             })
             .map(|it| without_ids(&it.key.name.escape_ascii().to_string()).trim_end_matches(':').to_owned())
@@ -244,6 +250,7 @@ impl Builder<'_> {
         }
         let ttl_ms = content.and_then(|it| it.expires_us).map(|expires_us| {
             let (whole_us, passed_us) = (expires_us - version.dumped_us, at_us - version.dumped_us);
+            // The time that has passed is rounded down to whole steps.
             (whole_us - passed_us + passed_us % whole_us.div_ceil(TTL_STEPS)).div_ceil(1_000)
         });
         let shared = self.tables.entry((id, version.dumped_us, ttl_ms));

@@ -80,6 +80,7 @@ struct MemoryEvent {
 impl Evidence {
     /// Takes a packet of a connection that the test has opened.
     pub(super) fn take_packet(&mut self, at_us: u64, packet: &Packet, listener: &HostSpec, is_serving: bool) {
+        // An empty packet ends one way of the connection. Way 0 is from the test.
         if packet.bytes.is_empty() {
             if packet.way == 0 {
                 self.connections.remove(&packet.connection);
@@ -171,7 +172,7 @@ fn server_of(packet: &Packet, listener: &HostSpec) -> Option<Store> {
     let (bytes, mut conversation) = (&packet.bytes, Conversation::default());
     conversation.feed(packet.way, bytes);
     let product = match conversation.protocol {
-        // The code of `OP_QUERY` or `OP_MSG` ends the header.
+        // A MongoDB header has 16 bytes. It ends with `responseTo`, which is 0, and the code of `OP_QUERY` or `OP_MSG`.
         _ if matches!(bytes.get(8..16), Some([0, 0, 0, 0, 0xd4 | 0xdd, 7, 0, 0])) => Some(MONGODB),
         Protocol::Redis if listener.is_test => Some("Redis"),
         Protocol::Sql if listener.is_test => Some("a database"),
@@ -190,6 +191,7 @@ fn may_write(store: &Store, bytes: &[u8]) -> bool {
     let Store::Server { product: Some(product), .. } = store else { return true };
     let has_field = |name: &&str| bytes.windows(name.len()).any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
     match product.as_str() {
+        // These are the names of commands in BSON, where 2 is the type of a text and a NUL ends the name.
         MONGODB => ["\x02insert\0", "\x02update\0", "\x02findAndModify\0", "bulkWrite\0"].iter().any(has_field),
         MEMCACHED => begins_with(bytes, &MEMCACHED_WRITES),
         _ => true,
