@@ -31,6 +31,7 @@ pub fn strategy<S: proptest::strategy::Strategy>(strategy: S) -> impl Fn(&mut dy
         test_runner::{Config, RngAlgorithm, TestRng, TestRunner},
     };
     move |draw| {
+        // ChaCha takes a seed of 32 bytes. The first 8 are drawn.
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&draw.below(u64::MAX).to_le_bytes());
         let mut runner = TestRunner::new_with_rng(Config::default(), TestRng::from_seed(RngAlgorithm::ChaCha, &seed));

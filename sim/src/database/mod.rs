@@ -38,6 +38,7 @@ pub fn without_faults() -> Arc<dyn Database> {
             Call::Read(_, question) => question(&mut primary.server),
             Call::Replication => Ok(Box::new(Replication::default()) as Answer),
             Call::Write(write) => {
+                // There is only one call at a time, so each has the number 0. The replica confirms all writes.
                 primary.write(0, *write);
                 primary.confirm(u64::MAX);
                 match std::mem::take(&mut primary.events).pop_back() {

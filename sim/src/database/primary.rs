@@ -25,7 +25,9 @@ pub(crate) struct Write {
 }
 
 pub(crate) enum Change {
+    /// Replaces the row if it is still as it was seen. A commit, if any, enters in the same transaction.
     Replace(Row, Option<Arc<Commit>>),
+    /// Records in the row that this acknowledged write is lost. Nobody leads until an operator accepts that.
     Halt(Acknowledged),
 }
 
@@ -77,8 +79,11 @@ impl Write {
     fn applied_to(&self, row: Row) -> Option<Row> {
         match &self.change {
             Change::Replace(next, _) => (row == self.seen).then(|| next.clone()),
-            Change::Halt(lost) => (row.lost.is_none() && row.tenure == self.seen.tenure && !row.covers(lost))
-                .then_some(Row { lost: Some(*lost), ..row }),
+            Change::Halt(lost) => {
+                let is_halted = row.lost.is_some();
+                let is_loss_current = row.tenure == self.seen.tenure && !row.covers(lost);
+                (!is_halted && is_loss_current).then_some(Row { lost: Some(*lost), ..row })
+            }
         }
     }
 }
@@ -92,9 +97,11 @@ impl Primary {
         self.try_write(call, write, false);
     }
 
+    /// `has_waited` says that the write is checked again, after it has waited for the lock.
     fn try_write(&mut self, call: u64, write: Write, has_waited: bool) {
         let kind = write.kind();
-        let Some(row) = self.apply_planted_bugs(&write, has_waited, write.applied_to(self.server.row())) else {
+        let correct = write.applied_to(self.server.row());
+        let Some(row) = self.apply_planted_bugs(&write, has_waited, correct) else {
             self.mark_if(kind == WriteKind::Commit, marks::COMMIT_FENCED);
             return self.events.push_back(PrimaryEvent::Answered { call, written: Ok(Written::TooLate) });
         };
@@ -110,7 +117,8 @@ impl Primary {
         if kind == WriteKind::Takeover {
             self.session = Some(entry.by.clone());
         }
-        (self.written, self.locked_by) = (number, Some(call));
+        self.written = number;
+        self.locked_by = Some(call);
         self.events.push_back(PrimaryEvent::Entered { call, entry });
     }
 

@@ -33,7 +33,8 @@ pub(crate) struct Server {
     log: Vec<Arc<Entry>>,
     /// How many entries of `log` are visible to readers.
     visible: usize,
-    /// The tables in three versions: with all writes, up to the visible row's `end`, and up to its `shown`.
+    /// The tables in three versions: with all writes, up to the visible row's `end`, and up to its `shown`. `end` is the end of
+    /// the log, which the leader reads. `shown` is what had been acknowledged before that row, and is for all other readers.
     written: Tables,
     end: Tables,
     shown: Tables,
@@ -75,6 +76,7 @@ impl Server {
 
     pub(super) fn tables(&mut self, sight: Sight) -> &mut MemoryStore {
         let row = self.row();
+        // With the planted bug, a standby shows all that a replica has.
         let is_whole = sight == Sight::End || (sight == Sight::Replica && self.planted.is(Bug::ReplicaBelieved));
         let (tables, extent) = if is_whole { (&mut self.end, row.end) } else { (&mut self.shown, row.shown) };
         tables.move_to(&self.log[..self.visible], extent.commits);
@@ -100,6 +102,7 @@ impl Server {
             return;
         }
         match log.split_at_checked(self.log.len()) {
+            // `log` continues this server's own, since the numbers of writes are unique.
             Some((had, new)) if last(had) == last(&self.log) => self.log.extend_from_slice(new),
             _ => *self = Self::with(self.planted, log),
         }
@@ -108,6 +111,7 @@ impl Server {
 }
 
 impl Tables {
+    /// Applies entries until the tables hold this many commits, or the log ends. To go back, they are built anew.
     fn move_to(&mut self, log: &[Arc<Entry>], commits: u64) {
         if commits < self.commits {
             *self = Self::default();

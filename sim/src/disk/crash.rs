@@ -211,7 +211,7 @@ impl Run {
     fn new(seed: u64, medium: Medium, omissions: Omissions) -> Self {
         let chance = Chance::new(seed, None);
         let mut draw = Stream::new(seed, "crash run");
-        // Most runs begin with the tables in place, since creating them takes as long as all the rest.
+        // Most runs begin with the tables in place, since creating them takes as long as all the rest. Chances are in permille.
         let disk = if draw.chance(125) { Disk::new(&chance, omissions) } else { Disk::with_store(&chance, omissions) };
         let options = Options {
             checkpoint_pages: *draw.pick(&[8, 24, 64, 4_096]),
@@ -265,8 +265,10 @@ impl Run {
     fn set_faults(&mut self, trouble: Trouble) {
         let counts = self.disk.take_counts();
         self.outcome.harm += counts.lies + counts.failed_syncs;
-        self.disk.set_faults(trouble, u64::from(self.outcome.lives) * 1_000_000);
-        self.disk.set_context(u64::from(self.outcome.lives) << 32 | u64::from(self.commits));
+        // Each incarnation is one second later, and each of its commits has random draws of its own.
+        let incarnation = u64::from(self.outcome.lives);
+        self.disk.set_faults(trouble, incarnation * 1_000_000);
+        self.disk.set_context(incarnation << 32 | u64::from(self.commits));
     }
 
     /// Draws the disk's faults that last for a whole incarnation.
@@ -293,6 +295,7 @@ impl Run {
         trouble
     }
 
+    /// Runs one process: it opens the store, recovers and commits, until it dies or ends. A *frozen* disk means that it has died.
     fn run_incarnation(&mut self, ending: Ending) -> Result<(), Difference> {
         self.outcome.lives += 1;
         let commits = self.draw.between(1, 6);
@@ -462,6 +465,7 @@ impl Run {
         self.outcome.add_to_fingerprint(&(ending, torn));
         if self.medium == Medium::Rotting && self.draw.chance(600) {
             for bit in 0..self.draw.between(1, 3) {
+                // The argument only seeds the draw. It differs for each incarnation and each bit.
                 let rotten = self.disk.rot(u64::from(self.outcome.lives) << 8 | bit);
                 self.outcome.harm += u64::from(rotten.is_some());
             }
@@ -522,6 +526,7 @@ impl Run {
                 _ => format!("c-{}", id / 3),
             }),
             causation: None,
+            // Microseconds from the beginning of 2026.
             time: WallTime(1_767_225_600_000_000 + id),
             source: Source::of("crash"),
             data: Data::of("x".repeat(size as usize).as_str()),

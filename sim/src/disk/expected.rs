@@ -100,8 +100,8 @@ impl ExpectedStore {
             return Err(Difference::Shorter(what));
         }
         check_equal("the end of the log", &recovered.position, &self.end())?;
-        let (expected, found) =
-            (self.side_tables(), SideTables { services: recovered.services.clone(), lanes: recovered.lanes.clone() });
+        let expected = self.side_tables();
+        let found = SideTables { services: recovered.services.clone(), lanes: recovered.lanes.clone() };
         if found != expected && self.recent_side_tables.contains(&found) {
             return Err(Difference::Shorter("what stands beside the log is as it was some commits ago".to_owned()));
         }
@@ -135,6 +135,7 @@ impl ExpectedStore {
         let entry = |completion: Completion| ((completion.service.clone(), completion.position), completion);
         let found: BTreeMap<_, _> = completions(store, self.end())?.into_iter().map(entry).collect();
         check_equal("the completions", &found, &self.completions).map_err(|wrong| {
+            // The latest commits are undone one by one. If that gives what was found, the store has only lost those.
             let mut earlier = self.completions.clone();
             let is_earlier_state = self.completed.iter().rev().any(|commit| {
                 earlier.retain(|completed, _| !commit.contains(completed));

@@ -180,6 +180,7 @@ pub(crate) fn seed_generator(seed: u64) {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let mut byte = 0_u8;
+    // A seed of 0 would mean that there is none, so the lowest bit is set.
     let seed = (seed as c_int) | 1;
     let no_connection: *mut ffi::sqlite3 = ptr::null_mut();
     // SAFETY: `PRNG_SEED` takes an integer and a connection that may be null. `sqlite3_randomness` writes one byte,
@@ -402,6 +403,7 @@ unsafe extern "C" fn shm_map(
 ) -> c_int {
     // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
+    // The size is not needed. The call only fails if the process is dead.
     let result = state.shared.model().file_size(state.handle);
     let State { shared, name, memory, .. } = state;
     let memory = memory.get_or_insert_with(|| shared.memory(name));

@@ -74,14 +74,19 @@ impl FollowerHost {
         for step in 0..self.chance.between("follower's steps", &identity, STEPS_PER_TURN) {
             let identity = digest_of(identity, &step);
             let crashes = self.chance.happens("follower crashes", &identity, crashes_permille);
+            // A crash point counts writes or syncs from here on, so the counts are reset.
             self.disk.take_counts();
             self.disk.set_faults(if crashes { self.draw_crash_point(identity) } else { Trouble::default() }, 0);
             self.disk.set_context(identity);
             let state = match self.step(store, identity) {
+                // The follower has died within the step, so its result does not count.
                 _ if self.disk.is_frozen() => FollowerState::Behind,
                 stepped => stepped.map_err(|error| format!("the follower fails on a healthy disk: {error}"))?,
             };
-            self.has_resumed |= state == FollowerState::Current && std::mem::take(&mut self.has_crashed);
+            if state == FollowerState::Current && self.has_crashed {
+                self.has_crashed = false;
+                self.has_resumed = true;
+            }
             if crashes {
                 self.crash(identity);
             }
@@ -99,7 +104,8 @@ impl FollowerHost {
             return if is_first_copy { Ok(None) } else { Err("the following backup is missing".to_owned()) };
         };
         let current = (state, digest_of(0, &copy));
-        if self.recorded.replace(current) == Some(current) && state != FollowerState::Current {
+        let is_unchanged = self.recorded.replace(current) == Some(current);
+        if is_unchanged && state != FollowerState::Current {
             return Ok(None);
         }
         let RestoredBackup { recovered, events, completions } =
@@ -112,6 +118,7 @@ impl FollowerHost {
         self.disk.model().files().into_iter().collect()
     }
 
+    /// One request of the follower, with its reply. After a crash, the follower is started first.
     fn step(&mut self, store: &mut dyn Store, identity: u64) -> Result<FollowerState, StoreError> {
         let follower = match &mut self.process {
             Some(follower) => follower,
@@ -128,6 +135,7 @@ impl FollowerHost {
         let Some(request) = follower.request()? else { return Ok(FollowerState::Behind) };
         // An error of the bus's store is no fault of the follower, since that store has injected faults of its own.
         let Ok(reply) = store.changes(&request.to_json()) else { return Ok(FollowerState::Behind) };
+        // `NoNotes` means that the store does not note its changes yet. It is then told to begin.
         let has_failed = Outcome::of(&reply)? == Outcome::NoNotes && store.note_changes().is_err();
         if has_failed || self.chance.happens("reply is lost", &identity, REPLIES_LOST_PERMILLE) {
             return Ok(FollowerState::Behind);
@@ -158,6 +166,7 @@ impl FollowerHost {
         } else {
             self.disk.kill();
         }
-        (self.process, self.has_crashed) = (None, true);
+        self.process = None;
+        self.has_crashed = true;
     }
 }

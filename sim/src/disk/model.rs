@@ -373,6 +373,7 @@ impl Model {
         let inode = self.directory.find(name).ok_or(DiskError::Missing)?;
         self.directory.create(other, inode);
         self.directory.delete(name);
+        // A power cut then keeps or loses these two changes together.
         self.directory.join();
         self.counts.syncs += 1;
         self.is_frozen = self.trouble.dies_at_sync == Some(self.counts.syncs);

@@ -63,6 +63,7 @@ impl Machine for HoldingMachine {
         } else {
             self.machine.handle_input(now, input);
         }
+        // Every delivery joins `waiting` first. Those that the hold does not keep leave it at once.
         for deliver in self.waiting.extract_if(.., |it| !self.hold.keeps_delivery(&self.service, &it.event.key)) {
             self.machine.handle_input(now, Input::Frame(deliver.into()));
         }

@@ -73,8 +73,9 @@ impl Visit {
             (true, 3) => TokenChoice::Revoked,
             (true, _) => TokenChoice::Own,
         };
-        let kinds = if guarded { 10 } else { 6 };
-        let frames = match drawn % kinds {
+        // Kinds 6 to 9 lack the rights that they need, so they are sent only to a bus that checks rights.
+        let kind = drawn % if guarded { 10 } else { 6 };
+        let frames = match kind {
             0 => Vec::new(),
             1 => forged(drawn, number),
             2 => out_of_order(number),
@@ -86,7 +87,8 @@ impl Visit {
             8 => vec![publish(drawn, number, "ConfirmedCredit", "rumour-1")],
             _ => (0..FLOOD_FRAMES).map(|n| publish(drawn ^ n, number, "ConfirmedCredit", "acc-alice-1")).collect(),
         };
-        Self { token, frames, reads: !matches!(drawn % kinds, 4 | 5) }
+        let is_unread_queries = matches!(kind, 4 | 5);
+        Self { token, frames, reads: !is_unread_queries }
     }
 }
 
@@ -104,7 +106,7 @@ fn hello() -> ToBus {
     .into()
 }
 
-/// Answers to a delivery of another instance, with a guessed token.
+/// Answers to a delivery of another instance, with a guessed token. Each guess comes from other bits of `drawn`.
 fn forged(drawn: u64, number: u64) -> Vec<ToBus> {
     let position = Position(1 + (drawn >> 16) % 60);
     let token = Token {

@@ -27,11 +27,14 @@ pub(super) fn bring_back(
     let (present, before) = (export(store).map_err(failed)?, export(former).map_err(failed)?);
     let present: BTreeMap<_, _> = present.iter().map(|event| (&event.id, event)).collect();
     let is_back = |event: &Arc<Event>| match how {
+        // A repair must also bring back the requests of calls, so that they are not asked for again.
         BringsBack::Repair if event.event_type.as_str().starts_with(CALL_REQUESTED) => present.contains_key(&event.id),
+        // These two modes need bring back only what came from outside, and nothing of handlers or of the bus itself.
         BringsBack::Inputs | BringsBack::Repair if event.causation.is_some() || event.key.is_reserved() => true,
         BringsBack::Inputs | BringsBack::Repair => {
             present.get(&event.id).is_some_and(|it| (&it.data, &it.attributes) == (&event.data, &event.attributes))
         }
+        // With the whole store or its export, every event must be exactly as it was.
         _ => present.get(&event.id) == Some(&event),
     };
     match before.iter().find(|event| !is_back(event)) {

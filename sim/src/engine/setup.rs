@@ -92,6 +92,7 @@ pub(crate) fn instance_config(
 ) -> InstanceConfig {
     let settings = &plan.settings;
     let identity = (host.as_str(), start_number);
+    // It has 53 bits, which a JSON number holds exactly.
     let incarnation = chance.number("incarnation", &identity) >> 11;
     let drawn = chance.happens("rebuild at start", &identity, settings.rebuild_permille);
     InstanceConfig {
@@ -123,6 +124,7 @@ pub(crate) fn handler_faults(
         }
         _ => None,
     };
+    // Each is the fault's id, the permille of events that fail, and the number of attempts that fail.
     let failing: Vec<(u32, u32, u32)> =
         plan.faults.iter().filter_map(|fault| failure(&fault.what).map(|(share, n)| (fault.id, share, n))).collect();
     if failing.is_empty() {

@@ -135,6 +135,7 @@ pub(crate) struct RunStore {
     capacities: BTreeMap<u32, u64>,
     /// The ids of the faults whose bit rot has been applied.
     rotten: BTreeSet<u32>,
+    /// A commit that has failed with an unknown outcome, until the next recovery shows whether it is in the log.
     doubtful: Option<Arc<Commit>>,
     proved: Vec<Arc<Commit>>,
     marks: Vec<&'static str>,
@@ -184,7 +185,8 @@ impl RunStore {
         });
         let initial = older.clone();
         let checkpoint_pages = [4_096, 256, 32, 8][chance.between("checkpoint pages", &0, (0, 3)) as usize];
-        // An honest disk must be correct without the check at the opening, and that check is slow.
+        // `Detection` means that the disk may lose or damage data. An honest disk must be correct without the check at the
+        // opening, and that check is slow.
         let check_kib_max = match plan.expects() {
             Expects::Detection => Options::default().check_kib_max,
             Expects::Survival => 0,
@@ -237,7 +239,8 @@ impl RunStore {
             }
         };
         result.unwrap_or_else(|error| panic!("the scenario's past is refused: {error}"));
-        (self.term, self.older) = (past.term, None);
+        self.term = past.term;
+        self.older = None;
         self.commit_log.iter_mut().for_each(|made| made.push(past.clone()));
         self.expected.iter_mut().for_each(|expected| expected.apply(past));
     }
@@ -259,6 +262,7 @@ impl RunStore {
         self.cut = faults.cut;
         let mut room = None;
         if !faults.full.is_empty() {
+            // When such a fault is first seen, it fixes the capacity at the present size plus `left`. The tightest fault counts.
             let size = disk.size();
             for (fault, left) in &faults.full {
                 let capacity = *self.capacities.entry(*fault).or_insert(size + left);
@@ -338,8 +342,9 @@ impl RunStore {
             self.marks.push(crate::marks::BACKUP_CUT);
             None
         } else {
-            let left = UNFINISHED.iter().chain(result.is_err().then_some(&BACKUP));
-            let left = left.filter(|_| begun).find(|name| disk.file(name).is_some());
+            // A backup that has failed must not leave a file with the final name either.
+            let forbidden = UNFINISHED.iter().chain(result.is_err().then_some(&BACKUP));
+            let left = forbidden.filter(|_| begun).find(|name| disk.file(name).is_some());
             self.marks.push(if result.is_ok() { crate::marks::BACKUP_MADE } else { crate::marks::BACKUP_FAILED });
             left.map(|name| format!("a backup left {name} behind, and said: {result:?}"))
         };
@@ -385,7 +390,9 @@ impl RunStore {
             let again = replay_commits(self.kind, made, term);
             self.store = Some(again.unwrap_or_else(|error| panic!("what was committed once is refused: {error}")));
         }
-        (self.expected, self.older, self.term) = (expected, older, term);
+        self.expected = expected;
+        self.older = older;
+        self.term = term;
         self.stored_term = Term::default();
         self.terms_to_skip = self.terms_per_restore;
         self.doubtful = None;
@@ -417,10 +424,12 @@ impl RunStore {
         self.calls += 1;
         self.set_context(digest_of(self.incarnation, &("recover", self.calls)));
         let mut recovered = self.open().and_then(Store::recover);
+        // Each further recovery raises the term by one.
         while recovered.is_ok() && self.terms_to_skip > 0 {
             self.terms_to_skip -= 1;
             recovered = self.open().and_then(Store::recover);
         }
+        // A *frozen* disk means that the process has died within a call, here while it migrated an older store.
         if self.older.is_some() && self.disk.as_ref().is_some_and(Disk::is_frozen) {
             self.marks.push(crate::marks::MIGRATION_CUT);
         }
@@ -481,7 +490,9 @@ impl RunStore {
         let Recovered { term, position, .. } = *recovered;
         if let Ok(completions) = crate::disk::expected::completions(&mut **store, position) {
             self.stored = Some(What::Stored { term, position, completions: completions.len() as u64 });
-            if term <= std::mem::replace(&mut self.stored_term, term) && compared.is_ok() {
+            let previous_term = std::mem::replace(&mut self.stored_term, term);
+            // The content is right, but a term is handed out again, so the disk has lost that term.
+            if term <= previous_term && compared.is_ok() {
                 return self.marks.push(crate::marks::DISK_LOST);
             }
         }
@@ -501,7 +512,8 @@ impl RunStore {
     /// Makes a commit. `fails` is `Some` for a planned failure, and then says whether the commit takes effect all the same.
     pub(crate) fn commit(&mut self, commit: &Commit, fails: Option<bool>) -> CommitOutcome {
         let failure = || Err(StoreError::Io("the medium failed, as planned".to_owned()));
-        if fails == Some(false) {
+        let fails_without_effect = fails == Some(false);
+        if fails_without_effect {
             return CommitOutcome { durable: false, reported: failure() };
         }
         self.set_context(digest_of(commit.term.0, &commit.sequence));

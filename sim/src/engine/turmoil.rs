@@ -58,7 +58,7 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     let net = net.unwrap_or_else(|| panic!("a run has a network"));
     run_state.set_time(0);
     let mut ended = RunRemains::new(&run_state);
-    // The hosts are dropped inside the closure, so a panic in a destructor is caught too.
+    // The hosts are dropped inside the closure, so a panic in a destructor is caught too. It returns false if a host has failed.
     let finished = catch_unwind(AssertUnwindSafe(|| {
         let mut run_loop = RunLoop::begin(scenario, &watch, TurmoilHosts::new(&run_state, net), &mut ended);
         while let Some(next_us) = run_loop.poll() {
@@ -152,6 +152,7 @@ impl TurmoilHosts {
         if (before.there, before.back) == (after.there, after.back) {
             return;
         }
+        // What was set before is undone first, and then the new state is set.
         match (before.there, before.back) {
             (LinkState::Open, LinkState::Open) => {}
             (LinkState::Cut, LinkState::Cut) => self.sim.repair(a, b),
@@ -188,14 +189,15 @@ impl Machines for TurmoilHosts {
 
     fn kill(&mut self, host: HostId, silent: bool) {
         let address = self.addresses[host.0];
-        let is_open =
-            |index: &usize| self.links[*index].there == LinkState::Open && self.links[*index].back == LinkState::Open;
-        // Dropped sockets tell their peers that they are closed. After a power cut nobody may hear that, so the links are cut meanwhile.
-        let others: Vec<IpAddr> = pairs(self.addresses.len())
-            .enumerate()
-            .filter(|(index, (a, b))| silent && (*a == host || *b == host) && is_open(index))
-            .map(|(_, (a, b))| self.addresses[if a == host { b.0 } else { a.0 }])
-            .collect();
+        // Dropped sockets tell their peers that they are closed. After a power cut, which is `silent`, nobody may hear that.
+        // So the open links to the other hosts are cut meanwhile.
+        let mut others: Vec<IpAddr> = Vec::new();
+        for ((a, b), link) in pairs(self.addresses.len()).zip(&self.links) {
+            let is_open = link.there == LinkState::Open && link.back == LinkState::Open;
+            if silent && is_open && (a == host || b == host) {
+                others.push(self.addresses[if a == host { b.0 } else { a.0 }]);
+            }
+        }
         for other in &others {
             self.sim.partition_oneway(address, *other);
         }

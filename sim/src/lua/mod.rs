@@ -142,11 +142,14 @@ impl LuaScenario {
         workload: Option<&Path>,
     ) -> Result<Self, LuaScenarioError> {
         let script = workload.map_or_else(|| Ok(Script::of("the workload", "")), Script::read)?;
-        let scripts = services.map(|folder| scripts_in(folder, workload.unwrap_or(Path::new("")))).transpose()?;
-        if let Some((folder, _)) = services.zip(scripts.as_ref()).filter(|(_, scripts)| scripts.is_empty()) {
-            return Err(LuaScenarioError::NoServices(folder.to_owned()));
+        let mut scripts = Vec::new();
+        if let Some(folder) = services {
+            scripts = scripts_in(folder, workload.unwrap_or(Path::new("")))?;
+            if scripts.is_empty() {
+                return Err(LuaScenarioError::NoServices(folder.to_owned()));
+            }
         }
-        Self::load_with("programs on a bus", scripts.unwrap_or_default(), &script, LuaWorkload::on_bus, programs)
+        Self::load_with("programs on a bus", scripts, &script, LuaWorkload::on_bus, programs)
     }
 
     fn read_with(
@@ -234,7 +237,8 @@ impl LuaScenario {
         scenario.calls = outside::calls(&scenario.services());
         // Mistakes in the workload are reported here, before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
-        let drawn = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
+        let (seed, customers, operations, lasting) = (1, 2, 20, Duration::from_secs(10));
+        let drawn = scenario.operations(seed, customers, operations, lasting).map_err(LuaScenarioError::Workload)?;
         lua::inspections(&scenario.workload, &drawn.operations, &scenario.names())
             .map_err(LuaScenarioError::Workload)?;
         Ok(scenario)

@@ -39,12 +39,14 @@ pub(crate) fn properties(calls: &[(ServiceName, ServiceName)]) -> Vec<Box<dyn Pr
     dacapo_harness::outside::properties()
 }
 
+/// Adds a courier for each pair in `calls`, or replaces the one that is there. The couriers reach the outsides `to`.
 fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)], to: &Outsides) -> Vec<ServiceSpec> {
     for (service, outside) in calls.iter().cloned() {
         let name = courier_name(&service, &outside).unwrap_or_else(|error| panic!("{error}"));
         let caller = services.iter().find(|spec| spec.name == service);
         let instances = caller.map_or(1, |spec| spec.instances);
         let transport = SimulatedTransport::new(to.clone(), service.clone(), outside.clone());
+        // `None` outside a run. In a run, it lets couriers behave as they did when its plan was made.
         let behaviour = to.behaviour();
         // A sample is costly, and only the couriers of a run need it.
         let sample = behaviour.and(caller).map(ServiceSpec::sample);

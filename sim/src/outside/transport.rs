@@ -88,18 +88,17 @@ impl Outsides {
 
 impl Shared {
     fn empty() -> Self {
-        let (providers, latency_us, faults, active, is_healed, behaviour, now, heals_at) = Default::default();
         Self {
-            providers,
+            providers: BTreeMap::new(),
             keys: KeyMemory::default(),
             chance: Chance::new(0, None),
-            latency_us,
-            faults,
-            active,
-            is_healed,
-            behaviour,
-            now,
-            heals_at,
+            latency_us: (0, 0),
+            faults: Vec::new(),
+            active: BTreeSet::new(),
+            is_healed: false,
+            behaviour: None,
+            now: Timestamp::default(),
+            heals_at: Timestamp::default(),
         }
     }
 
@@ -110,7 +109,8 @@ impl Shared {
         CallFaults { chance: &self.chance, active, are_aimed, spares_keyless }
     }
 
-    /// Draws an attempt's one-way latency, and the fate of the attempt and of each of its duplicates.
+    /// Draws an attempt's one-way latency, and the *fate* of the attempt and of each of its duplicates: what faults do to it
+    /// on its way to the provider and back.
     fn draw(&self, outside: &ServiceName, attempt: &Attempt) -> (Duration, Vec<Fate>) {
         let identity = (&attempt.event.key, attempt.event.version, attempt.number);
         let usual_us = self.chance.between("call", &identity, self.latency_us);
@@ -181,7 +181,9 @@ impl SimulatedTransport {
             if fate.reaches_provider() { shared.receive(&self.to, &request, attempt) } else { Decision::UNREACHED };
         let MockResponse { served, headers, .. } = shared.call_mock(&self.to, &request, &decision);
         drop(shared);
-        let (returned, mishap) = fate.settle(decision, &served, latency * 2 > attempt.timeout);
+        let is_too_slow = latency * 2 > attempt.timeout;
+        // What the courier gets back, and the text for the trace if something has gone wrong.
+        let (returned, mishap) = fate.settle(decision, &served, is_too_slow);
         let stored = attempt.header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
         let has_headers = !stored.is_empty() && matches!(returned, Returned::OfMock(_) | Returned::BrokenOff(_));
         let headers = has_headers.then_some(Heard::Headers(attempt.id, stored));
@@ -206,6 +208,7 @@ impl SimulatedTransport {
     /// wakes first records that, since the sender may be dead. Heartbeats wake them, so this needs no timer.
     fn catch_up(&self) -> Option<Called> {
         let mut shared = self.outsides.lock();
+        // Once the faults have ended, no time is given, and the provider finishes everything.
         let now = (!shared.is_healed).then_some(shared.now);
         let (provider, _) = shared.providers.get_mut(&self.to)?;
         let (request, decision) = provider.catch_up(now, &self.from)?;
@@ -221,6 +224,7 @@ impl SimulatedTransport {
 
 impl Transport for SimulatedTransport {
     fn send(&mut self, now: Now, mut attempt: Attempt) {
+        // The provider may have forgotten the idempotency key by the time of this delivery.
         if let Some(delivered) = delivered_at(&attempt.event) {
             self.outsides.lock().keys.pass(&self.to, &attempt.event, delivered, &mut attempt.request);
         }
@@ -238,7 +242,8 @@ impl Transport for SimulatedTransport {
         if self.hurries() {
             self.released.get_or_insert(self.sent);
         }
-        let has_arrived = |(at, number): &&(Timestamp, u64)| *at <= now.monotonic || Some(*number) <= self.released;
+        let is_released = |number: u64| self.released.is_some_and(|last| number <= last);
+        let has_arrived = |(at, number): &&(Timestamp, u64)| *at <= now.monotonic || is_released(*number);
         let next = *self.in_flight.keys().find(has_arrived)?;
         Some(match self.in_flight.remove(&next)? {
             MessageInFlight::Answer(heard) => heard,

@@ -42,12 +42,14 @@ fn add_progress(commit: &mut Commit, spec: &ServiceSpec, events: &[Event], done_
         return;
     }
     let end = Position(events.len() as u64);
+    // A service takes a type from just before the first such event that it has completed, or else only from the end of the log.
     let subscription = |event_type: EventType| {
         let first = events.iter().find(|event| event.event_type == event_type && done_at.contains_key(&event.position));
         let since = first.filter(|_| !event_type.is_reserved()).map_or(end, |first| Position(first.position.0 - 1));
         Taken { event_type, since }
     };
     let types: Vec<Taken> = types_of(spec).into_iter().map(subscription).collect();
+    // The *frontier* is the position up to which the service has completed everything.
     let (mut frontier, mut open_keys) = (end, BTreeSet::new());
     let takes = |event: &&Event| Taken::find(&types, &event.event_type).is_some_and(|it| it.since < event.position);
     for event in events.iter().filter(takes) {
@@ -100,7 +102,9 @@ fn neutralise_bus_events(events: &mut [Event], services: &[ServiceRecord]) {
             event.data =
                 Data::of(&json!({ "service": skip["service"], "key": skip["key"], "position": skip["position"] }));
         } else {
-            (event.event_type, event.key, event.data) = (EventType::of("$LeftOut"), Key::of("$was"), Data::null());
+            event.event_type = EventType::of("$LeftOut");
+            event.key = Key::of("$was");
+            event.data = Data::null();
             // A service declares its personal fields again in the run, under the same id, which must be free for that.
             if !event.id.is_reserved() {
                 event.id = EventId::of(format!("$was/at/{}", event.position));

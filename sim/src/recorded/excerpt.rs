@@ -67,10 +67,13 @@ impl Excerpt {
                 past.push(event);
             } else if event.event_type.as_str() == REQUEST_ANSWERED {
                 let recorded = request_of(&event);
-                match recorded.as_ref().and_then(|recorded| to_operation(stored, recorded, &routes)) {
-                    Some(operation) => requests.push(operation),
-                    // Instances send their own requests again by themselves.
-                    None => passed_over += u64::from(recorded.is_none_or(|recorded| recorded.route.starts_with('/'))),
+                if let Some(operation) = recorded.as_ref().and_then(|recorded| to_operation(stored, recorded, &routes))
+                {
+                    requests.push(operation);
+                } else {
+                    // A route without a slash is an instance's own request, which that sends again by itself.
+                    let is_of_customer = recorded.is_none_or(|recorded| recorded.route.starts_with('/'));
+                    passed_over += u64::from(is_of_customer);
                 }
             }
             requests.len() < wanted.requests
@@ -83,6 +86,7 @@ impl Excerpt {
         }
         // A log from a simulated run already has responses under the idempotency keys `op-N`, so the new ids start after those.
         let used = past.iter().filter_map(|event| request_of(event)?.key.strip_prefix("op-")?.parse::<u64>().ok());
+        // The ids of final reads begin at `INSPECTIONS_FROM`. They are ignored, with a wide margin.
         let first = used.filter(|id| *id < INSPECTIONS_FROM / 2).max().unwrap_or(0) + 1;
         let requests = requests.into_iter().zip(first..).map(|(request, id)| request.numbered(id)).collect();
         Ok(Self { past: Arc::new(beginning::build(past, log, &services)?), requests, passed_over })
@@ -100,12 +104,15 @@ fn request_of(event: &Event) -> Option<Recorded> {
     Answered::of(event)?.request
 }
 
+/// The recorded request as an operation. `None` if it was forgotten, lacks its body, or matches no route of the scenario.
 fn to_operation(answer: &Event, recorded: &Recorded, routes: &Routes) -> Option<Operation> {
     if answer.attributes.get(FORGOTTEN).is_some() || recorded.left_out.iter().any(|what| what == Recorded::BODY) {
         return None;
     }
     let (service, path) = (answer.source.as_str(), recorded.path());
-    find(routes.get(service).filter(|_| path.starts_with('/'))?, &recorded.method, path.split('?').next()?, "").ok()?;
+    let routes = routes.get(service).filter(|_| path.starts_with('/'))?;
+    let without_query = path.split('?').next()?;
+    find(routes, &recorded.method, without_query, "").ok()?;
     Some(Operation { body: recorded.body_text(), ..Operation::request(&recorded.method, service, path) })
 }
 
@@ -115,13 +122,16 @@ fn start_position(log: &mut dyn Reader, routes: &Routes, requests: usize) -> Res
     let query = Query { types: vec![EventType::of(REQUEST_ANSWERED)], newest_first: true, ..Query::default() };
     walk(log, query, |event| {
         if let Some(sent) = request_of(event).filter(|sent| to_operation(event, sent, routes).is_some()) {
-            (at, found) = (Position((event.position.0 - 1).saturating_sub(sent.emitted)), found + 1);
+            // The events that the request has emitted come just before the record of its response.
+            at = Position((event.position.0 - 1).saturating_sub(sent.emitted));
+            found += 1;
         }
         found < requests
     })?;
     Ok(at)
 }
 
+/// Visits the events of a query, page by page, until `visit` returns false.
 fn walk(log: &mut dyn Reader, mut query: Query, mut visit: impl FnMut(&Event) -> bool) -> Result<(), StoreError> {
     loop {
         let page = log.query(&query)?;

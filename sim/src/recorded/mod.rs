@@ -81,11 +81,14 @@ impl Scenario for Recorded {
     fn workload(&self, draw: &mut dyn Draw, customers: u32, _: usize, duration_us: u64) -> Vec<Operation> {
         let mut operations = self.excerpt.requests.clone();
         let count = operations.len() as u64;
-        let (at_once, late_max) = (*draw.pick(&[1, 8, 32]), *draw.pick(&[0, 0, 16, count]));
+        let at_once = *draw.pick(&[1, 8, 32]);
+        let late_max = *draw.pick(&[0, 0, 16, count]);
         for (index, operation) in (0..).zip(&mut operations) {
             let late = if draw.chance(25) { draw.below(late_max + 1) } else { 0 };
             // The requests are spread over the run in groups of `at_once`. A late one moves `late` places back.
-            operation.at_us = duration_us / (count + late_max) * ((index + late) / at_once * at_once);
+            let place_us = duration_us / (count + late_max);
+            let first_of_group = (index + late) / at_once * at_once;
+            operation.at_us = place_us * first_of_group;
             operation.customer = draw.below(customers.into()) as u32;
         }
         operations.sort_by_key(|operation| operation.at_us);

@@ -107,6 +107,7 @@ pub fn search(scope: Scope, should_continue: &mut dyn FnMut(&Standing) -> bool) 
         Err(Stop::Bounded) => SearchEnd::Bounded(search.standing.states),
         Err(Stop::Interrupted) => SearchEnd::Interrupted,
         Err(Stop::Found { state, below, violation }) => {
+            // Only the depth-first part finds paths of more than one step below a state.
             let shortest = below.len() <= 1;
             let mut path = search.path_to(state);
             path.extend(below);
@@ -169,6 +170,7 @@ impl Search<'_> {
 
     /// Walks everything below a state, depth first.
     fn descend(&mut self, state: u32, world: World, depth: usize) -> Result<(), Stop> {
+        // A state on the current path, with its choices that are left, and the outcomes that are left of the current choice.
         struct Level {
             world: World,
             steps: std::vec::IntoIter<Step>,
@@ -177,6 +179,7 @@ impl Search<'_> {
         let level =
             |world: World| Level { steps: world.choices().into_iter(), outcomes: Vec::new().into_iter(), world };
         let mut levels = vec![level(world)];
+        // The choices that lead from `state` to the top level.
         let mut below: Vec<Taken> = Vec::new();
         while let Some(top) = levels.last_mut() {
             let Some((taken, next)) = top.outcomes.next() else {
@@ -226,7 +229,8 @@ impl Search<'_> {
         Ok(true)
     }
 
-    /// Checks that from a quiet state all work completes once the faults end, even if an instance hangs.
+    /// Checks that from a *quiet* state, with no store call or frame in flight, all work completes once the faults end,
+    /// even if an instance hangs.
     fn check_liveness(&mut self, world: &World) -> Result<(), Box<Violation>> {
         let Some(hung) = ways_to_heal(world) else { return Ok(()) };
         for hung in hung {
@@ -292,6 +296,7 @@ fn ways_to_heal(world: &World) -> Option<Vec<Option<usize>>> {
     }
     let holds = |index: &usize| world.peers[*index].held.iter().any(|held| !held.stale);
     let holding: Vec<usize> = (0..world.peers.len()).filter(holds).collect();
+    // If exactly one instance holds deliveries, it hangs, and another must take them over.
     match holding[..] {
         [] => Some(vec![None]),
         [one] if world.peers.len() > 1 => Some(vec![Some(one)]),

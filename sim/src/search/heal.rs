@@ -33,6 +33,7 @@ const COUNT: Promise = Promise {
 
 /// Ends all faults, and runs until all work is done. The instance `hung` stays connected, but never answers again.
 pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
+    // `left` is the budget of what may still happen, and the default one is empty.
     world.left = super::scope::Budget::default();
     world.story.add_heading(|| match hung {
         None => "from here on there are no faults".to_owned(),
@@ -44,6 +45,7 @@ pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
             world.act(&step)?;
             continue;
         }
+        // `nodes` are real instances. The check holds only for scripted ones, none of which hangs.
         if hung.is_none() && world.nodes.is_empty() {
             nothing_lies_idle(world)?;
         }

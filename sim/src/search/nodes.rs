@@ -147,6 +147,7 @@ impl Node {
     /// Opens a connection. Its id depends only on this instance, so it does not reveal the order in which others connected.
     pub(super) fn connect(&mut self) -> ConnId {
         self.connections += 1;
+        // Each instance has its own hundred of ids.
         let conn = ConnId((self.index as u64 + 1) * 100 + self.connections);
         self.conn = Some(conn);
         self.wants = false;

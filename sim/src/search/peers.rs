@@ -89,6 +89,7 @@ impl Peer {
     /// Opens a connection. Its id depends only on this instance, so it does not reveal the order in which others connected.
     pub(super) fn connect(&mut self) -> ConnId {
         self.connections += 1;
+        // Each instance has its own hundred of ids.
         let conn = ConnId((self.index as u64 + 1) * 100 + self.connections);
         self.conn = Some(conn);
         conn
@@ -143,6 +144,7 @@ impl Peer {
                 });
             }
             FromBus::Fenced(fenced) => self.set_stale(fenced.position, fenced.token, true),
+            // After a conflict or a rejection, the delivery is still open, and may be answered again.
             FromBus::Conflict(conflict) => self.set_stale(conflict.position, conflict.token, false),
             FromBus::Rejected(rejected) => self.set_stale(rejected.position, rejected.token, false),
             _ => {}

@@ -53,6 +53,7 @@ pub fn reach(bug: Bug) -> Reach {
         }
         Bug::GuardCountsOneType => return Reach::Beyond("a search limits no guard to types"),
         Bug::TimerOutlivesCancel | Bug::TimerFiresEarly => return Reach::Beyond("a search sets no timers"),
+        // Only the bugs of a cluster have a profile there.
         _ if crate::cluster::profile_for(bug).is_some() => {
             return Reach::Beyond("it needs several buses, and a search runs one");
         }

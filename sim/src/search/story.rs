@@ -86,6 +86,7 @@ fn peer_name(conn: ConnId) -> String {
     match conn {
         PUBLISHER => "the publisher".to_owned(),
         READER => "the reader of the log".to_owned(),
+        // The connections of the instance with index 0 are numbered from 100, those of the next from 200, and so on.
         ConnId(number) => peers::instance_name((number / 100).saturating_sub(1) as usize).to_string(),
     }
 }
@@ -111,6 +112,7 @@ fn describe_commit(commit: &Commit) -> String {
         }
         LaneChange::Remove { key, .. } => format!("lane {key} no longer behind"),
     }));
+    // Besides what is listed above, a commit can only hold the registration of the service.
     if parts.is_empty() { "the service".to_owned() } else { parts.join("; ") }
 }
 

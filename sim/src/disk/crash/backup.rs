@@ -73,6 +73,7 @@ impl Run {
 
     /// Draws up to three commits, and arranges for them to be made during the next backup.
     fn schedule_concurrent_commits(&mut self, store: &SqliteStore, term: Term) -> ConcurrentCommits {
+        // Each commit is drawn on top of the one before. So they are applied for the moment, and the state is put back afterwards.
         let (expected, commits) = (self.expected.clone(), self.commits);
         let mut waiting = Vec::new();
         for _ in 0..self.side_draw.between(0, 3) {
@@ -83,7 +84,8 @@ impl Run {
         }
         (self.expected, self.commits) = (expected, commits);
         waiting.reverse();
-        let (done, mut store) = (ConcurrentCommits::default(), store.clone());
+        let done = ConcurrentCommits::default();
+        let mut store = store.clone();
         let shared = Arc::clone(&done);
         let steps = self.side_draw.between(20, 400) as i32;
         self.disk.during_next_backup(steps, move || {

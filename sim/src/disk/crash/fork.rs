@@ -44,7 +44,8 @@ impl Run {
         self.disk.cut(Cut::default());
         let original = self.disk.store_files();
         while self.outcome.cuts < CUTS {
-            let (at, redeliver) = (Position(self.draw.between(1, self.expected.end().0)), self.draw.chance(300));
+            let at = Position(self.draw.between(1, self.expected.end().0));
+            let redeliver = self.draw.chance(300);
             let is_reported =
                 self.fork_and_crash(&ForkOptions { at: Moment::Position(at), redeliver, ..ForkOptions::default() })?;
             self.outcome.add_to_fingerprint(&(at, is_reported));
@@ -90,23 +91,27 @@ impl Run {
         self.outcome.backups += 1;
         let fork = restored::restore(file)?;
         let wrong = |what: &str| Err(Difference::Wrong(format!("the fork at {at} {what}")));
+        // A fork holds the original's events up to `at`, and then one `$Forked`.
         let Some((last, events)) = fork.events.split_last() else { return wrong("is empty") };
         if last.event_type.as_str() != "$Forked" || self.expected.events.get(..at.0 as usize) != Some(events) {
             return wrong("does not hold the log up to there");
         }
-        for (service, event) in
-            self.expected.services.values().flat_map(|it| events.iter().map(move |event| (it, event)))
-        {
+        let services = self.expected.services.values();
+        for (service, event) in services.flat_map(|service| events.iter().map(move |event| (service, event))) {
             let handles = service.types.iter().any(|it| it.event_type == event.event_type && it.since < event.position);
             let original = self.expected.completions.get(&(service.name.clone(), event.position));
             // The original's completion counts only if all events that it has produced are in the fork.
             let original = original.filter(|it| it.produced.iter().all(|produced| *produced <= at));
             let forked = fork.completions.iter().find(|it| it.service == service.name && it.position == event.position);
             let frontier = fork.recovered.services.iter().find(|it| it.name == service.name).map(|it| it.frontier);
+            let is_still_to_deliver = frontier.is_some_and(|frontier| frontier < event.position);
             let is_right = match forked {
+                // A completion that has produced events must be copied.
                 _ if original.is_some_and(|it| !it.produced.is_empty()) => forked == original,
+                // Any other is copied, or else the event is marked as skipped, so that it is not delivered.
                 Some(it) => forked == original || (handles && !redelivers && it.ended == Ended::Skipped),
-                None => !handles || (redelivers && frontier.is_some_and(|it| it < event.position)),
+                // An event of the service's types may lack a completion only if it is delivered again.
+                None => !handles || (redelivers && is_still_to_deliver),
             };
             if !is_right {
                 return wrong(&format!(

@@ -31,7 +31,9 @@ impl Run {
 
     /// Lets the first incarnations, which migrate the older file, die at any write or sync of the migration.
     pub(super) fn cut_migration_short(&mut self, trouble: &mut Trouble) {
-        if self.outcome.migrations == 0 || self.outcome.lives > 2 || !self.side_draw.chance(700) {
+        let has_older_file = self.outcome.migrations > 0;
+        let is_early_incarnation = self.outcome.lives <= 2;
+        if !has_older_file || !is_early_incarnation || !self.side_draw.chance(700) {
             return;
         }
         if self.side_draw.chance(700) {

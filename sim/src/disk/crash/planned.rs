@@ -3,7 +3,8 @@
 use super::*;
 
 /// A sync of the write-ahead log fails, and the process dies before it recovers. The next process reads from the
-/// system's cache what the disk does not have, and the power fails at its `nth` write.
+/// system's cache what the disk does not have, and the power fails at its `nth` write. The *spare* is a file by which the
+/// store repairs that. Unless `with_spare`, it is removed before the last start.
 fn cut_in_the_opening_after_a_failed_sync(seed: u64, nth: u64, with_spare: bool) -> Result<(), Difference> {
     let mut run = Run::new(seed, Medium::Failing, Omissions::default());
     run.options = Options { ids_kib: 1, ..Options::default() };

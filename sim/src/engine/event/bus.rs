@@ -92,6 +92,7 @@ pub(super) struct BusProcess {
     replies_pending: u64,
     /// The commit that the store has not answered yet.
     committing: Option<Arc<Commit>>,
+    /// An output that a fault holds back, and until when.
     delayed: Option<(u64, Output)>,
     stop_cause: StopCause,
     /// No bus can begin, since there is no room on the disk.
@@ -203,6 +204,7 @@ impl BusProcess {
             if self.is_full {
                 self.answer_while_full(run_state);
             }
+            // Each arm gives the machine's next input, or changes the state and continues, or returns to wait or to end.
             let input = match self.state {
                 State::Starting => {
                     let point = Point { name: "bus recover", identity: Identity::None };
@@ -220,23 +222,9 @@ impl BusProcess {
                     return Some(self.end(run_state, None));
                 }
                 State::Recovering => match self.store_replies.pop_front() {
-                    Some(StoreReply::Recovered(recovered)) => match *recovered {
-                        Ok(recovered) => {
-                            self.leave_full_disk(run_state);
-                            self.start_machine(run_state, recovered);
-                            continue;
-                        }
-                        Err(error @ (StoreError::Io(_) | StoreError::Full(_))) => {
-                            if matches!(error, StoreError::Full(_)) {
-                                self.enter_full_disk(run_state);
-                            }
-                            self.begin_back_off(run_state);
-                            continue;
-                        }
-                        Err(error) => {
-                            let reason = format!("the bus cannot recover from its store: {error}");
-                            return Some(self.end(run_state, Some(reason)));
-                        }
+                    Some(StoreReply::Recovered(recovered)) => match self.end_recovery(run_state, *recovered) {
+                        Some(exit) => return Some(exit),
+                        None => continue,
                     },
                     Some(StoreReply::Input(_)) => continue,
                     None => return None,
@@ -298,6 +286,26 @@ impl BusProcess {
         }
     }
 
+    /// Starts the machine, or backs off if the store may work later. Returns how the process has ended, if it has.
+    fn end_recovery(&mut self, run_state: &mut RunState, result: Result<Recovered, StoreError>) -> Option<ProcessExit> {
+        match result {
+            Ok(recovered) => {
+                self.leave_full_disk(run_state);
+                self.start_machine(run_state, recovered);
+            }
+            Err(StoreError::Full(_)) => {
+                self.enter_full_disk(run_state);
+                self.begin_back_off(run_state);
+            }
+            Err(StoreError::Io(_)) => self.begin_back_off(run_state),
+            Err(error) => {
+                let reason = format!("the bus cannot recover from its store: {error}");
+                return Some(self.end(run_state, Some(reason)));
+            }
+        }
+        None
+    }
+
     fn nothing_is_open(&self) -> bool {
         self.bus.as_ref().is_none_or(|bus| bus.open_deliveries() == 0)
     }
@@ -310,6 +318,7 @@ impl BusProcess {
         self.began_us = run_state.now_us;
         let config = bus::Config { limits: self.config.limits.clone(), planted: self.config.planted, record: true };
         let bus = Bus::new(config, recovered, run_state.clock(self.host));
+        // A saved plan runs on a bus that behaves as it did when the plan was made.
         let behaviour = run_state.plan.behaviour();
         let bus = if behaviour.commit_wait { bus.with_commit_wait() } else { bus };
         let bus = if behaviour.survives_waits { bus } else { bus.without_call_history() };
@@ -351,10 +360,12 @@ impl BusProcess {
     /// Accepts the waiting requests, or refuses them if the bus is not running. Returns false if the process has died.
     fn accept_requests(&mut self, run_state: &mut RunState) -> bool {
         while let Some(request) = self.backlog.pop_front() {
+            // With a full disk no machine runs, but the process still answers.
             let runs = matches!(self.state, State::Running | State::Draining { .. }) || self.is_full;
             let (WaitingRequest::Upgrade(connection)
             | WaitingRequest::Admin(connection, _)
             | WaitingRequest::Read(connection)) = request;
+            // `None` if the bus is not running, and an error if the client is denied.
             let speaker = runs.then(|| self.authorise(run_state, connection, &request));
             match (request, speaker) {
                 (WaitingRequest::Upgrade(_), Some(Ok(speaker))) => {
@@ -465,6 +476,7 @@ impl BusProcess {
         Some(*input)
     }
 
+    /// Handles the machine's outputs in order, unless a fault delays one or kills the process.
     fn drain(&mut self, run_state: &mut RunState) -> Result<DrainProgress, BusExit> {
         match self.delayed.take() {
             Some((until_us, output)) if until_us > run_state.now_us => {

@@ -106,6 +106,7 @@ impl CustomerProcess {
         let instances = run_state.instances_of(&operation.service);
         let to = asking::instance(&run_state.chance, &operation, number, instances);
         let to = run_state.id(&to).unwrap_or(self.host);
+        // A final read must see the whole log.
         let at_least = run_state.inspecting.then(|| run_state.progress.position());
         let method = run_state.pending.method(operation.id);
         let sent = What::OperationSent {

@@ -114,12 +114,11 @@ impl Process {
 enum HostState {
     Up {
         process: Process,
+        /// Whether it has been asked to shut down.
         leaving: bool,
     },
     /// Down; it may start at this time if nothing keeps it down.
-    Down {
-        restart_us: u64,
-    },
+    Down { restart_us: u64 },
     /// It has done its work.
     Finished,
 }
@@ -209,24 +208,15 @@ impl Hosts {
         let Some(exit) = process.run(run_state) else { return };
         let leaving = *leaving;
         match exit {
-            ProcessExit::Died => {
-                let silent = run_state.incarnations[id].died == Some(Down::Silent);
-                self.take_down(run_state, id, silent, "died at a point of the plan");
-            }
+            ProcessExit::Died => self.take_down_after_death(run_state, id),
             ProcessExit::Clean | ProcessExit::Failed => {
                 let is_customer = matches!(self.hosts[id].role, Role::Customer { .. });
                 let incarnation = run_state.incarnations[id].number;
-                let restart_us = if leaving || is_customer {
-                    run_state.now_us
-                } else {
-                    run_state.now_us
-                        + times::restart_us(
-                            &run_state.plan.settings,
-                            &run_state.chance,
-                            &run_state.names[id],
-                            incarnation,
-                        )
-                };
+                let mut restart_us = run_state.now_us;
+                if !leaving && !is_customer {
+                    let name = &run_state.names[id];
+                    restart_us += times::restart_us(&run_state.plan.settings, &run_state.chance, name, incarnation);
+                }
                 run_state.abandon(id, false);
                 if id == BUS {
                     let is_clean = matches!(exit, ProcessExit::Clean);
@@ -242,9 +232,11 @@ impl Hosts {
     /// Makes a backup, if the bus is running.
     pub(super) fn back_up(&mut self, run_state: &mut RunState) {
         let HostState::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].state else { return };
-        if process.is_running() && !run_state.back_up_store(BUS) {
-            let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
-            self.take_down(run_state, BUS, silent, "died at a point of the plan");
+        if process.is_running() {
+            let has_survived = run_state.back_up_store(BUS);
+            if !has_survived {
+                self.take_down_after_death(run_state, BUS);
+            }
         }
     }
 
@@ -252,9 +244,11 @@ impl Hosts {
     pub(super) fn make_snapshots(&mut self, run_state: &mut RunState) {
         for fault in run_state.faults.will_restore() {
             let HostState::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].state else { return };
-            if process.is_running() && !run_state.backups.has(fault) && !run_state.snapshot_store(BUS, fault) {
-                let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
-                self.take_down(run_state, BUS, silent, "died at a point of the plan");
+            if process.is_running() && !run_state.backups.has(fault) {
+                let has_survived = run_state.snapshot_store(BUS, fault);
+                if !has_survived {
+                    self.take_down_after_death(run_state, BUS);
+                }
             }
         }
     }
@@ -280,6 +274,7 @@ impl Hosts {
             &run_state.names[id],
             run_state.now_us,
         );
+        // `wanted` says how the host is to be down. `None` means that it is to be up.
         match (&mut host.state, wanted) {
             (HostState::Up { .. }, Some(Down::Silent)) => self.take_down(run_state, id, true, "power cut"),
             (HostState::Up { .. }, Some(Down::Killed)) => self.take_down(run_state, id, false, "killed"),
@@ -295,6 +290,12 @@ impl Hosts {
             (HostState::Down { restart_us }, None) if *restart_us <= run_state.now_us => self.start(run_state, id),
             _ => {}
         }
+    }
+
+    /// Takes down a host whose process has died at a point of the plan, by a kill or by a power cut.
+    fn take_down_after_death(&mut self, run_state: &mut RunState, id: HostId) {
+        let silent = run_state.incarnations[id].died == Some(Down::Silent);
+        self.take_down(run_state, id, silent, "died at a point of the plan");
     }
 
     /// Kills a host's process. If `silent`, it is a power cut, so peers are not told that their connections have ended.

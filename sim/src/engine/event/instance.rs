@@ -62,7 +62,9 @@ pub(super) struct InstanceProcess {
     started: bool,
     asked_to_end: bool,
     has_forwarded_end: bool,
+    /// Set once the machine has asked to exit.
     exit: bool,
+    /// An output that a fault holds back, and until when.
     delayed: Option<(u64, Output)>,
     turns: u64,
     /// Whether the machine checks its own invariants after this turn.
@@ -131,6 +133,7 @@ impl InstanceProcess {
             }
             SocketEvent::Request(request) => self.route_request(run_state, connection, *request),
             SocketEvent::Ended => {
+                // If the connection is that of a queued or open request, its caller is gone. Any other connection is to the bus.
                 let waiting = self.http_events.iter().find_map(|event| match event {
                     CallerEvent::Request { id, connection: of, .. } if *of == connection => Some(*id),
                     _ => None,
@@ -200,6 +203,7 @@ impl InstanceProcess {
         if self.asked_to_end && !std::mem::replace(&mut self.has_forwarded_end, true) {
             return Some(Input::Shutdown);
         }
+        // A fault may keep the instance from reading its socket.
         while run_state.host_faults(self.host).reads
             && let Some(event) = self.bus_events.pop_front()
         {
@@ -266,6 +270,7 @@ impl InstanceProcess {
                 self.connecting = None;
                 Some(Input::Disconnected)
             }
+            // This is left over from an earlier connection.
             BusSocketEvent::Opened(_) | BusSocketEvent::Frame(..) | BusSocketEvent::Ended(_) => None,
         }
     }
@@ -322,6 +327,7 @@ impl InstanceProcess {
         match output {
             Output::Respond { id, .. } => drop(self.open.remove(id)),
             Output::Connect => {
+                // No connection is made, so an id that none has stands for the attempt, which ends at once.
                 self.connecting = Some((ConnectionId::MAX, u64::MAX));
                 self.bus_events.push_back(BusSocketEvent::Ended(ConnectionId::MAX));
             }

@@ -94,6 +94,7 @@ struct RunLoop {
     run_state: RunState,
     hosts: Hosts,
     services: Vec<ServiceName>,
+    /// A run has its faults, finishes its work (`Healed`), lets messages arrive (`Settling`), and ends with the final reads.
     phase: Phase,
     /// When the faults change next.
     change_us: Option<u64>,
@@ -129,6 +130,7 @@ impl RunLoop {
                 hosts.add(Role::Instance { service: service.clone(), extra: true, first: false });
             }
         }
+        // The hosts so far are those of the cast, then the administrator, then the extra instances.
         debug_assert_eq!(
             Cast::of(scenario, plan.settings.customers).hosts()[..],
             names[..names.len() - 1 - plan.extra_instances().len()]
@@ -163,6 +165,7 @@ impl RunLoop {
             };
             self.run_state.set_now(at_us);
             self.handle_event(scenario, event);
+            // Handling an event sets these flags, and so may the reaction to them.
             while std::mem::take(&mut self.run_state.faults_changed) {
                 self.change_faults();
             }

@@ -35,6 +35,10 @@ const SLOW_TAIL_US: u64 = 60_000;
 /// own send queue fills even with the little that a run sends.
 pub(super) const WINDOW_BYTES: usize = 4 << 10;
 
+/// The indices of a connection's ends, and of the directions in which they send. The peer of `end` is `1 - end`.
+const CALLER: usize = 0;
+const LISTENER: usize = 1;
+
 /// The protocol of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
@@ -70,7 +74,9 @@ enum Packet {
     Refused,
     /// Asks to switch from HTTP to frames.
     Upgrade,
+    /// The bus accepts the switch to frames.
     Upgraded,
+    /// The bus refuses it.
     Unavailable,
     ToBus(Hashed<ToBus>),
     FromBus(Hashed<FromBus>, usize),
@@ -139,8 +145,8 @@ struct Connection {
 /// The indices in `ends` of a sender and its receiver. The sender's index is also that of its direction.
 fn ends_of(sender: Side) -> (usize, usize) {
     match sender {
-        Side::Caller => (0, 1),
-        Side::Listener => (1, 0),
+        Side::Caller => (CALLER, LISTENER),
+        Side::Listener => (LISTENER, CALLER),
     }
 }
 
@@ -228,7 +234,7 @@ impl RunState {
     pub(super) fn admit(&mut self, id: ConnectionId, admitted: bool) {
         self.send_packet(id, Side::Listener, if admitted { Packet::Upgraded } else { Packet::Unavailable });
         if !admitted && let Some(connection) = self.network.get_mut(id) {
-            connection.ends[1].closed = true;
+            connection.ends[LISTENER].closed = true;
         }
     }
 
@@ -238,7 +244,7 @@ impl RunState {
 
     pub(super) fn send_from_bus(&mut self, id: ConnectionId, frame: Hashed<FromBus>, bytes: usize) {
         if let Some(connection) = self.network.get_mut(id) {
-            connection.directions[1].unread += bytes;
+            connection.directions[LISTENER].unread += bytes;
         }
         self.send_packet(id, Side::Listener, Packet::FromBus(frame, bytes));
     }
@@ -251,7 +257,7 @@ impl RunState {
     pub(super) fn respond(&mut self, id: ConnectionId, response: Response) {
         self.send_packet(id, Side::Listener, Packet::Response(Box::new(response)));
         if let Some(connection) = self.network.get_mut(id) {
-            connection.ends[1].closed = true;
+            connection.ends[LISTENER].closed = true;
         }
     }
 
@@ -267,7 +273,7 @@ impl RunState {
             return;
         }
         if !connection.ends[1 - end].closed {
-            self.send_packet(id, if end == 0 { Side::Caller } else { Side::Listener }, Packet::End);
+            self.send_packet(id, if end == CALLER { Side::Caller } else { Side::Listener }, Packet::End);
         }
         self.network.drop_if_over(id);
     }
@@ -292,7 +298,9 @@ impl RunState {
         for id in self.between(a, b) {
             let Some(connection) = self.network.get_mut(id) else { continue };
             for end in &mut connection.ends {
-                if !std::mem::replace(&mut end.closed, true) && end.incarnation > 0 {
+                let was_closed = std::mem::replace(&mut end.closed, true);
+                let knows_connection = end.incarnation > 0;
+                if !was_closed && knows_connection {
                     affected.push((end.host, id));
                 }
             }
@@ -308,7 +316,8 @@ impl RunState {
         for id in self.between(host, unaware) {
             let Some(end) = self.network.end_of(id, host) else { continue };
             let Some(connection) = self.network.get_mut(id) else { continue };
-            if connection.ends[1].incarnation == 0 || connection.ends.iter().any(|end| end.closed) {
+            let is_accepted = connection.ends[LISTENER].incarnation > 0;
+            if !is_accepted || connection.ends.iter().any(|end| end.closed) {
                 continue;
             }
             connection.ends[end].closed = true;
@@ -327,7 +336,7 @@ impl RunState {
         found.dedup();
         found.retain(|id| {
             self.network.get_mut(*id).is_some_and(|connection| {
-                let hosts = (connection.ends[0].host, connection.ends[1].host);
+                let hosts = (connection.ends[CALLER].host, connection.ends[LISTENER].host);
                 hosts == (a, b) || hosts == (b, a)
             })
         });
@@ -342,6 +351,7 @@ impl RunState {
         let (identity, number) = (connection.identity, connection.directions[sender].sent);
         let link = self.link(from, to);
         let mut at_us = now_us + link.latency_us + self.jitter_us(link.base_latency_us, &(identity, sender, number));
+        // On a link with loss, each loss only delays the packet by the wait for its resend. It is lost 8 times at most.
         let mut resent = 0;
         while link.loss_permille > 0
             && resent < 8
@@ -392,6 +402,7 @@ impl RunState {
         let is_up = self.incarnations[to].reachable != Reachability::Gone;
         let connection = self.network.get_mut(id)?;
         let direction = &mut connection.directions[sender];
+        // The packet cannot arrive now. If nobody is left to send it again, it is dropped with all behind it.
         if (!is_open || !is_up) && direction.orphaned {
             direction.in_flight.clear();
             self.network.drop_if_over(id);
@@ -479,12 +490,14 @@ impl RunState {
 
     /// Accepts, refuses or ignores a request to open a connection.
     fn handle_open(&mut self, id: ConnectionId, to: HostId) {
-        let (refuses, incarnation) = (self.host_faults(to).refuses, self.incarnations[to].number);
-        match (refuses, self.incarnations[to].reachable) {
+        let refuses_silently = self.host_faults(to).refuses;
+        let incarnation = self.incarnations[to].number;
+        match (refuses_silently, self.incarnations[to].reachable) {
+            // A fault makes the host ignore the request. `Some(false)` refuses it openly, and `None` is no such fault.
             (Some(true), _) => {}
             (None, Reachability::Runs) => {
                 let Some(connection) = self.network.get_mut(id) else { return };
-                connection.ends[1].incarnation = incarnation;
+                connection.ends[LISTENER].incarnation = incarnation;
                 self.network.of_host[to].push(id);
                 self.send_packet(id, Side::Listener, Packet::Opened);
             }

@@ -14,6 +14,9 @@ use crate::engine::setup;
 /// How often the operator acts.
 const VISIT_EVERY_US: u64 = 70_000;
 
+/// The index in `open` of the connection for publishing.
+const PUBLISHING: usize = 0;
+
 /// An incarnation of the operator's host.
 pub(super) struct OperatorProcess {
     host: HostId,
@@ -31,7 +34,7 @@ impl OperatorProcess {
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
         let Some(which) = self.open.iter().position(|open| *open == Some(connection)) else { return };
         match event {
-            SocketEvent::Opened if which == 0 => {
+            SocketEvent::Opened if which == PUBLISHING => {
                 let note = Publish { request: self.visits, events: vec![self.note(run_state)], guards: Vec::new() };
                 run_state.send_to_bus(connection, Hashed::new(note.into()));
             }

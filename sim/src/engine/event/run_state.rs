@@ -118,6 +118,7 @@ pub(super) struct RunState {
     pub(super) names: Vec<NodeName>,
     pub(super) incarnations: Vec<Incarnation>,
     ids: BTreeMap<NodeName, HostId>,
+    /// Both directions between all hosts, at the index `from * names.len() + to`.
     links: Vec<Link>,
     views: Vec<HostFaults>,
     /// The regular instances of each service, without the extra ones of the plan.
@@ -231,7 +232,8 @@ impl RunState {
     pub(super) fn set_now(&mut self, now_us: u64) {
         assert!(now_us >= self.now_us, "time went back");
         if now_us > self.now_us {
-            (self.now_us, self.turns) = (now_us, 0);
+            self.now_us = now_us;
+            self.turns = 0;
         }
     }
 
@@ -252,6 +254,7 @@ impl RunState {
         now
     }
 
+    /// How far the host's clocks are off now. The cached offset is advanced by the drift since, in parts per million.
     fn clocks(&mut self, host: HostId) -> ClocksOff {
         let now_us = self.now_us;
         if self.faults.is_bus_time_stopped() {

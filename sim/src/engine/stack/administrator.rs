@@ -32,9 +32,11 @@ pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>)
         }
         for admin in &requests {
             let (path, body) = match (admin, path(admin), forgettings::posted(admin)) {
+                // A request about personal data brings its own path and body.
                 (_, _, Some((path, body))) => (path.to_owned(), body),
                 (Admin::EditTypes { edit, .. }, Some(path), _) => (path, serde_json::json!(edit).to_string()),
                 (_, Some(path), _) => (path, String::new()),
+                // This engine sends no other kind of request.
                 (_, None, None) => continue,
             };
             let request = HttpRequest {

@@ -120,6 +120,7 @@ async fn attempt(
     let attempt = run_state.pending().begin(operation.id);
     let to = asking::instance(&run_state.chance, operation, attempt, run_state.instances_of(&operation.service));
     let inspecting = run_state.inspecting.load(Ordering::Relaxed);
+    // A final read must see the whole log.
     let at_least: Option<Position> = inspecting.then(|| run_state.progress().position());
     let method = run_state.pending().method(operation.id);
     let sent = What::OperationSent {

@@ -46,6 +46,12 @@ const BINARY: u8 = 0x82;
 const PING: u8 = 0x89;
 const LAST: u8 = 0x80;
 
+/// The second byte of a frame holds this bit, and the payload's length if that is below 126.
+const MASKED: u8 = 0x80;
+/// These two values instead say that the length follows, in 2 or 8 bytes.
+const LENGTH_IN_2_BYTES: u8 = 0x7E;
+const LENGTH_IN_8_BYTES: u8 = 0x7F;
+
 /// The headers that ask for a WebSocket.
 pub(super) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
                                   sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
@@ -129,6 +135,7 @@ impl Attempt {
             reads: visit.reads,
             must_be_refused: guarded && token.is_refused_on_connect(),
         };
+        // `raw` sends these bytes after a proper upgrade, `http` a request that lacks the right, and `stalling` only a beginning.
         let raw = |payload: Vec<u8>| Self { payload, reads: true, ..well_formed.clone() };
         let http = |line: &str, body: &str| Self {
             opening: request(line, &authorization(token), body),
@@ -145,13 +152,16 @@ impl Attempt {
             must_be_refused: false,
         };
         let first = visit.frames.first().map_or_else(String::new, ToBus::encode);
+        // In every fourth visit the client sends what its token allows, which must stay well-formed.
+        let is_allowed_visit = number % 4 == 1;
         // Uses the upper bits, since the visit was drawn from the lower ones.
-        match if number % 4 == 1 { u64::MAX } else { (drawn >> 48) % 40 } {
+        let kind = if is_allowed_visit { u64::MAX } else { (drawn >> 48) % 40 };
+        match kind {
             0 => raw(text(&"[".repeat(2_000))),
             1 => raw(frame(TEXT, &[0xFF, 0xFE, 0x00, 0xC3])),
             2 => raw(frame(BINARY, b"none of this")),
             // The beginning of a message of a hundred megabytes.
-            3 => raw([&[TEXT, 0xFF][..], &100_000_000_u64.to_be_bytes(), &[0; 4]].concat()),
+            3 => raw([&[TEXT, MASKED | LENGTH_IN_8_BYTES][..], &100_000_000_u64.to_be_bytes(), &[0; 4]].concat()),
             4 => raw(text("{\"kind\":\"hello\",\"service\":7}")),
             // In three pieces, with a ping between two of them.
             5 => raw(in_pieces(first.as_bytes())),
@@ -184,6 +194,7 @@ impl Attempt {
     }
 
     async fn perform(&self, run_state: &RunState, incarnation: &Incarnation, stream: &mut SimStream) {
+        // It becomes `None` if the bus closes the connection at its first response.
         let mut received = Some(Vec::new());
         if !self.payload.is_empty() {
             received = receive(stream).await;
@@ -272,13 +283,13 @@ fn in_pieces(text: &[u8]) -> Vec<u8> {
 fn frame(opcode: u8, payload: &[u8]) -> Vec<u8> {
     let mut bytes = vec![opcode];
     match u16::try_from(payload.len()) {
-        Ok(length @ 0..126) => bytes.push(0x80 | length as u8),
+        Ok(length @ 0..126) => bytes.push(MASKED | length as u8),
         Ok(length) => {
-            bytes.push(0xFE);
+            bytes.push(MASKED | LENGTH_IN_2_BYTES);
             bytes.extend(length.to_be_bytes());
         }
         Err(_) => {
-            bytes.push(0xFF);
+            bytes.push(MASKED | LENGTH_IN_8_BYTES);
             bytes.extend((payload.len() as u64).to_be_bytes());
         }
     }

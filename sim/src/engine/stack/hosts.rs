@@ -85,7 +85,8 @@ struct Shutdown {
 
 impl Trigger {
     fn new() -> (Self, Shutdown) {
-        let ((bus, bus_side), (instance, instance_side)) = (server::Trigger::new(), watch::channel(false));
+        let (bus, bus_side) = server::Trigger::new();
+        let (instance, instance_side) = watch::channel(false);
         (Self { bus, instance }, Shutdown { bus: bus_side, instance: instance_side })
     }
 
@@ -124,12 +125,11 @@ impl Process {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HostState {
     Up {
+        /// Whether it has been asked to shut down.
         leaving: bool,
     },
     /// Down; it may start at this time if nothing keeps it down.
-    Down {
-        restart_us: u64,
-    },
+    Down { restart_us: u64 },
     /// It has done its work.
     Finished,
 }

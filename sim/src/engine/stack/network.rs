@@ -267,7 +267,9 @@ impl Network {
         if end.lost {
             return;
         }
-        let at_us = (moment.now_us + link.latency_us.max(1)).next_multiple_of(self.tick_us).max(end.last_arrival_us);
+        // A packet arrives at a tick, and never before the one that was sent before it.
+        let earliest_us = moment.now_us + link.latency_us.max(1);
+        let at_us = earliest_us.next_multiple_of(self.tick_us).max(end.last_arrival_us);
         end.last_arrival_us = at_us;
         self.sent += 1;
         self.in_flight.push(Reverse(PacketInFlight { at_us, number: self.sent, to: (id, from.other()), packet }));

@@ -71,7 +71,8 @@ impl Operator {
     async fn probe_full_disk(&self, number: u64) {
         let Some((503, why)) = self.send("GET", "/readyz", "").await else { return };
         let is_full = String::from_utf8_lossy(&why).contains("disk is full");
-        if let (true, Some((200, _))) = (is_full, self.send("GET", "/v1/events?limit=10", "").await) {
+        let read = self.send("GET", "/v1/events?limit=10", "").await;
+        if is_full && matches!(read, Some((200, _))) {
             self.run_state.mark(&self.incarnation.host, marks::READ_WHILE_FULL);
         }
         let id = format!("note-{}-{number}", self.incarnation.number);

@@ -110,6 +110,7 @@ impl StorePort for SimPort {
         }
         let extra_us = activity.extra_us;
         let point = Point { name: points::COMMIT_DURABLE, identity: Identity::Sequence(sequence) };
+        // Each of the two returns whether the bus has survived its fault points.
         if !self.run_state.record_store_activity(&self.incarnation, activity)
             || !self.run_state.reach(&self.incarnation, point)
         {

@@ -116,6 +116,7 @@ pub(crate) struct RunLoop<'a, M> {
     watch: &'a Watch,
     services: Vec<ServiceName>,
     pub(crate) hosts: Hosts<M>,
+    /// A run has its faults, finishes its work (`Healed`), lets messages arrive (`Settling`), and ends with the final reads.
     phase: Phase,
     /// When faults and hosts must be updated next.
     due_us: u64,
@@ -173,7 +174,8 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         self.pass_deadlines();
         self.hosts.machines.advance_network(&run_state);
         let changes = run_state.faults().changes();
-        let has_changed = run_state.take_hosts_changed() || now_us >= self.due_us || self.seen_changes != Some(changes);
+        let is_due = now_us >= self.due_us;
+        let has_changed = run_state.take_hosts_changed() || is_due || self.seen_changes != Some(changes);
         if has_changed {
             self.hosts.reconcile(now_us);
             let faults = run_state.faults();
@@ -181,6 +183,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
             let due = faults.next_change_us(now_us).into_iter().chain(self.hosts.due_us(now_us));
             self.due_us = due.min().unwrap_or(u64::MAX);
         }
+        // When the database of a cluster next needs this loop.
         let database_us =
             run_state.cluster().map_or(u64::MAX, |mut cluster| cluster.reconcile(&run_state, has_changed));
         if self.watch.first().is_some() {
@@ -189,6 +192,12 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         if run_state.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true) {
             return None;
         }
+        let until_us = self.advance_phase(&run_state, now_us)?;
+        Some(until_us.min(self.due_us).min(database_us))
+    }
+
+    /// Moves on to the next phase if this one is done. Returns when to check that again, or `None` if the run is over.
+    fn advance_phase(&mut self, run_state: &RunState, now_us: u64) -> Option<u64> {
         let (next, until_us) = match self.phase {
             Phase::Faults => (self.phase, run_state.plan.settings.duration_us),
             Phase::Healed { .. } if run_state.take_work_changed() && self.is_done() => self.after_work(),
@@ -211,7 +220,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
             }
         };
         self.phase = next;
-        Some(until_us.min(self.due_us).min(database_us))
+        Some(until_us)
     }
 
     /// Returns the next phase.
@@ -295,6 +304,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         (phase, until_us)
     }
 
+    /// A phase's time is up. Returns a later end if it may wait for probes or stop the timers, or `None` if the run is stuck.
     fn stop_timers(&self) -> Option<u64> {
         let run_state = &self.remains.run_state;
         let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());

@@ -46,6 +46,9 @@ use crate::{
     recorder::Recorder,
 };
 
+/// In place of a time that the engine has set: the run's time is that of the runtime.
+const FROM_RUNTIME: u64 = u64::MAX;
+
 /// One incarnation of a host. Every handle that its process has to the simulated world holds a reference to this.
 #[derive(Debug)]
 pub(crate) struct Incarnation {
@@ -85,8 +88,7 @@ pub(crate) struct RunState {
     pub(crate) chance: Chance,
     pub(crate) sockets: Box<dyn Sockets>,
     started_at: Instant,
-    /// The run's time, if it does not come from the runtime: when the engine sets it, and once the run is over. Otherwise
-    /// [`u64::MAX`].
+    /// The run's time, when the engine sets it, and once the run is over. Otherwise `FROM_RUNTIME`.
     engine_time_us: AtomicU64,
     recorder: Mutex<Option<Recorder>>,
     faults: Mutex<FaultTable>,
@@ -141,7 +143,7 @@ impl RunState {
         Self {
             sockets: network(links),
             started_at: Instant::now(),
-            engine_time_us: AtomicU64::new(u64::MAX),
+            engine_time_us: AtomicU64::new(FROM_RUNTIME),
             recorder: Mutex::new(Some(recorder)),
             faults: Mutex::new(FaultTable::of_plan(chance.clone(), &plan, crate::engine::EPOCH_US)),
             store: Mutex::new(RunStore::new(&plan)),
@@ -169,7 +171,7 @@ impl RunState {
     /// The run's time.
     pub(crate) fn now(&self) -> Timestamp {
         match self.engine_time_us.load(Ordering::Relaxed) {
-            u64::MAX => Timestamp(self.started_at.elapsed().as_micros() as u64),
+            FROM_RUNTIME => Timestamp(self.started_at.elapsed().as_micros() as u64),
             engine_time_us => Timestamp(engine_time_us),
         }
     }
@@ -187,7 +189,7 @@ impl RunState {
     /// Converts a time of the run to an instant of the caller's runtime.
     pub(crate) fn instant(&self, us: u64) -> Instant {
         match self.engine_time_us.load(Ordering::Relaxed) {
-            u64::MAX => self.started_at + Duration::from_micros(us),
+            FROM_RUNTIME => self.started_at + Duration::from_micros(us),
             engine_time_us => Instant::now() + Duration::from_micros(us.saturating_sub(engine_time_us)),
         }
     }
@@ -482,6 +484,7 @@ impl RunState {
         let (begun, down) = {
             let mut faults = self.faults();
             let mut begun = faults.reach_times(&incarnation.host, point, times, now_us);
+            // In a cluster, a fault that waits for a point of "the bus" is aimed at the member that reaches that point.
             if self.cluster.is_some() && faults.waits_for_points() && cluster::buses().contains(&incarnation.host) {
                 for fault in faults.reach_times(&cast::bus(), point, times, now_us) {
                     faults.aim(fault, &incarnation.host);
@@ -523,6 +526,7 @@ impl RunState {
         }
         let harm = self.faults().fault(fault).map(|fault| fault.what.clone());
         let Some(Harm::Reset { a, b }) = harm else { return };
+        // The database is no host, so a reset between it and a bus goes to the cluster.
         if let Some((a, b)) = self.id(&a).zip(self.id(&b)) {
             self.sockets.break_off(self, a, b);
         } else if let Some(mut cluster) = self.cluster() {

@@ -154,8 +154,9 @@ pub(crate) async fn connect(
     let to = run_state.leader().filter(|_| to == cast::bus()).unwrap_or(to);
     let refused = || io::Error::new(io::ErrorKind::ConnectionRefused, format!("{to} refuses connections"));
     let host = run_state.id(&to).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no host {to}")))?;
-    let refuses = run_state.faults().refuses(&to);
-    match refuses {
+    // `None` unless a fault makes the host accept no connections.
+    let refuses_silently = run_state.faults().refuses(&to);
+    match refuses_silently {
         Some(true) => return pending().await,
         Some(false) => {
             let one_way_us = run_state.sockets.latency_us(&run_state, incarnation.id, host);

@@ -1,4 +1,7 @@
 //! Lists the steps that are possible in one state of a search.
+//!
+//! A *peer* is a scripted instance and a *node* a real one; a world has only one of the two kinds. `self.left` says how
+//! often each fault may still happen.
 
 use dacapo_core::Key;
 
@@ -66,6 +69,7 @@ impl World {
         }
         if peer.welcomed {
             for (held_index, held) in peer.held.iter().enumerate() {
+                // A stale delivery was answered or taken back already, so an answer to it would be late.
                 if held.stale && self.left.late == 0 {
                     continue;
                 }
@@ -82,7 +86,8 @@ impl World {
 
     fn add_node_steps(&self, index: usize, steps: &mut Vec<Step>) {
         let node = &self.nodes[index];
-        if node.conn.is_none() && node.wants {
+        let wants_to_connect = node.conn.is_none() && node.wants;
+        if wants_to_connect {
             steps.push(Step::Join(index));
         }
         if !node.to_bus.is_empty() || node.closing {

@@ -80,6 +80,7 @@ impl World {
         let checks = PropertyChecks::new(&limits);
         let config = Arc::new(Config { limits, planted: scope.planted, record: false });
         let now = Timestamp(1_000_000);
+        // A scope with requests has only real instances, and one without has only scripted ones.
         let scripted = if scope.requests == 0 { scope.instances } else { 0 };
         let mut world = Self {
             scope: Arc::clone(scope),
@@ -120,22 +121,24 @@ impl World {
             Ok(outputs) => outputs,
             Err(violation) => return vec![(taken(None), Err(violation))],
         };
-        let mut all = Vec::new();
-        if whole.left.crashes > 0 && outputs.iter().any(|output| !matches!(output, Output::Stop { .. })) {
+        let mut outcomes = Vec::new();
+        let does_more_than_stop = outputs.iter().any(|output| !matches!(output, Output::Stop { .. }));
+        if whole.left.crashes > 0 && does_more_than_stop {
+            // `partial` handles one output after the other. Before each of them, a copy of it crashes.
             let mut partial = whole.clone();
-            for (done, output) in outputs.iter().enumerate() {
+            for (handled, output) in outputs.iter().enumerate() {
                 let mut crashed = partial.clone();
                 crashed.left.crashes -= 1;
                 let crashed = crashed.crash(false).map(|()| crashed);
-                all.push((taken(Some(done)), crashed));
+                outcomes.push((taken(Some(handled)), crashed));
                 if partial.handle_output(output.clone()).is_err() {
-                    break; // The whole step says so too.
+                    break; // The outcome without a crash reports this violation.
                 }
             }
         }
-        let done = whole.finish_step(outputs).map(|()| whole);
-        all.insert(0, (taken(None), done));
-        all
+        let without_crash = whole.finish_step(outputs).map(|()| whole);
+        outcomes.insert(0, (taken(None), without_crash));
+        outcomes
     }
 
     /// Repeats one outcome, in order to describe it. Returns the resulting world even if there is a violation.
@@ -176,6 +179,7 @@ impl World {
 
     fn feed_bus(&mut self, input: Input) -> Vec<Output> {
         self.bus.handle_input(at(self.now), input);
+        // With debug assertions, the bus checks itself after every input.
         if !cfg!(debug_assertions) {
             self.bus.check_invariants();
         }
@@ -190,6 +194,7 @@ impl World {
             self.story.add_line(|| format!("the bus stops ({reason}), and another begins"));
             self.crash(false)?;
         }
+        // No late answer is allowed any more, so the deliveries that were answered or taken back no longer matter.
         if self.left.late == 0 {
             self.peers.iter_mut().for_each(Peer::forget_stale);
         }
@@ -218,6 +223,7 @@ impl World {
                     peer.disconnected();
                 }
                 if let Some(index) = self.nodes.iter().position(|node| node.conn == Some(conn)) {
+                    // An instance that has closed its own end need not be told.
                     let is_aware = self.nodes[index].closing;
                     self.nodes[index].cut();
                     if !is_aware {
@@ -310,6 +316,7 @@ impl World {
         let contents = self.store.contents.digest;
         (contents, self.published, self.follows, &self.peers, &self.customers).hash(to);
         self.store.in_flight.as_ref().map(|open| open.applied).hash(to);
+        // A query's snapshot of the store counts only if the store has changed since.
         let earlier = |asked: &Contents| (asked.digest != contents).then_some(asked.digest);
         self.store.look_up.as_ref().map(|open| (&open.query, earlier(&open.snapshot))).hash(to);
         for read in &self.store.reads {

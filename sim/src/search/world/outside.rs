@@ -1,4 +1,7 @@
 //! Performs the part of a step that happens outside the bus, and produces the resulting input for the bus.
+//!
+//! The instances are either all scripted (`peers`) or all real (`nodes`), so `nodes.is_empty()` means that they are
+//! scripted. `self.left` says how often each fault may still happen.
 
 use dacapo_core::{
     Position,
@@ -23,6 +26,8 @@ const ATTEMPTS_MAX: u64 = 1_000;
 
 /// The HTTP status that means "try again": the outcome of the request is unknown.
 const STATUS_UNKNOWN: u16 = 503;
+/// Administrators' connections are numbered after this, to keep them apart from those of the instances.
+const ADMIN_CONNECTIONS_AFTER: u64 = 1_000;
 
 /// A simulated user who sends one request to the service, and may repeat it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -162,7 +167,7 @@ impl World {
     fn admin_input(&mut self, admin: Admin) -> Input {
         self.left.retries -= 1;
         self.admins += 1;
-        Input::Admin { conn: ConnId(1_000 + self.admins), admin, by: None }
+        Input::Admin { conn: ConnId(ADMIN_CONNECTIONS_AFTER + self.admins), admin, by: None }
     }
 
     /// Sends a customer's request: first to the customer's own instance, then to the next one at every further attempt.
@@ -221,6 +226,7 @@ impl World {
         let (mut node, outputs) = Node::start(&self.scope, index, incarnation, at(self.now));
         node.connections = connections;
         self.nodes[index] = node;
+        // The customers who wait for the dead instance get no response.
         for (operation, customer) in self.customers.iter_mut().enumerate() {
             if customer.waits_for.take_if(|node| *node == index).is_some() {
                 let (operation, attempt) = (operation as u64, customer.attempts as u32);

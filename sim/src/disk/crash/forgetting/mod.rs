@@ -47,7 +47,8 @@ pub fn followed_forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
 
 fn run(seed: u64, medium: Medium, follower: Option<FollowerHost>) -> CrashOutcome {
     let mut draw = Stream::new(seed, "forgetting run");
-    let (checkpoint_pages, writer_cache_kib) = (*draw.pick(&[8, 64, 4_096]), *draw.pick(&[65_536, 32]));
+    let checkpoint_pages = *draw.pick(&[8, 64, 4_096]);
+    let writer_cache_kib = *draw.pick(&[65_536, 32]);
     let mut run = Run {
         disk: Disk::with_store(&Chance::new(seed, None), Omissions::default()),
         draw,
@@ -76,6 +77,7 @@ struct Run {
     lasting_faults: Trouble,
     promise: Promise,
     published: Vec<NewEvent>,
+    /// A commit that has failed or was interrupted, so that it may or may not be in the store.
     doubtful: Option<Arc<Commit>>,
     follower: Option<FollowerHost>,
     outcome: CrashOutcome,
@@ -105,6 +107,7 @@ impl RunningBus<'_> {
 }
 
 impl Run {
+    /// Runs incarnations that crash, and then reads the store on a healthy disk. Chances are in permille.
     fn execute(&mut self, medium: Medium) -> Result<(), Difference> {
         while self.outcome.cuts < CUTS {
             let syncs_fail_permille = if medium == Medium::Failing { *self.draw.pick(&[0, 10, 50]) } else { 0 };
@@ -114,6 +117,7 @@ impl Run {
             let mut store = self.disk.open(&self.options);
             let result = store.as_mut().map_err(|error| error.clone().into()).and_then(|store| self.run_bus(store));
             match result {
+                // The store may fail if the process has died, which *freezes* the disk, or if syncs fail.
                 Err(Difference::Refused(_)) if self.disk.is_frozen() => {}
                 Err(Difference::Refused(StoreError::Io(_))) if syncs_fail_permille > 0 => {}
                 result => result?,
@@ -143,12 +147,15 @@ impl Run {
     /// Sets the disk's faults. With this chance, the process also dies within the next writes or syncs.
     fn draw_faults(&mut self, crash_permille: u32) {
         let mut trouble = self.lasting_faults.clone();
-        match (self.draw.chance(crash_permille), self.draw.chance(500)) {
-            (true, true) => trouble.dies_at_write = Some(self.draw.between(1, 60)),
-            (true, false) => trouble.dies_at_sync = Some(self.draw.between(1, 16)),
-            (false, _) => {}
+        let crashes = self.draw.chance(crash_permille);
+        let dies_in_write = self.draw.chance(500);
+        if crashes && dies_in_write {
+            trouble.dies_at_write = Some(self.draw.between(1, 60));
+        } else if crashes {
+            trouble.dies_at_sync = Some(self.draw.between(1, 16));
         }
         self.outcome.harm += self.disk.take_counts().failed_syncs;
+        // Each incarnation is one second later, and each of its commits has random draws of its own.
         self.disk.set_faults(trouble, u64::from(self.outcome.lives) * 1_000_000);
         self.disk.set_context(u64::from(self.outcome.lives) << 32 | self.outcome.commits);
     }
@@ -181,8 +188,10 @@ impl Run {
             RunningBus { store, bus, commit: None, answers: VecDeque::new(), deliveries: VecDeque::new() };
         running.input(Input::Connected { conn: CLIENT });
         running.input(Input::Connected { conn: INSTANCE });
-        let (service, instance, types) =
-            (ServiceName::of("mails"), InstanceName::of("mails-1"), vec![EventType::of("Named")]);
+        let service = ServiceName::of("mails");
+        let instance = InstanceName::of("mails-1");
+        let types = vec![EventType::of("Named")];
+        // A log that is still this short may lack the rule that makes `name` a personal field.
         if self.promise.end.0 < 2 {
             running.change(&Change::Declared(Rule::new(EventType::of("Named"), ["name"])));
         }
@@ -201,6 +210,7 @@ impl Run {
         Ok(())
     }
 
+    /// Does one random thing: a client's request, a completion, the store's answers to the bus, a commit or a backup.
     fn step(&mut self, running: &mut RunningBus<'_>) -> Result<(), Difference> {
         let person = Key::of(format!("user-{}", self.draw.below(PERSONS)));
         match self.draw.below(40) {
@@ -217,15 +227,11 @@ impl Run {
             19..23 => {
                 let Some(Deliver { token, event, .. }) = running.deliveries.pop_front() else { return Ok(()) };
                 // If the delivered value was forgotten meanwhile, the handler copies it into a new event. That must not enter the log.
-                let copy = |_| {
-                    NewEvent::new(
-                        EventId::of(format!("copy-{}", event.id)),
-                        EventType::of("Copied"),
-                        person,
-                        &[&event.data],
-                    )
-                };
-                let events = self.promise.check_sent(event.data.as_str()).err().map(copy).into_iter().collect();
+                let mut events = Vec::new();
+                if self.promise.check_sent(event.data.as_str()).is_err() {
+                    let id = EventId::of(format!("copy-{}", event.id));
+                    events.push(NewEvent::new(id, EventType::of("Copied"), person, &[&event.data]));
+                }
                 running.send(INSTANCE, Complete { position: event.position, token, events, guards: Vec::new() });
             }
             23..32 => std::mem::take(&mut running.answers).into_iter().for_each(|answer| running.input(answer)),
@@ -250,7 +256,9 @@ impl Run {
 
     fn commit(&mut self, running: &mut RunningBus<'_>) -> Result<(), Difference> {
         let Some(commit) = running.commit.take() else { return Ok(()) };
-        self.draw_faults(if commit.events.iter().any(|event| event.key.as_str() == KEY) { 300 } else { 20 });
+        // `KEY` is the reserved key on which the bus records rules and forgettings.
+        let changes_personal_data = commit.events.iter().any(|event| event.key.as_str() == KEY);
+        self.draw_faults(if changes_personal_data { 300 } else { 20 });
         running.store.commit(&commit).inspect_err(|_| self.doubtful = Some(Arc::clone(&commit)))?;
         self.promise.apply(&commit);
         self.outcome.commits += 1;

@@ -31,6 +31,7 @@ pub(super) struct Promise {
     gone: BTreeMap<u64, Position>,
     /// The forgotten names that were reported as cleaned, so that no file may hold them.
     cleaned: BTreeSet<u64>,
+    /// The persons who are forgotten. *Lifting* takes a person off this list, so that new values are stored again.
     pub(super) forgotten: BTreeSet<String>,
     /// The forgettings up to this position were confirmed, or belong to an earlier bus.
     pub(super) answered: Position,
@@ -41,7 +42,8 @@ pub(super) struct Promise {
 impl Promise {
     pub(super) fn apply(&mut self, commit: &Commit) {
         for event in &commit.events {
-            (self.end, self.hash) = (event.position, chained(&self.hash, event));
+            self.end = event.position;
+            self.hash = chained(&self.hash, event);
             let data: Value = event.data.to().unwrap_or_default();
             if let Some(person) = data["forgotten"][0].as_str() {
                 self.forgotten.insert(person.to_owned());
@@ -52,6 +54,7 @@ impl Promise {
                 self.forgotten.remove(person);
             } else if let Some(number) = data["number"].as_u64() {
                 if self.forgotten.contains(event.key.as_str()) {
+                    // The bus strips the name before it stores the event, so the name counts as forgotten from the beginning.
                     self.gone.insert(number, Position::ZERO);
                 } else {
                     self.kept.insert(number, event.key.to_string());
@@ -102,6 +105,7 @@ impl Promise {
         }
     }
 
+    /// Checks a stored event. It has its name if that is kept, and the placeholder if that is forgotten. Others hold no name.
     pub(super) fn check_read(&self, event: &Event) -> Result<(), String> {
         let data: Value = event.data.to().unwrap_or_default();
         let is_right = match (data["number"].as_u64(), event.attributes.get("forgotten")) {

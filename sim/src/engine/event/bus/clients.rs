@@ -150,6 +150,7 @@ impl Transport for Sockets<'_> {
         self.record(What::FrameSent { connection: conn.0, frame: Frame::FromBus(frame.clone()) });
         let queued = self.queued(to);
         let Self { clients, run_state } = self;
+        // An administrator speaks HTTP, so an error or a `closing` becomes its response, and other frames are dropped.
         if clients.admin_requests.contains_key(&conn) {
             match &*frame {
                 FromBus::Error(error) => clients.reply(run_state, conn, status_of(error.code), &error.message),
@@ -159,6 +160,7 @@ impl Transport for Sockets<'_> {
             return Ok(());
         }
         let weight = admission::waiting_weight(&frame);
+        // The frame is sent even if it does not fit. `fits` then tells the server that the queue is full.
         let (bytes, fits) = admission::charge((queued > 0).then_some(queued), weight, clients.queue_bytes_max);
         let frame = run_state.through_wire_from_bus(frame);
         run_state.send_from_bus(*to, frame, bytes);

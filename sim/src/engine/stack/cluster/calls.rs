@@ -125,8 +125,11 @@ fn latency_us(run_state: &RunState, host: &NodeName) -> u64 {
 
 impl Cluster {
     fn send(&mut self, run_state: &RunState, mut open: OpenCall, call: Call) {
-        let (id, from, faults) = (self.scheduled, open.from.clone(), run_state.faults());
+        let id = self.scheduled;
+        let from = open.from.clone();
+        let faults = run_state.faults();
         let mut late_us = faults.extra_latency_us(&from, &database()) + faults.extra_store_us();
+        // `Some` if a fault makes this commit fail. It then says whether the commit takes effect all the same.
         let mut is_applied = None;
         if let Call::Write(write) = &call {
             is_applied = write.commit().and_then(|commit| faults.fails_commit(commit));
@@ -138,7 +141,8 @@ impl Cluster {
                 }
             }
         }
-        (open.is_faulted, open.breaks) = (late_us > 0, is_applied.is_some());
+        open.is_faulted = late_us > 0;
+        open.breaks = is_applied.is_some();
         self.open.insert(id, open);
         let after_us = latency_us(run_state, &from) + late_us;
         let step = match is_applied {
@@ -149,6 +153,7 @@ impl Cluster {
     }
 
     pub(super) fn run_step(&mut self, run_state: &RunState, step: Step) {
+        // A link that is held delays the call or reply, and one that is cut drops it.
         if let Some((id, link @ (LinkState::Held | LinkState::Cut))) = self.link_of(run_state, &step) {
             self.mark_faulted(id);
             if link == LinkState::Held {
@@ -214,6 +219,7 @@ impl Cluster {
                     }
                     (_, None) => &mut servers.primary.server,
                 });
+                // A read of the tables, which has a `sight`, takes time. One of the leadership row alone takes none.
                 let read_us =
                     sight.map(|_| times::read_us(&run_state.plan.settings, &run_state.chance, "database", &identity));
                 self.send_reply(run_state, id, read_us.unwrap_or_default(), answer);

@@ -18,6 +18,7 @@ use crate::{
 impl Cluster {
     /// Records each bus's hindrance, if that has changed.
     pub(super) fn record_hindrances(&mut self, run_state: &RunState) {
+        // Once the process of the last leader is gone, its connection to the database has ended.
         self.servers.primary.session.take_if(|bus| reachable(run_state, bus) == Some(Reachability::Refuses));
         for index in 0..self.hindrances.len() {
             let bus = &self.hindrances[index].0;

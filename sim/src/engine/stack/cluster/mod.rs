@@ -39,6 +39,7 @@ pub(crate) struct Cluster {
     /// The scheduled steps, by their time, and then in the order in which they were scheduled.
     agenda: BTreeMap<(u64, u64), Step>,
     scheduled: u64,
+    /// The calls whose callers wait, by their ids.
     open: BTreeMap<u64, OpenCall>,
     /// The bus that took over last.
     pub(super) leader: NodeName,
@@ -68,6 +69,7 @@ impl Cluster {
         // A call that will be late hinders its bus from now on, although nothing is due before it arrives.
         let has_faulted = self.open.values().any(|open| open.is_faulted);
         if has_changed || has_faulted || self.due_us() <= now_us {
+            // The servers' *condition* is what the faults do to them. It holds until `until_us`.
             if has_changed || self.servers.condition.until_us <= now_us {
                 self.reconcile_servers(run_state);
             }

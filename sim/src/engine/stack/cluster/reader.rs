@@ -124,6 +124,7 @@ impl Visit<'_> {
         let after = Position(self.seen.0.saturating_sub(OVERLAP * 5));
         let rebuild = Rebuild { request: 1, after, types: Vec::new(), follow: true, credit: 8 };
         stream.write_all(&text(&ToBus::from(rebuild).encode())).await.ok()?;
+        // The frames are not decoded. Splitting the bytes at quotes is enough to find the one whose kind is `rebuilt`.
         let mut words = stream.split(b'"');
         loop {
             if words.next_segment().await.ok()?? == b"rebuilt" {
@@ -141,6 +142,7 @@ impl Visit<'_> {
         let token = secret.map(|secret| format!("authorization: Bearer {}\r\n", secret.reveal())).unwrap_or_default();
         stream.write_all(format!("GET {target}\r\nhost: {bus}\r\n{token}{headers}\r\n").as_bytes()).await.ok()?;
         let mut head = String::new();
+        // Reads the head up to its empty line.
         while stream.read_line(&mut head).await.ok()? > "\r\n".len() {}
         (head.split(' ').nth(1) == Some(status)).then_some(stream)
     }

@@ -48,7 +48,9 @@ pub(super) struct Condition {
 struct Promotion {
     /// If the promoted replica is behind: the number of its last write, and the last step of the trace that it covers.
     behind: Option<(u64, u64)>,
+    /// For how long the former primary still responds.
     lingers_us: u64,
+    /// How far the new primary's clock is ahead of the former one's.
     clock_us: i64,
 }
 
@@ -72,18 +74,22 @@ pub(super) struct Servers {
 impl Condition {
     fn from_faults(faults: &FaultTable, now_us: u64) -> Self {
         let refused = faults.refuses(&database()).map(|hangs| if hangs { Down::Silent } else { Down::Killed });
-        let mut it = Self {
+        let mut condition = Self {
             primary: faults.down(&database(), now_us).max(refused),
             is_paused: faults.paused_until(&database()).is_some(),
             until_us: u64::MAX,
             ..Self::default()
         };
         for (fault, begun_us) in faults.active() {
+            // The fault has the primary down for a while. If several do so now, the most severe way counts.
             let mut down = |after_us: u64, for_us: u64, how: Down| {
                 let from_us = begun_us.saturating_add(after_us);
                 let to_us = from_us.saturating_add(for_us);
-                it.primary = it.primary.max((from_us..to_us).contains(&now_us).then_some(how));
-                it.until_us = [from_us, to_us].into_iter().filter(|us| *us > now_us).fold(it.until_us, u64::min);
+                if (from_us..to_us).contains(&now_us) {
+                    condition.primary = condition.primary.max(Some(how));
+                }
+                let changes_to_come = [from_us, to_us].into_iter().filter(|us| *us > now_us);
+                condition.until_us = changes_to_come.fold(condition.until_us, u64::min);
             };
             match fault.what {
                 Harm::DatabaseRestart { after_us, down_us } => down(after_us, down_us, Down::Killed),
@@ -91,12 +97,12 @@ impl Condition {
                 Harm::Failover { after_us, .. } | Harm::LossyFailover { after_us } => {
                     down(after_us, u64::MAX, Down::Killed);
                 }
-                Harm::WaitCancelled { warned } => it.warns = Some(warned),
-                Harm::ReplicaLags {} => it.replica_lags = true,
-                Harm::AsynchronousReplica {} => it.is_asynchronous = true,
+                Harm::WaitCancelled { warned } => condition.warns = Some(warned),
+                Harm::ReplicaLags {} => condition.replica_lags = true,
+                Harm::AsynchronousReplica {} => condition.is_asynchronous = true,
                 _ => {}
             }
-            it.replica_is_down |= matches!(
+            condition.replica_is_down |= matches!(
                 fault.what,
                 Harm::ReplicaDown {}
                     | Harm::WaitCancelled { .. }
@@ -104,7 +110,7 @@ impl Condition {
                     | Harm::Failover { .. }
             );
         }
-        it
+        condition
     }
 
     pub(super) fn is_silent(&self) -> bool {
@@ -180,9 +186,11 @@ impl Cluster {
         }
         self.servers.former.take_if(|_| run_state.faults().is_healed());
         let Servers { condition, primary, .. } = &self.servers;
-        if before.primary.is_some() && condition.primary.is_none() && primary.has_commit_after(primary.replicated) {
+        let is_up_again = before.primary.is_some() && condition.primary.is_none();
+        if is_up_again && primary.has_commit_after(primary.replicated) {
             run_state.mark(&database(), marks::UNREPLICATED_VISIBLE);
         }
+        // Confirmations were dropped while nothing was replicated, so the replica may now have to catch up.
         if !before.replicates() {
             self.schedule(run_state, 0, Step::Confirm(primary.written));
         }
@@ -191,6 +199,7 @@ impl Cluster {
     /// Records the failovers that have begun, and returns those that have ended.
     fn due_promotions(&mut self, run_state: &RunState) -> Vec<Promotion> {
         let behind = run_state.with_recorder(|recorder| (self.servers.primary.replicated, recorder.step()));
+        // The failovers whose faults are still active are moved back, so those that remain here have ended.
         let mut ended = std::mem::take(&mut self.servers.promotions);
         for (fault, _) in run_state.faults().active() {
             let begun = match fault.what {
@@ -223,6 +232,7 @@ impl Cluster {
         servers.clock_ahead_us = servers.clock_ahead_us.saturating_add(promotion.clock_us);
         let position = servers.primary.server.row().end.position;
         run_state.record(&database(), What::Cluster(InCluster::FailedOver { kept, lost, position }));
+        // Acknowledged writes are lost, so the run's records are rewound to the log of the new primary.
         if let Some((_, as_of)) = promotion.behind.filter(|_| lost > 0) {
             let mut progress = servers.empty_progress.clone();
             for commit in servers.primary.server.visible().iter().filter_map(|entry| entry.commit.as_ref()) {
