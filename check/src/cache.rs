@@ -69,8 +69,11 @@ pub(crate) struct Head {
     pub(crate) first_end: Position,
     /// When the latest event of each type happened.
     pub(crate) types: BTreeMap<EventType, WallTime>,
+    /// The fields that the events of each type have.
     pub(crate) shapes: BTreeMap<EventType, Shape>,
+    /// Which fields and variables the declarations have read.
     pub(crate) reading: Reading,
+    /// One for each declaration, in their order.
     pub(crate) tallies: Vec<Tally>,
 }
 
@@ -78,12 +81,15 @@ pub(crate) struct Head {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Tally {
     pub(crate) ids: u64,
+    /// Ids that were stuck, and have recovered.
     pub(crate) late: u64,
     pub(crate) not_judged: u64,
+    /// Those of `not_judged` for which the reason is a forgotten value.
     pub(crate) forgotten: u64,
     pub(crate) accepted: u64,
     /// The event types that the declaration has folded into an id.
     pub(crate) types: BTreeSet<EventType>,
+    /// How often the declaration's code has had its turn, and how long that has taken in all.
     pub(crate) turns: u64,
     pub(crate) spent_us: u64,
     /// The fields that the declaration's closures have asked for, but that were absent.
@@ -115,7 +121,10 @@ impl Tally {
 
     /// Appends the caveat, if there is one, to the message of a violated or stuck id.
     pub(crate) fn with_caveat(&self, message: String, violated_at: Option<Position>) -> String {
-        self.caveat(violated_at).into_iter().fold(message, |message, caveat| format!("{message}; {caveat}"))
+        match self.caveat(violated_at) {
+            Some(caveat) => format!("{message}; {caveat}"),
+            None => message,
+        }
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -181,6 +190,7 @@ pub(crate) fn open_foreign(file: &Path) -> Result<Connection, Error> {
 fn open_or_replace(file: &Path) -> Result<Connection, Error> {
     let cache = connect(file)?;
     let is_usable = match cache.pragma_query_value(None, "user_version", |row| row.get::<_, i64>(0)) {
+        // A new file has no format yet.
         Ok(0) => return create_tables(cache),
         Ok(format) => FORMAT == format && Head::read(&cache).is_ok(),
         Err(error) if is_busy(&error) => return Err(error.into()),

@@ -61,6 +61,7 @@ pub struct Checker {
     clock: SystemClock,
     /// The result of the latest step.
     last: Step,
+    /// Whether the rows that were deleted, which may hold personal values, are gone from the write-ahead log too.
     is_scrubbed: bool,
 }
 
@@ -227,7 +228,8 @@ impl Checker {
         };
         let read_time = self.clock.now().wall;
         let head = Head::read(&transaction)?.unwrap_or_else(|| Head::new(&self.rules));
-        let (from, mut evaluator) = (head.position, Evaluator::new(self.rules.declarations.clone()));
+        let from = head.position;
+        let mut evaluator = Evaluator::new(self.rules.declarations.clone());
         let mut batch = Batch::new(&transaction, &self.rules, head)?;
         let read = if batch.head.rules == self.rules.digest {
             fold_pages(&mut batch, &mut evaluator, &mut self.source, events_max)?
@@ -245,11 +247,13 @@ impl Checker {
                 let folded = batch.head.position.0 - from.0;
                 let Head { position, accepted_at, .. } =
                     if folded > 0 { batch.save(&mut evaluator)? } else { batch.head };
-                if position >= end && kept::drop_all(&transaction)? {
+                let is_current = position >= end;
+                // The violations that were kept from an earlier fold are needed only until this one is done.
+                if is_current && kept::drop_all(&transaction)? {
                     self.is_scrubbed = false;
                 }
-                let as_of = if position >= end { read_time } else { accepted_at };
-                Step { position, end, is_current: position >= end, as_of, restart: None, folded }
+                let as_of = if is_current { read_time } else { accepted_at };
+                Step { position, end, is_current, as_of, restart: None, folded }
             }
         };
         transaction.commit()?;
@@ -259,14 +263,18 @@ impl Checker {
     /// Finds out how far a foreign cache has come. It is not current while its verdicts cover only a part of the log, are about
     /// another log, or may hold forgotten values.
     fn poll_foreign(&mut self) -> Result<Step, Error> {
-        let (read_time, head) = (self.clock.now().wall, Head::read(&self.cache)?);
+        let read_time = self.clock.now().wall;
+        let head = Head::read(&self.cache)?;
+        // `first_end` is where the log ended when the fold began. The cache may hold values that were forgotten after that.
         let cursor = head.as_ref().map(|head| head.position.max(head.first_end));
         let types = vec![EventType::of(FORGOTTEN)];
-        let later = self.source.query(&Query { cursor, types, limit: 1, ..Query::default() })?;
-        let end = later.read_at;
-        let Some(head) = head.filter(|head| head.position >= head.first_end && later.events.is_empty()) else {
+        let forgotten_since = self.source.query(&Query { cursor, types, limit: 1, ..Query::default() })?;
+        let end = forgotten_since.read_at;
+        let is_usable = |head: &Head| head.position >= head.first_end && forgotten_since.events.is_empty();
+        let Some(head) = head.filter(is_usable) else {
             return Ok(Step { end, ..Step::default() });
         };
+        // The cache is about another log.
         if self.source.event_at(head.position)?.map(|event| checksum(&event)) != Some(head.checksum) {
             return Ok(Step { end, ..Step::default() });
         }
@@ -278,6 +286,7 @@ impl Checker {
     }
 }
 
+/// Fails if the cache holds less than it did after the last step.
 fn unless_emptied<'a>(snapshot: Snapshot<'a>, last: &Step) -> Result<Snapshot<'a>, Error> {
     if snapshot.position() < last.position {
         return Err(Error::Cache("another process has emptied it meanwhile".to_owned()));
@@ -292,14 +301,15 @@ fn fold_pages(
     source: &mut Source,
     events_max: usize,
 ) -> Result<ReadEnd, Error> {
-    let (clock, from) = (SystemClock::new(), (batch.head.position, batch.head.checksum));
-    let (deadline, has_rules) =
-        (clock.now().monotonic + BATCH_TIME_MAX, evaluator.declarations().rules().next().is_some());
+    let clock = SystemClock::new();
+    let (from, from_checksum) = (batch.head.position, batch.head.checksum);
+    let deadline = clock.now().monotonic + BATCH_TIME_MAX;
+    let has_rules = evaluator.declarations().rules().next().is_some();
     thread::scope(|scope| {
         let (sender, pages) = mpsc::sync_channel(1);
-        let reader = scope.spawn(move || read_pages(source, from, (events_max, has_rules), &sender));
+        let reader = scope.spawn(move || read_pages(source, (from, from_checksum), (events_max, has_rules), &sender));
         'pages: for (page, records) in pages {
-            // A restore may shorten the log ahead of the fold.
+            // `first_end` is where the log ended when the fold began. A restore may shorten the log ahead of the fold.
             if batch.head.position == Position::ZERO || page.read_at < batch.head.first_end {
                 batch.head.first_end = page.read_at;
             }
@@ -312,8 +322,9 @@ fn fold_pages(
                 evaluator.announce(record);
             }
             for commit in page.events.chunk_by(|one, next| one.time == next.time) {
-                let may_end = batch.head.position > from.0 && commit[0].time != batch.head.accepted_at;
-                if may_end && clock.now().monotonic > deadline {
+                let has_progressed = batch.head.position > from;
+                let begins_commit = commit[0].time != batch.head.accepted_at;
+                if has_progressed && begins_commit && clock.now().monotonic > deadline {
                     break 'pages;
                 }
                 batch.fold(evaluator, commit)?;
@@ -338,11 +349,14 @@ fn read_pages(
         }
         let end = page.read_at;
         let Some(newest) = page.events.last().cloned() else { return Ok(ReadEnd::Until(end)) };
-        (last, remaining) = ((newest.position, checksum(&newest)), remaining.saturating_sub(page.events.len()));
+        last = (newest.position, checksum(&newest));
+        remaining = remaining.saturating_sub(page.events.len());
         let has_more = newest.position < end;
         if has_more && remaining == 0 {
-            let end_of_commit = page.events.iter().rposition(|event| event.time != newest.time);
-            page.events.truncate(end_of_commit.map_or(usize::MAX, |index| index + 1));
+            // The last commit may go on beyond this page. It is left to the next batch, unless it is the only one.
+            if let Some(end_of_commit) = page.events.iter().rposition(|event| event.time != newest.time) {
+                page.events.truncate(end_of_commit + 1);
+            }
         }
         let records = if has_rules { read_records(source, &page, end)? } else { Vec::new() };
         if pages.send((page, records)).is_err() || remaining == 0 || !has_more {
@@ -358,6 +372,7 @@ fn read_records(source: &mut Source, page: &QueryPage, end: Position) -> Result<
     let (mut events, mut limit) = (page.events.clone(), FIRST_READ_EVENTS);
     let Some(last) = page.events.last() else { return Ok(Vec::new()) };
     let is_record = |event: &Arc<Event>| event.event_type.as_str() == REQUEST_ANSWERED;
+    // Reads beyond the page until a record is found, or the commit or the log ends. No commit exceeds the limit.
     while let Some(newest) = events.last().filter(|it| it.position < end && it.time == last.time && !is_record(it))
         && events.len() - page.events.len() < limits::BATCH_EVENTS_MAX
     {
@@ -365,7 +380,9 @@ fn read_records(source: &mut Source, page: &QueryPage, end: Position) -> Result<
         if further.is_empty() {
             break;
         }
-        further.truncate(further.iter().position(is_record).map_or(usize::MAX, |index| index + 1));
+        if let Some(record) = further.iter().position(is_record) {
+            further.truncate(record + 1);
+        }
         events.append(&mut further);
         limit = PAGE_EVENTS_MAX;
     }

@@ -39,7 +39,7 @@ impl State {
         [Self::Violated, Self::Stuck, Self::Open, Self::Waiting, Self::Accepted, Self::NotJudged, Self::Satisfied];
 
     pub fn is_problem(self) -> bool {
-        self <= Self::Stuck
+        matches!(self, Self::Violated | Self::Stuck)
     }
 
     /// The number that stands for this state in the cache's tables.
@@ -125,6 +125,7 @@ impl Record {
         (state, since.max(case.began))
     }
 
+    /// The state apart from violations. `unsatisfied` says why the id may not stay as it is, and `cases` lists its open ones.
     fn state_at_rest(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
         let entry = &self.entry;
         let state = match &entry.unsatisfied {

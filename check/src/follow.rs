@@ -104,7 +104,9 @@ async fn watch(monitor: &Monitor) -> Result<Infallible, Error> {
             return Err(Error::Monitor("it has met a bug of Dacapo; start it again".to_owned()));
         }
         let status = monitor.status();
-        if let Some(error) = status.error.filter(|it| it.is_of_token() || (news.is_empty() && it.is_not_a_store())) {
+        // What is no store at the start is a wrong path. Later on, the monitor waits for the store to come back.
+        let needs_person = |error: &Arc<Error>| error.is_of_token() || (news.is_empty() && error.is_not_a_store());
+        if let Some(error) = status.error.filter(needs_person) {
             return Err(Error::Monitor(error.to_string()));
         }
         for line in news.update(monitor)? {
@@ -112,8 +114,14 @@ async fn watch(monitor: &Monitor) -> Result<Infallible, Error> {
         }
         // No command knows these closures, so only the monitor can say how to accept what is broken.
         let (broken, lines) = monitor.look(|snapshot, _| snapshot.acceptances())?;
-        if status.has_caught_up && std::mem::replace(&mut reported_broken, broken) < broken {
-            print(&format!("once they are settled, give this to `accepting`, with a reason:\n{}", lines.join("\n")));
+        if status.has_caught_up {
+            if broken > reported_broken {
+                print(&format!(
+                    "once they are settled, give this to `accepting`, with a reason:\n{}",
+                    lines.join("\n")
+                ));
+            }
+            reported_broken = broken;
         }
     }
 }

@@ -85,6 +85,7 @@ impl Snapshot<'_> {
                     return Ok(problems);
                 }
                 let declaration = row.get::<_, i64>(0)? as usize;
+                // The table also has the open ids. They are stuck only if they have been open since before `stuck_before`.
                 let [_, open, _, stuck_before] = self.bounds(declaration, State::Stuck);
                 let is_in_time = row.get::<_, i64>(1)? == open && row.get::<_, i64>(2)? >= stuck_before;
                 if !is_in_time {

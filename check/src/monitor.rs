@@ -128,14 +128,29 @@ impl Shared {
     ) {
         loop {
             let began = self.clock.now().monotonic;
-            let bad_edit = reload().map(|rules| rules.map(|rules| checker.set_rules(rules))).err();
+            let bad_edit = match reload() {
+                Ok(Some(rules)) => {
+                    checker.set_rules(rules);
+                    None
+                }
+                Ok(None) => None,
+                Err(reason) => Some(reason),
+            };
             let step = checker.step();
+            // A foreign cache is filled by another program, so there is nothing to hurry for.
             let has_work = !checker.is_foreign && step.as_ref().is_ok_and(|step| !step.is_current);
             let pause = if has_work { Duration::ZERO } else { POLL_INTERVAL };
 
             let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
-            (status.rules, status.bad_edit) = (Arc::clone(&checker.rules), bad_edit);
-            status.error = step.map(|step| status.record_step(step, began)).err().map(Arc::new);
+            status.rules = Arc::clone(&checker.rules);
+            status.bad_edit = bad_edit;
+            match step {
+                Ok(step) => {
+                    status.record_step(step, began);
+                    status.error = None;
+                }
+                Err(error) => status.error = Some(Arc::new(error)),
+            }
             drop(status);
             self.changed.notify_all();
             if woken.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
@@ -153,6 +168,7 @@ impl Status {
         if step.is_current {
             (self.has_caught_up, self.current_at) = (true, began);
         } else if step.position < self.step.position {
+            // The fold has begun again.
             self.has_caught_up = false;
         } else if self.has_caught_up {
             // A step that lags must not move `as_of` back, or stuck ids would count as open again.

@@ -41,6 +41,7 @@ fn sentences(snapshot: &Snapshot<'_>, status: &Status) -> Result<BTreeMap<String
     let progress = match &status.error {
         Some(error) => format!("waiting: {error}"),
         None if status.has_caught_up => "current, and following".to_owned(),
+        // In steps of 10 %, so that few lines are printed.
         None => format!("catching up: {} %", snapshot.position().0 * 10 / status.step.end.0.max(1) * 10),
     };
     news.insert("progress".to_owned(), progress);
@@ -57,6 +58,7 @@ fn sentences(snapshot: &Snapshot<'_>, status: &Status) -> Result<BTreeMap<String
         let figures = format!("{} violated{violated}, {} stuck{stuck}", grouped(row.violated), grouped(row.stuck));
         let unjudged =
             if row.not_judged > 0 { format!(", {} not judged", grouped(row.not_judged)) } else { String::new() };
+        // `first_lost` is set if a mistake in the declaration has hidden the id of an event.
         let may_be_wrong = row.violated + row.stuck > 0 && snapshot.head.tallies[declaration].first_lost.is_some();
         let doubt = if may_be_wrong { "; its mistake may have caused some of these" } else { "" };
         news.insert(format!("row {}", row.name), format!("{}: {figures}{unjudged}{doubt}", row.name));

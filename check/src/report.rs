@@ -240,6 +240,7 @@ impl Report {
             not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
         }
         let keeps_variable = !snapshot.lost_variables().is_empty();
+        // An id with a `reason` may be accused wrongly, so it proves nothing.
         let verdict = if violated.iter().chain(&stuck).any(|it| it.reason.is_none()) {
             Verdict::Violated
         } else if !mistakes.is_empty() {
@@ -380,7 +381,8 @@ impl fmt::Display for Report {
         match self.verdict {
             Verdict::Violated => {
                 write!(f, "FAILED: {} violated and {} stuck", grouped(violated), grouped(stuck))?;
-                if let broken @ 2.. = self.rows.iter().filter(|row| row.violated + row.stuck > 0).count() {
+                let broken = self.rows.iter().filter(|row| row.violated + row.stuck > 0).count();
+                if broken > 1 {
                     write!(f, ", summed over {broken} invariants")?;
                 }
             }
@@ -439,7 +441,7 @@ impl fmt::Display for Problem {
         if let Some(cause) = &self.cause {
             writeln!(f, "  cause: {}", one_line(cause))?;
         }
-        if (1..self.positions.len()).contains(&self.events.len()) {
+        if !self.events.is_empty() && self.events.len() < self.positions.len() {
             writeln!(f, "  … earlier events")?;
         }
         write_events(f, &self.events)?;

@@ -127,6 +127,7 @@ impl Rules {
         let mut reading = self.declarations.reading(&[]);
         for Fields { missed, present, .. } in reading.fields.values_mut().flat_map(|groups| groups.values_mut()) {
             present.retain(|path| {
+                // A field stays if the scripts spell out its path, or if it is the hint for a field that was missed.
                 let is_named = path.split(['.', '[', ']']).skip(1).all(|name| self.text.contains(name));
                 is_named || missed.iter().any(|wrong| !Reading::hint(wrong, &[path.clone()].into()).is_empty())
             });

@@ -38,6 +38,7 @@ struct Field {
     first: u64,
     last: u64,
     last_time: WallTime,
+    /// Whether the script mentions the field's name. Only then are the fields `below` it tracked.
     is_named: bool,
     below: Place,
 }
@@ -107,6 +108,7 @@ impl Place {
         }
     }
 
+    /// The newest sibling that began after `lost`, and has occurred at least as often as `lost` has been absent since.
     fn successor_of(&self, lost: &Field, events: u64) -> Option<String> {
         let newer = self.fields.iter().filter(|(_, it)| it.first > lost.first && it.count >= events - lost.last);
         let newest = newer.max_by_key(|(_, it)| it.first).map(|(name, _)| name.clone());

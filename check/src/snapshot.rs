@@ -18,6 +18,7 @@ use crate::{
     rules::acceptance_line,
 };
 
+/// Selects the ids of one declaration that are in one state. Its parameters come from [`Snapshot::bounds`].
 const IN_STATE: &str = "FROM problems WHERE declaration = ? AND state = ? AND since >= ? AND since < ?";
 
 #[doc(hidden)]
@@ -227,6 +228,7 @@ impl<'a> Snapshot<'a> {
         self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).chain(rule_types).collect()
     }
 
+    /// The types in the log with their latest times, without those that Dacapo writes for itself.
     pub(crate) fn service_types(&self) -> impl Iterator<Item = (&EventType, &WallTime)> {
         self.head.types.iter().filter(|(name, _)| !is_bookkeeping(name) && !name.as_str().starts_with(CALL_REQUESTED))
     }

@@ -85,6 +85,7 @@ impl Snapshot<'_> {
                 }
             }
         }
+        // Only `Violated` and `Stuck` sort before `Open`, so all other states rank the same.
         variants.sort_by_key(|it| (it.declaration, it.state.min(State::Open), Reverse(it.count)));
         Ok(variants)
     }

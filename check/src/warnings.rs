@@ -86,9 +86,11 @@ impl Snapshot<'_> {
             if *judged > 0 || !skipped.is_empty() {
                 continue;
             }
+            // The name of a rule for a route is its method and its path.
+            let path = name.split_once(' ').map_or(name, |(_, path)| path);
             if rule.route().is_some_and(|route| is_safe(route.method())) {
                 reads.push(name);
-            } else if !self.rules.is_untested(name.split_once(' ').map_or(name, |(_, path)| path)) {
+            } else if !self.rules.is_untested(path) {
                 idle.push(name);
             }
         }

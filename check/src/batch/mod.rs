@@ -85,13 +85,14 @@ impl<'a> Batch<'a> {
     /// Folds the events of one commit, or a part of them.
     pub(crate) fn fold(&mut self, evaluator: &mut Evaluator, events: &[impl AsRef<Event>]) -> Result<(), Error> {
         for event in events.iter().map(AsRef::as_ref) {
-            // An import brings the events of years in one commit.
+            // Ids are settled (checked at rest) between commits. An import has years in one commit, so `happened` counts too.
             let times = (happened(event), event.time);
             if times != (self.head.happened, self.head.accepted_at) {
                 let mistakes = evaluator.settle(self);
                 self.record_mistakes(mistakes);
             }
-            (self.head.position, (self.head.happened, self.head.accepted_at)) = (event.position, times);
+            self.head.position = event.position;
+            (self.head.happened, self.head.accepted_at) = times;
             self.head.latest = self.head.latest.max(self.head.happened);
             self.observe(evaluator, event)?;
         }
@@ -124,6 +125,7 @@ impl<'a> Batch<'a> {
         Ok(self.head)
     }
 
+    /// Folds one event. The evaluator gives a *notice* for each declaration and id that the event belongs to.
     fn observe(&mut self, evaluator: &mut Evaluator, event: &Event) -> Result<(), Error> {
         let notices = evaluator.observe(self, event);
         self.switch_timer(None);
@@ -141,10 +143,12 @@ impl<'a> Batch<'a> {
             let record = self.record(*declaration, id);
             record.add_event(event.position);
             let Some(steps) = rules.list()[*declaration].steps() else { continue };
+            // The cases of a workflow that this event has ended move from the record to the index.
             for ended in record.cases.take(steps, &record.entry, event) {
                 self.index_case(*declaration, id, &ended, ended_case_state(&ended), Change::Add)?;
             }
         }
+        // `is_missed`: some unknown id misses this event. `is_lost`: the reason for that is a mistake of `by`.
         for Notice { declaration, id, objection, is_lost, is_missed, .. } in notices {
             let tally = &mut self.head.tallies[declaration];
             tally.misses_event |= is_missed && !tally.rules.is_empty();
@@ -267,7 +271,7 @@ impl<'a> Batch<'a> {
             ] {
                 *sum = if change == Change::Add { *sum + u64::from(counts) } else { *sum - u64::from(counts) };
             }
-            if state <= State::Open {
+            if matches!(state, State::Violated | State::Stuck | State::Open) {
                 let position = record.violation.as_ref().map_or(record.entry.position, |it| it.position);
                 let sql = match change {
                     Change::Add => "INSERT INTO problems VALUES (?, ?, ?, ?, ?)",

@@ -22,11 +22,13 @@ impl Batch<'_> {
     /// `folded` is the event at which the rule has run.
     pub(super) fn record_outcome(&mut self, mut outcome: Ruling, folded: &Event) -> Result<(), Error> {
         let tally = &mut self.head.tallies[outcome.declaration];
+        // Some id has missed an event, so the states that the rule has read may be wrong.
         if tally.misses_event && !outcome.lookups.is_empty() && matches!(outcome.verdict, RuleVerdict::Broken(_)) {
             outcome = outcome.skipped(Skip::IdNotJudged);
         }
         let outcome = &outcome;
         tally.rules[outcome.rule].count(outcome);
+        // The event to blame: the record of the request, if the rule has judged one.
         let event = outcome.request.as_ref().and_then(|request| request.record.as_deref()).unwrap_or(folded);
         match &outcome.verdict {
             RuleVerdict::Broken(objection) => {

@@ -179,6 +179,7 @@ impl Causes {
 
     fn add_service_problems(&mut self, overview: &ServiceOverview) {
         let (service, oldest) = (overview.name.clone(), overview.oldest.as_ref().map(|oldest| oldest.since));
+        // A courier is named `service.outside`. It may lack an instance as long as it has no work.
         let outside = overview.name.as_str().split_once('.').map(|(_, outside)| outside);
         if let Some(pause) = &overview.paused {
             self.add(Some(Reason::Paused { service }), None, Some(pause.since));

@@ -32,6 +32,7 @@ pub fn overview_of(store: &mut dyn Reader, standing: &Standing, now: WallTime) -
 struct BoundedReader<'a> {
     store: &'a mut dyn Reader,
     end: Position,
+    /// How many events have been read far from the log's end.
     far_events: usize,
     /// The services whose search has stopped before the log's end.
     capped: BTreeSet<ServiceName>,

@@ -110,6 +110,7 @@ impl History {
         let is_kept = |index: &usize| is_related[*index] || !shared.contains(&all[*index].correlation);
         let kept: Vec<usize> = (0..all.len()).filter(is_kept).collect();
         let events: Vec<Arc<Event>> = kept.iter().map(|index| Arc::clone(&all[*index])).collect();
+        // The causes, with their indexes translated from `all` to `events`.
         let causes: Vec<_> = kept.iter().map(|index| kept.binary_search(&all_causes[*index]?).ok()).collect();
         let own = kept.iter().filter(|index| owners[**index] == Owner::Subject).map(|index| all[*index].position);
         let obstacles = Obstacles::among(log, standing, &events)?;
@@ -131,6 +132,7 @@ impl History {
         if worst.as_ref().is_some_and(|wait| !matches!(wait.reason, Reason::Timer { .. })) {
             return Ok(worst);
         }
+        // Nothing or only a timer is awaited. That no service takes the last event is the weakest explanation of all.
         let silence = silence::find(log, self)?;
         let is_only_untaken = matches!(&silence, Some(Wait { reason: Reason::Untaken { .. }, .. }));
         Ok(if is_only_untaken { worst.or(silence) } else { silence.or(worst) })
@@ -206,6 +208,7 @@ fn find_related(causes: &[Option<usize>], owners: &[Owner]) -> Vec<bool> {
     }
     let own: Vec<usize> = (0..owners.len()).filter(|index| owners[*index] == Owner::Subject).collect();
     let mut is_related: Vec<bool> = owners.iter().map(|owner| *owner == Owner::Subject).collect();
+    // First the effects of own events, then their chains of causes.
     let mut stack = own.clone();
     while let Some(index) = stack.pop() {
         for &effect in &effects[index] {

@@ -45,7 +45,7 @@ impl Progress {
     }
 
     pub fn has_failed(self) -> bool {
-        self >= Self::Skipped
+        matches!(self, Self::Skipped | Self::TimerFailed | Self::Failing | Self::Parked)
     }
 
     pub fn name(self) -> &'static str {
@@ -123,6 +123,7 @@ impl Obstacles {
         let ended = completed_pairs(&completions);
         for event in &maybe_open {
             for service in awaited_services(standing, &ended, event) {
+                // A lane's failure counts only for the event at which the lane has stopped.
                 let lane = lane_behind(standing, service, &event.key).filter(|lane| lane.next_version == event.version);
                 let progress = match lane {
                     Some(lane) if lane.parked.is_some() => Progress::Parked,
@@ -148,6 +149,7 @@ impl Obstacles {
         self.0.values()
     }
 
+    /// The worst obstacle of these events, and of equally bad ones the first.
     pub fn worst_of(&self, events: &[Arc<Event>]) -> Option<&Obstacle> {
         events.iter().rev().filter_map(|event| self.at(event)).max_by_key(|obstacle| obstacle.progress)
     }
@@ -215,6 +217,7 @@ fn may_be_open(standing: &Standing, event: &Event) -> bool {
     })
 }
 
+/// The record of a service's lane for this key. Only a lane that is behind the service's frontier has one.
 pub fn lane_behind<'a>(standing: &'a Standing, service: &ServiceName, key: &Key) -> Option<&'a LaneRecord> {
     let index = standing.lanes.binary_search_by(|lane| (&lane.service, &lane.key).cmp(&(service, key))).ok()?;
     Some(&standing.lanes[index])

@@ -99,6 +99,7 @@ impl Candidates {
             has_key = !events.is_empty();
             self.add(&events);
         }
+        // The key at which the workflow began counts too, unless one of its newest events belongs to another id.
         if let Some(key) = subject.first_key.as_ref().filter(|key| Some(*key) != subject.key.as_ref()) {
             let newest = log.ask(&self.newest_query(key))?.events;
             if newest.iter().all(|event| subject.owner_of(event) != Owner::Other) {
@@ -108,7 +109,9 @@ impl Candidates {
             }
         }
         let is_on_own_key = |event: &Arc<Event>| [&subject.key, &subject.first_key].contains(&&Some(event.key.clone()));
-        self.is_partial |= subject.lacks_events && !(has_key && subject.events.iter().all(is_on_own_key));
+        // If the id has events only on the keys that were read, those that the subject lacks were among them.
+        let is_covered_by_keys = has_key && subject.events.iter().all(is_on_own_key);
+        self.is_partial |= subject.lacks_events && !is_covered_by_keys;
         Ok(())
     }
 
@@ -144,6 +147,7 @@ impl Candidates {
         Ok(())
     }
 
+    /// Reads the causes of these events, then their causes, and so on.
     fn follow_causes(&mut self, log: &mut dyn LogReader, mut effects: Vec<Arc<Event>>) -> Result<(), StoreError> {
         let mut seen: BTreeSet<EventId> = effects.iter().map(|event| event.id.clone()).collect();
         for _ in 0..LINK_DEPTH_MAX {
@@ -156,6 +160,7 @@ impl Candidates {
         Ok(())
     }
 
+    /// Reads what handlers have produced from these events, then from those, and so on.
     fn follow_effects(&mut self, log: &mut dyn LogReader, mut causes: Vec<Arc<Event>>) -> Result<(), StoreError> {
         let (mut seen, mut reads) = (self.own.clone(), 0);
         for _ in 0..LINK_DEPTH_MAX {
@@ -207,6 +212,7 @@ fn one_of_each_correlation<'e>(
         let (waiting, _) = log.of_key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), PAGE_EVENTS_MAX)?;
         urgent.extend(waiting.iter().map(|event| event.correlation.clone()));
     }
+    // The order: events with priority, correlations that wait at a failing key, the oldest few, and then from the newest on.
     let important = own.iter().filter(|event| subject.priority.contains(&event.position));
     let waiting = firsts.iter().copied().filter(|event| urgent.contains(&event.correlation));
     let ends = firsts.iter().copied().take(limits.oldest).chain(own.iter().rev());

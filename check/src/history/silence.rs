@@ -25,6 +25,7 @@ struct FailedCall<'a> {
     is_in_doubt: bool,
 }
 
+/// The likeliest suspect that is a call in doubt, or was handled without effect. Otherwise one that no service has taken.
 pub(super) fn find(log: &mut dyn LogReader, history: &History) -> Result<Option<Wait>, StoreError> {
     let suspects = suspects(history);
     let events: Vec<Arc<Event>> = suspects.iter().map(|index| Arc::clone(&history.events[*index])).collect();
@@ -40,8 +41,9 @@ pub(super) fn find(log: &mut dyn LogReader, history: &History) -> Result<Option<
             Some(FailedCall { outside, is_in_doubt: true, .. }) => Reason::UnknownCall { outside: outside.to_owned() },
             _ if !services.is_empty() => Reason::Silence { services, step, status: failed.and_then(|it| it.status) },
             _ => {
-                let is_untaken = handlings().next().is_none();
-                untaken = untaken.or_else(|| is_untaken.then(|| Wait::new(event, Reason::Untaken { step })));
+                if untaken.is_none() && handlings().next().is_none() {
+                    untaken = Some(Wait::new(event, Reason::Untaken { step }));
+                }
                 continue;
             }
         };
@@ -54,10 +56,12 @@ pub(super) fn find(log: &mut dyn LogReader, history: &History) -> Result<Option<
 fn suspects(history: &History) -> Vec<usize> {
     let Some(last) = history.steps().next_back() else { return Vec::new() };
     let effects = history.events.iter().zip(&history.causes).filter(|(event, _)| !is_script_log(event));
+    // The events that have had an effect.
     let followed: BTreeSet<usize> = effects.filter_map(|(_, cause)| *cause).collect();
     let mut suspects: Vec<usize> = (0..history.events.len()).collect();
     suspects.retain(|index| {
         let event = &history.events[*index];
+        // Earlier events of the last commit have the same time and cause.
         let is_late = event.position >= last.position || (event.time, &event.causation) == (last.time, &last.causation);
         let is_dead_end = !followed.contains(index) || failure(history, *index).is_some();
         is_late && is_dead_end && !is_bookkeeping(&event.event_type)
@@ -74,6 +78,7 @@ fn is_script_log(event: &Event) -> bool {
     [SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event.event_type.as_str())
 }
 
+/// The event at `index` as the response to a call, if it is one and the call has failed.
 fn failure(history: &History, index: usize) -> Option<FailedCall<'_>> {
     #[derive(Deserialize)]
     struct Response {

@@ -76,7 +76,9 @@ pub fn waits_among(
     let mut open = Vec::new();
     let mut lanes = BTreeSet::new();
     for obstacle in obstacles.all() {
+        // An obstacle without a service is a timer or a skip, and belongs to no lane.
         if obstacle.service.is_none() || lanes.insert((&obstacle.service, &obstacle.event.key)) {
+            // What waits on a key that fails anywhere ranks as the worst.
             let is_blocked = obstacle.service.is_some() && has_failing_lane(standing, &obstacle.event.key);
             open.push((if is_blocked { Progress::Parked } else { obstacle.progress }, obstacle));
         }
@@ -104,6 +106,7 @@ fn service_waits(log: &mut dyn LogReader, standing: &Standing, event: &Arc<Event
     let (completions, mut waits) = (log.completions_of(std::slice::from_ref(event))?, Vec::new());
     for service in awaited_services(standing, &completed_pairs(&completions), event).into_iter().cloned() {
         let lane = lane_behind(standing, &service, &event.key);
+        // The lane fails at this event, or at an earlier one.
         if let Some(lane) = lane.filter(|lane| is_failing(lane) && lane.next_version <= event.version) {
             let failing = log.first_open(lane)?.unwrap_or_else(|| Arc::clone(event));
             let reason = match parked_reasons::for_lane(log, lane)? {
