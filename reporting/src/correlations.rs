@@ -49,7 +49,9 @@ pub(crate) enum ListKind {
 pub(crate) struct Summary {
     /// The first and the last events of the correlation. There is at least one.
     pub(crate) events: Vec<Arc<Event>>,
+    /// Events between the first and the last ones were left out.
     pub(crate) has_more: bool,
+    /// The worst thing that holds up one of its events.
     pub(crate) obstacle: Option<Obstacle>,
     pub(crate) progress: Progress,
 }
@@ -187,6 +189,7 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Keeps the events that are matches.
     fn matching(&mut self, mut events: Vec<Arc<Event>>) -> Result<Vec<Arc<Event>>, StoreError> {
         if self.which == ListKind::All {
             events.retain(|event| event.causation.is_some() || event.source.as_str() != "$bus");
@@ -201,6 +204,7 @@ impl Search<'_> {
         Ok(events)
     }
 
+    /// Whether the correlation of a match has a newer one, which has put it on an earlier page of the list.
     fn is_on_newer_page(&mut self, event: &Event) -> Result<bool, StoreError> {
         if self.before.is_none() {
             return Ok(false);
@@ -218,6 +222,7 @@ impl Search<'_> {
         let (mut events, mut has_more) = (first.events, false);
         if let Some(reached) = first.next {
             let last = self.log.ask(&Query { newest_first: true, ..query })?;
+            // If the two ends do not overlap, events may lie between them.
             has_more = last.events.iter().all(|event| event.position > reached);
             events.extend(last.events);
         }

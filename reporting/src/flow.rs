@@ -63,9 +63,13 @@ pub(crate) struct Node {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ArrowKind {
+    /// The one event has caused the other.
     Cause,
+    /// The one event's step has set the timer that appends the other.
     Timer,
+    /// The one precedes the other in a declared workflow, and is not its cause.
     Order,
+    /// A read model follows the type.
     Read,
 }
 
@@ -188,6 +192,7 @@ struct Counts {
 }
 
 impl Counts {
+    /// Returns the node of a type, and adds the source of `published_as` to its publishers.
     fn node(&mut self, event_type: &EventType, published_as: &Event) -> &mut Node {
         let node = self.nodes.entry(event_type.clone()).or_default();
         if !node.sources.contains(published_as.source.as_str()) {
@@ -199,6 +204,7 @@ impl Counts {
     fn add_events(&mut self, cases: &WorkflowCounts) {
         // For each event id: the type at which the arrows to its effects begin, and their kind.
         let mut origins: Unordered<&str, (&EventType, ArrowKind)> = Unordered::default();
+        // A step is the events that were written together. A timer without a cause is drawn from the beginning of its step.
         for step in cases.events.chunk_by(|one, next| one.correlation == next.correlation && one.time == next.time) {
             let first = beginning(step);
             for event in step {
@@ -211,6 +217,7 @@ impl Counts {
                     origins.insert(event.id.as_str(), (&event.event_type, ArrowKind::Cause));
                     self.add_event(cases, event, origin);
                 } else if let Some(origin) = origin {
+                    // The event has no node, so the arrows to its effects begin where its own would.
                     origins.insert(event.id.as_str(), origin);
                 }
             }
@@ -241,6 +248,7 @@ impl Counts {
         }
     }
 
+    /// Counts where the completed workflows have ended. This is for logs without declarations.
     fn add_endings(&mut self, cases: &WorkflowCounts) {
         for (_, row) in cases.rows().filter(|(_, row)| row.progress == Progress::Completed) {
             for workflow in &row.workflows {
@@ -252,6 +260,7 @@ impl Counts {
         }
     }
 
+    /// Adds an arrow to each step of a declared workflow that has no cause, from the step before it.
     fn add_order(&mut self, cases: &WorkflowCounts, snapshot: &Snapshot<'_>) -> Result<(), LogError> {
         // Two workflows may have the same pair of events.
         let mut pairs = BTreeSet::new();
@@ -275,6 +284,7 @@ impl Counts {
         Ok(())
     }
 
+    /// Counts the declared cases at their last step: the violated and stuck ones of the whole log, and the ended ones of `part`.
     fn add_cases(&mut self, part: Part, snapshot: &Snapshot<'_>) -> Result<(), LogError> {
         let (after, before) = (Position(part.first.0.saturating_sub(1)), Some(part.last.next()));
         let ended = snapshot.variants(Selection { after, before, ..Selection::default() }, &[State::Satisfied])?;
@@ -329,6 +339,7 @@ impl Counts {
     }
 }
 
+/// Returns the read models with their types: the readers in `all`, those that the log has recorded, and services.
 fn read_models(log: &mut Log, standing: &Standing, counts: &Counts, mut all: Readers) -> Result<Readers, StoreError> {
     let newest = Query { types: vec![EventType::of(READINGS_NOTED)], newest_first: true, limit: 1, ..Query::default() };
     let mut readings = Readings::default();
@@ -347,6 +358,7 @@ fn read_models(log: &mut Log, standing: &Standing, counts: &Counts, mut all: Rea
         } else {
             types.extend(service.types.iter().map(|taken| taken.event_type.clone()));
         }
+        // The events of calls do not make a read model.
         types.retain(|event_type| called(event_type.as_str()).is_none());
         if !types.is_empty() {
             all.insert(service.name.to_string(), types);

@@ -48,7 +48,8 @@ impl Forms {
             let (event_type, fields) = (event.event_type.clone(), fields.iter().cloned().collect());
             Form { event_type, fields, count: 0, first: event.position, last: event.position }
         });
-        (form.count, form.last) = (form.count + 1, event.position);
+        form.count += 1;
+        form.last = event.position;
     }
 
     /// Returns all forms, sorted by type and then by first use.

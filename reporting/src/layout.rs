@@ -76,11 +76,13 @@ pub(crate) fn components(nodes: usize, edges: &[(usize, usize)]) -> Vec<Vec<usiz
     parts
 }
 
+/// Lays out one connected part. Returns the places of its nodes, and its width and height.
 fn lay_out(part: &[usize], sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> (Vec<Place>, i32, i32) {
     let size = |node: usize| (f64::from(sizes[node].0), f64::from(sizes[node].1));
     if let [node] = part {
         return (vec![Place::default()], sizes[*node].0 as i32, sizes[*node].1 as i32);
     }
+    // The library numbers the nodes by their index in `part`.
     let local = |node: usize| part.binary_search(&node).ok().map(|index| index as u32);
     let padded = |(width, height): (f64, f64)| (width, height + LAYER_SPACING);
     let vertices: Vec<(u32, (f64, f64))> = (0..).zip(part.iter().map(|node| padded(size(*node)))).collect();
@@ -114,10 +116,9 @@ fn lay_out(part: &[usize], sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> (V
     let top = corners.iter().map(|(_, y)| *y).fold(f64::INFINITY, f64::min);
     let places: Vec<Place> =
         corners.iter().map(|(x, y)| Place { x: (x - left).round() as i32, y: (y - top).round() as i32 }).collect();
-    let extent = |at: fn(&Place) -> i32, size: fn(&(u32, u32)) -> u32| {
-        part.iter().zip(&places).map(|(node, place)| at(place) + size(&sizes[*node]) as i32).max().unwrap_or_default()
-    };
-    let (width, height) = (extent(|place| place.x, |size| size.0), extent(|place| place.y, |size| size.1));
+    let sized_places = || places.iter().zip(part.iter().map(|node| sizes[*node]));
+    let width = sized_places().map(|(place, (width, _))| place.x + width as i32).max().unwrap_or_default();
+    let height = sized_places().map(|(place, (_, height))| place.y + height as i32).max().unwrap_or_default();
     (places, width, height)
 }
 

@@ -42,6 +42,7 @@ pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 /// At most this many refused requests are shown for an id, the newest.
 const REFUSALS_MAX: usize = 20;
 
+/// Whether the event records a request that was refused, wrote nothing, and has `id` as a parameter or a key that it read.
 fn is_refusal_of(event: &Event, id: &str) -> bool {
     let Some(Answered { status: 400.., request: Some(asked), .. }) = Answered::of(event) else { return false };
     let mut names = asked.read.keys().map(Key::as_str).chain(asked.parameters.values().map(String::as_str));
@@ -273,8 +274,12 @@ impl Log {
             Anchor::Oldest => Some(after),
             Anchor::After(position) => Some(position.max(after)),
         };
+        // One match more than the page holds shows that there is a next page.
         let wanted = limit + 1;
-        let (mut events, mut scanned, mut last, mut exhausted) = (Vec::new(), 0, None, false);
+        let mut events = Vec::new();
+        let mut scanned = 0;
+        let mut last = None;
+        let mut exhausted = false;
         while !exhausted && events.len() < wanted && scanned < LOOKED_AT_MAX {
             query.limit = if filter.terms.is_empty() { wanted } else { PAGE_EVENTS_MAX };
             let answer = self.reader.query(&query)?;
@@ -293,6 +298,7 @@ impl Log {
         let full = events.len() > limit;
         events.truncate(limit);
         let gave_up = !full && !exhausted;
+        // The next page in the direction of reading begins after the last event that is shown, or else that was scanned.
         let reached = if full { events.last().map(|event| event.position) } else { last };
         let beyond = reached.filter(|_| full || gave_up);
         if forwards {
@@ -300,6 +306,7 @@ impl Log {
         }
         let first_shown = events.first().map(|event| event.position);
         let last_shown = events.last().map(|event| event.position);
+        // The way back begins at the page's nearest event. If the page is empty, it begins so that it includes the anchor.
         let (older, newer) = match anchor {
             Anchor::Newest => (beyond, None),
             Anchor::Before(position) => (beyond, first_shown.or(Some(Position(position.0.saturating_sub(1))))),
@@ -373,6 +380,7 @@ impl Log {
         if event.event_type.as_str() != REQUEST_ANSWERED {
             return Ok((effects, more));
         }
+        // A request's events lie just before its record.
         let before = Query { cursor: Some(event.position), newest_first: true, limit: limit + 1, ..Query::default() };
         let is_written = wrote(event);
         let before = self.reader.query(&before)?.events.into_iter().rev();

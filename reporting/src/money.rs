@@ -97,6 +97,7 @@ pub(crate) fn find_transfer(
         return Ok(Some((Arc::clone(event), flow)));
     }
     let (Some(change), Some(account)) = (declared.change(event), declared.account(&event.key)) else { return Ok(None) };
+    // The event books a change of one account. It is negative if money leaves.
     let (amount, account) = (change.unsigned_abs() as u64, Some(account.to_owned()));
     let mut nearby = if let Some(cause) = &event.causation {
         log.effects(cause, SIBLINGS_MAX)?.0.into_iter().chain(log.event(cause)?).collect()
@@ -116,10 +117,11 @@ pub(crate) fn find_transfer(
         let (own, other) = if change < 0 { (&flow.from, &flow.to) } else { (&flow.to, &flow.from) };
         flow.amount == amount && *own == account && other.is_some()
     });
-    Ok(Some(fitting.nth(rank).unwrap_or_else(|| {
-        let (from, to) = if change < 0 { (account.clone(), None) } else { (None, account.clone()) };
-        (Arc::clone(event), Flow { from, to, amount })
-    })))
+    if let Some(transfer) = fitting.nth(rank) {
+        return Ok(Some(transfer));
+    }
+    let (from, to) = if change < 0 { (account.clone(), None) } else { (None, account.clone()) };
+    Ok(Some((Arc::clone(event), Flow { from, to, amount })))
 }
 
 /// Where traced money is in the end.
@@ -166,6 +168,7 @@ struct Search<'a> {
     queue: BTreeMap<u64, Arc<Event>>,
     /// The payments whose whole amount is traced.
     starts: BTreeSet<Position>,
+    /// The accounts whose events have been queued.
     reached: BTreeSet<String>,
     /// How much of the traced money each account holds.
     traced: BTreeMap<String, u64>,
@@ -206,15 +209,20 @@ impl<'a> Search<'a> {
     }
 
     fn visit(&mut self, event: &Arc<Event>) -> Result<(), StoreError> {
-        let (is_forwards, is_start) = (self.direction == Way::Forwards, self.starts.contains(&event.position));
-        if !is_start && self.declared.change(event).is_none_or(|change| (change < 0) != is_forwards) {
+        let is_forwards = self.direction == Way::Forwards;
+        let is_start = self.starts.contains(&event.position);
+        // Forwards, only money that leaves an account is followed. Backwards, only money that arrives.
+        let goes_our_way = || self.declared.change(event).is_some_and(|change| (change < 0) == is_forwards);
+        if !is_start && !goes_our_way() {
             return Ok(());
         }
         let movement = find_transfer(self.log, self.declared, event)?;
+        // A payment from which the search starts is visited by itself, and not again through its booking.
         let Some((moved, flow)) = movement.filter(|(moved, _)| is_start || !self.starts.contains(&moved.position))
         else {
             return Ok(());
         };
+        // How much of the transfer is traced money. Backwards, that is not known.
         let traced = is_forwards.then(|| {
             let held = self.traced.entry(flow.from.clone().unwrap_or_default()).or_default();
             let taken = flow.amount.min(*held);

@@ -21,6 +21,7 @@ pub(crate) fn ending(events: &[Arc<Event>]) -> Vec<&Arc<Event>> {
     if on_key.position != first.position {
         ending.push(on_key);
     }
+    // The events of one step have the same cause and time.
     if (&last.causation, last.time) != (&on_key.causation, on_key.time) {
         ending.push(last);
     }

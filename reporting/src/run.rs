@@ -45,6 +45,7 @@ pub(crate) fn judged_log(run: &Run) -> Result<Log, StoreError> {
         What::CommitDurable { commit } => Some((record.at.0, commit.events.last()?.time.0)),
         _ => None,
     });
+    // The run's end on the wall clock: the time of its last event, and the simulated time that has passed since.
     let (at, wall) = times.next_back().unwrap_or_default();
     let end = WallTime(wall + run.records.last().map_or(0, |last| last.at.0.saturating_sub(at)));
     let monitor =
@@ -106,9 +107,10 @@ fn move_files(own: &Path, path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let file = entry?.path();
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        if [MANIFEST, DETAIL, STATES, STORY, PACKETS, BREACH, VERDICTS].contains(&&*name)
-            || name.strip_prefix(LOG).is_some_and(|rest| !rest.is_empty() || !has_log)
-        {
+        let is_of_old_run = [MANIFEST, DETAIL, STATES, STORY, PACKETS, BREACH, VERDICTS].contains(&&*name);
+        // The store itself stays if a new one will be moved over it.
+        let is_stale_store_file = name.strip_prefix(LOG).is_some_and(|rest| !rest.is_empty() || !has_log);
+        if is_of_old_run || is_stale_store_file {
             match fs::remove_file(&file) {
                 // Another process was quicker.
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

@@ -239,6 +239,7 @@ impl Site {
             }
             ["compare"] => self.compare(ask),
             ["run", id] => self.run_page(id, ask),
+            // A page of the log of a recorded run.
             ["in", id, ref rest @ ..] => {
                 let declared = self.shown.declared.clone();
                 let opened = self.open_run(id)?;
@@ -248,7 +249,8 @@ impl Site {
                     PageError::Missing("no bus took part in this run, so that there are no events".to_owned())
                 })?;
                 let mut context = PageContext::new(log, declared.as_ref(), &base, &name)?;
-                (context.has_runs, context.run) = (true, Some(Arc::clone(&opened.run)));
+                context.has_runs = true;
+                context.run = Some(Arc::clone(&opened.run));
                 route_log(&mut context, &services, Sources::new(ask, &Campaigns::default(), None), rest)
             }
             _ => {

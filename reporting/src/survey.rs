@@ -168,6 +168,7 @@ impl Survey {
 }
 
 fn slowest(events: &[Arc<Event>]) -> Vec<Slow> {
+    // For each correlation: its earliest and latest time, the number of its events, and its first event.
     let mut by_correlation: BTreeMap<&CorrelationId, (u64, u64, u64, &Event)> = BTreeMap::new();
     for event in events {
         let (first, last, number, _) =

@@ -36,6 +36,7 @@ pub fn lines(graph: &Graph) -> Vec<String> {
 pub(crate) fn folded_lines(graph: &Graph) -> Vec<String> {
     let stretches = graph.stretches();
     let mut is_hidden = vec![false; graph.nodes().len()];
+    // A note is a line of text, with the index in `shown` before which it goes.
     let (mut shown, mut notes) = (Vec::new(), Vec::new());
     for (index, depth) in order(graph) {
         if is_hidden[index] {
@@ -65,6 +66,7 @@ pub(crate) fn folded_lines(graph: &Graph) -> Vec<String> {
 /// For each line, whether a sibling is still to come.
 fn later_siblings(order: &[(usize, usize)]) -> Vec<bool> {
     let mut has_next = vec![false; order.len()];
+    // The line and depth of the previous event and of its ancestors. Each gets its answer when its subtree ends.
     let mut above: Vec<(usize, usize)> = Vec::new();
     for (line, &(_, depth)) in order.iter().enumerate() {
         while let Some((earlier, its_depth)) = above.pop_if(|(_, its_depth)| *its_depth >= depth) {
@@ -101,11 +103,12 @@ fn lines_of(graph: &Graph, order: &[(usize, usize)]) -> Vec<String> {
         for problem in &node.problems {
             line.extend(["  !! ", &problem.to_string()]);
         }
-        let hidden_cause = node.event.causation.as_ref().filter(|_| {
-            graph.cause(*index).is_none()
-                && !node.problems.iter().any(|problem| matches!(problem, Problem::Orphan { .. }))
-        });
-        if let Some(cause) = hidden_cause {
+        // An orphan's problem says already that its cause is missing.
+        let is_orphan = node.problems.iter().any(|problem| matches!(problem, Problem::Orphan { .. }));
+        if let Some(cause) = &node.event.causation
+            && graph.cause(*index).is_none()
+            && !is_orphan
+        {
             line.extend(["  (its cause ", cause.as_str(), " is not shown)"]);
         }
         lines.push(line);

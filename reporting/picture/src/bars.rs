@@ -23,6 +23,7 @@ const FAULTS_MAX: usize = 6;
 struct Bar {
     actor: String,
     text: String,
+    /// The CSS class: `named` for an operation that the violation names, `other` or `fault`.
     class: &'static str,
     /// Each is a step with its time. `ended` is `None` if the operation may still take effect.
     began: (u64, Timestamp),
@@ -31,6 +32,7 @@ struct Bar {
 
 impl Bar {
     fn of(operation: &Operation, class: &'static str) -> Self {
+        // The outcome `Info` means that the client has not learnt whether the operation took effect.
         let ended = operation.ended.as_ref().filter(|_| operation.outcome() != EntryType::Info);
         Self {
             actor: operation.client.to_string(),
@@ -45,8 +47,9 @@ impl Bar {
 /// Renders the section, or returns `None` if no client's operation leads to a violation.
 pub fn section(run: &Run) -> Option<Markup> {
     let bars = collect_bars(run)?;
-    let steps: BTreeSet<u64> =
-        bars.iter().flat_map(|bar| [Some(bar.began), bar.ended]).flatten().map(|it| it.0).collect();
+    let ends = bars.iter().flat_map(|bar| [Some(bar.began), bar.ended]).flatten();
+    let steps: BTreeSet<u64> = ends.map(|(step, _)| step).collect();
+    // The steps at which bars begin or end are spread evenly over the width. An open end reaches the right edge.
     let percent = |step: Option<u64>| step.map_or(100, |step| steps.range(..step).count() * 100 / steps.len());
     Some(html! {
         section #operations {
@@ -67,20 +70,23 @@ pub fn section(run: &Run) -> Option<Markup> {
     })
 }
 
+/// Returns bars for the operations that the violation names, for others that overlap them on the same key, and for the
+/// last faults that began before their end.
 fn collect_bars(run: &Run) -> Option<Vec<Bar>> {
     let history = History::of(&run.records);
     let named: Vec<&Operation> = history.at(&run.manifest.violation.as_ref()?.steps).collect();
-    let (first, last) = (named.first()?, named.iter().flat_map(|it| it.steps()).max()?);
+    let first = named.first()?;
+    let last_step = named.iter().flat_map(|it| it.steps()).max()?;
     let overlaps = |it: &&Operation| {
         it.invoked.key == first.invoked.key
             && !named.contains(it)
-            && it.began.step < last
+            && it.began.step < last_step
             && it.steps().any(|step| step > first.began.step)
     };
     let others = history.operations.iter().filter(overlaps).take(OTHERS_MAX);
     let mut bars: Vec<Bar> = named.iter().map(|it| Bar::of(it, "named")).collect();
     bars.extend(others.map(|it| Bar::of(it, "other")));
-    let faults = run.records.iter().take_while(|record| record.step < last).filter_map(|record| {
+    let faults = run.records.iter().take_while(|record| record.step < last_step).filter_map(|record| {
         let What::FaultBegun { fault } = record.what else { return None };
         let end = run.records.iter().find(|it| it.step > record.step && it.what == What::FaultEnded { fault });
         Some(Bar {

@@ -61,9 +61,11 @@ impl<'a> ByHost<'a> {
     /// Adds the file operations and calls that belong to the story, and their replies. HTTP messages already have records.
     pub(crate) fn add_detail(&mut self, detail: &'a Detail) {
         let begun = self.run.records.iter().find(|it| matches!(it.what, What::Program(InProgram::Begun { .. })));
-        self.first_step = begun.filter(|_| !self.has_bus && !detail.actions.is_empty()).map_or(0, |it| it.step);
+        let collapses_start_up = !self.has_bus && !detail.actions.is_empty();
+        self.first_step = begun.filter(|_| collapses_start_up).map_or(0, |it| it.step);
         let is_drawn = |it: &Action| it.is_told && (it.is_on_file() || (it.kind == Kind::Call && !it.is_http()));
         for action in &detail.actions {
+            // A reply is drawn if its call is.
             let call = action.cause.filter(|_| action.kind == Kind::Reply).and_then(|id| detail.action(id));
             if let Some(index) = self.row_of(action.step).filter(|_| is_drawn(call.unwrap_or(action))) {
                 self.actions.entry(index).or_default().push(action);
@@ -86,6 +88,7 @@ impl<'a> ByHost<'a> {
     }
 
     /// Renders the rows `from..to`. `anchor` is the step that the reader has selected.
+    /// A violation's banner follows the row of its step, or comes first if there is no such row.
     pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
         let (point, anchor) = (self.row_of(self.run.point()), anchor.and_then(|anchor| self.row_of(anchor)));
         html! {
@@ -106,6 +109,7 @@ impl<'a> ByHost<'a> {
     }
 
     fn row(&self, row: &Row, is_selected: bool) -> Markup {
+        // A fold stands for the steps `step..=through`, and so has no single record.
         let record = self.run.at(row.step).filter(|_| row.kind != RowKind::Fold);
         let is_start_up = row.step < self.first_step
             && !row.story
@@ -174,7 +178,7 @@ impl<'a> ByHost<'a> {
 
     /// Draws the lanes for one row: which hosts run, wait or are hit by a fault, and the row's arrow and mark.
     fn draw_lanes(&self, row: &Row, ends: Option<(usize, usize)>) -> Markup {
-        // Returns the top and the height of the part of the row that the steps `from..=to` cover, if any.
+        // Returns the top and the height of the part of the row that the steps `from..=to` cover, if any. They begin or end at its mark.
         let extent = |from: u64, to: u64| {
             let begins = row.step <= from && from <= row.through;
             let ends = row.step <= to && to <= row.through && to < self.last_step();
@@ -185,9 +189,10 @@ impl<'a> ByHost<'a> {
                 (false, false) => (0, "100%".to_owned()),
             })
         };
+        // A bar is centred on its lane and `tenths` of it wide. The unit is a twentieth of a lane, so `tenths` is half the width.
         let bar = |class: &str, column: usize, tenths: usize, (y, height): &(i32, String)| {
-            let (width, lanes) = (tenths, 20 * self.lanes.len());
-            html! { rect .(class) x=(percentage(20 * column + 10 - width, lanes)) width=(percentage(2 * width, lanes)) y=(y) height=(height) {} }
+            let (centre, whole) = (20 * column + 10, 20 * self.lanes.len());
+            html! { rect .(class) x=(percentage(centre - tenths, whole)) width=(percentage(2 * tenths, whole)) y=(y) height=(height) {} }
         };
         html! {
             svg width="100%" height="100%" aria-hidden="true" {

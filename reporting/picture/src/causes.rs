@@ -34,9 +34,10 @@ pub fn among(events: &[Arc<Event>]) -> Vec<Option<usize>> {
     // The events from this index on are not yet attributed to a request.
     let mut unclaimed = 0;
     for (index, event) in events.iter().enumerate() {
-        let (was_written, candidates) = (wrote(event), unclaimed..index);
-        for written in candidates.rev().take_while(|before| was_written(&events[*before])) {
-            (causes[written], unclaimed) = (Some(index), index);
+        let was_written = wrote(event);
+        for written in (unclaimed..index).rev().take_while(|before| was_written(&events[*before])) {
+            causes[written] = Some(index);
+            unclaimed = index;
         }
     }
     causes
@@ -44,15 +45,16 @@ pub fn among(events: &[Arc<Event>]) -> Vec<Option<usize>> {
 
 /// Returns a test for whether an event was written by the request that `answer` records. Such events come just before it.
 pub fn wrote(answer: &Event) -> impl Fn(&Event) -> bool {
+    let answered = Answered::of(answer);
+    let is_response = answered.is_some();
     // Older versions did not record the number of emitted events. Then the time decides: all events of a batch share it.
-    let emitted = Answered::of(answer).map(|answered| answered.request.map(|asked| asked.emitted));
+    let emitted = answered.and_then(|answered| answered.request).map(|asked| asked.emitted);
     move |event| {
-        event.position < answer.position
+        is_response
+            && event.position < answer.position
             && event.causation.is_none()
             && (&event.source, &event.correlation) == (&answer.source, &answer.correlation)
-            && emitted.is_some_and(|emitted| {
-                emitted.map_or(event.time == answer.time, |emitted| answer.position.0 - event.position.0 <= emitted)
-            })
+            && emitted.map_or(event.time == answer.time, |emitted| answer.position.0 - event.position.0 <= emitted)
     }
 }
 

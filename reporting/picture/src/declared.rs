@@ -112,10 +112,13 @@ impl Declared {
         let (mut rest, mut reworded, mut has_amount) = (&words[..], Vec::new(), false);
         while let [word, after @ ..] = rest {
             rest = after;
-            let unit = after.first().and_then(|next| self.amount_fields().find_map(|field| next.strip_prefix(field)));
-            reworded.push(match (word.parse::<i64>(), unit) {
+            // If the next word begins with the name of an amount field, this is the rest of it, such as a comma.
+            let after_unit =
+                after.first().and_then(|next| self.amount_fields().find_map(|field| next.strip_prefix(field)));
+            reworded.push(match (word.parse::<i64>(), after_unit) {
                 (Ok(amount), Some(stop @ ("" | "," | "."))) => {
-                    (rest, has_amount) = (&after[1..], true);
+                    rest = &after[1..];
+                    has_amount = true;
                     self.shown(amount.into()) + stop
                 }
                 // A sentence names the unit only once. A later number is an amount only before these words, since others may be counts.
@@ -193,6 +196,7 @@ impl Declared {
     }
 }
 
+/// Whether `text` is at most eight zeros, which limits the number of decimal places.
 fn is_zeros(text: &str) -> bool {
     text.len() < 9 && text.bytes().all(|digit| digit == b'0')
 }

@@ -25,6 +25,7 @@ pub fn words(record: &Record) -> String {
 
 /// Lists the versions that a write demands: `nothing of acc-1; only trans-7@1, acc-2@3`. `None` if it writes no event.
 pub(crate) fn format_demands(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
+    // The version that is demanded of each key. `None` is for a key that is written without an expectation or a guard.
     let mut keys: BTreeMap<&Key, Option<Version>> =
         Only::guards(guards).iter().map(|guard| (&guard.key, Some(guard.version))).collect();
     for event in events {

@@ -35,6 +35,8 @@ const TEXT_WIDTH_MIN: i32 = 320;
 const LINE: i32 = 15;
 /// At most this many bands of faults are drawn side by side, each in a *slot*. Any others share the last slot.
 const SLOTS_MAX: usize = 14;
+/// The width of a character of a row's text, in tenths of a pixel.
+const CHAR_TENTHS: i32 = 76;
 
 /// A run, ready to be drawn.
 pub struct Diagram<'a> {
@@ -73,6 +75,7 @@ impl Window<'_> {
         self.middles[self.first..self.first + self.rows.len()].iter().map(move |y| y - offset)
     }
 
+    /// Returns the window's upper edge, if the whole run were one picture.
     fn offset(&self) -> i32 {
         top_of(self.rows.first(), self.middles.get(self.first).copied().unwrap_or_default(), self.chars_max)
     }
@@ -122,13 +125,15 @@ impl<'a> Diagram<'a> {
     pub fn of(run: &'a Run, rows: &'a Rows) -> Self {
         let lanes = crate::run::lanes(&run.records);
         let slots = assign_slots(&rows.faults);
-        let used = slots.iter().max().map_or(0, |slot| slot + 1) as i32;
-        let left = 10 + used * SLOT_WIDTH + 8;
-        let lane_width = lanes.iter().map(|node| text_width(&lane_label(node)) as i32 / 2 + 10).max().unwrap_or(0);
-        let free = WIDTH - (left + 12 + STEP + AT + 10);
-        let lane_width = lane_width.min((free - TEXT_WIDTH_MIN) / lanes.len().max(1) as i32).max(LANE_MIN);
-        let room = free - lane_width * lanes.len() as i32;
-        let chars_max = (room.max(TEXT_WIDTH_MIN) * 10 / 76) as usize;
+        // From left to right: the slots of faults, the lanes, the step, the time and the text. Small numbers are gaps.
+        let slots_used = slots.iter().max().map_or(0, |slot| slot + 1) as i32;
+        let left = 10 + slots_used * SLOT_WIDTH + 8;
+        let wanted_width = lanes.iter().map(|node| text_width(&lane_label(node)) as i32 / 2 + 10).max().unwrap_or(0);
+        let for_lanes_and_text = WIDTH - (left + 12 + STEP + AT + 10);
+        let lane_width =
+            wanted_width.min((for_lanes_and_text - TEXT_WIDTH_MIN) / lanes.len().max(1) as i32).max(LANE_MIN);
+        let for_text = for_lanes_and_text - lane_width * lanes.len() as i32;
+        let chars_max = (for_text.max(TEXT_WIDTH_MIN) * 10 / CHAR_TENTHS) as usize;
         let mut y = TOP_MARGIN;
         let middles = rows
             .rows
@@ -170,7 +175,7 @@ impl<'a> Diagram<'a> {
     }
 
     fn width(&self) -> i32 {
-        self.text_x() + STEP + AT + 10 + (self.chars_max as i32 * 76) / 10
+        self.text_x() + STEP + AT + 10 + (self.chars_max as i32 * CHAR_TENTHS) / 10
     }
 
     /// The names over the lanes.
@@ -242,6 +247,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
+    /// Draws each fault as a band in its slot and over the hosts that it hits. Cuts and wrong clocks are drawn where it begins.
     fn draw_faults(&self, window: &Window<'_>) -> Markup {
         let texts: BTreeMap<u32, &crate::run::Fault> =
             self.run.manifest.faults.iter().map(|fault| (fault.id, fault)).collect();
@@ -326,6 +332,7 @@ impl<'a> Diagram<'a> {
     }
 
     /// Draws what is in progress at each node. Items of the same class that overlap in time are merged into one bar.
+    /// Each class has its own offset from the lane and its own width, so that the classes can be told apart.
     fn draw_open(&self, window: &Window<'_>) -> Markup {
         let mut bars: BTreeMap<(&NodeName, &str), Vec<Bar>> = BTreeMap::new();
         for open in &self.rows.open {

@@ -49,12 +49,15 @@ impl Failure<'_> {
     fn rows(&self, declared: Option<&Declared>, base: Option<&str>) -> Vec<Row> {
         let commits = self.commits();
         let events: Vec<Arc<Event>> = commits.values().map(|(event, _)| Arc::clone(event)).collect();
-        let (causes, time_of) = (causes::among(&events), |event: &Event| WallTime(commits[&event.position].1.at.0));
+        let causes = causes::among(&events);
+        let time_of = |event: &Event| WallTime(commits[&event.position].1.at.0);
         let event_rows = EventRows::new(&events, &causes, declared, &time_of);
         let first_step = commits.values().next().map_or(0, |(_, record)| record.step);
-        let (mut others, mut rows, mut row_of_line) = (self.non_event_rows(first_step), Vec::new(), Vec::new());
+        let mut others = self.non_event_rows(first_step);
+        let (mut rows, mut row_of_line) = (Vec::new(), Vec::new());
         for line in rails::outline(&events, &causes, &self.breach.positions.last().copied().into_iter().collect()) {
             let (Line::Event { index, .. } | Line::Fold { first: index, .. }) = line;
+            // The other rows that precede this event's commit come first. That shifts the rows, hence `row_of_line`.
             let later = others.split_off(&commits[&events[index].position].1.step);
             rows.extend(std::mem::replace(&mut others, later).into_values());
             row_of_line.push(rows.len());
@@ -120,7 +123,8 @@ impl Failure<'_> {
         }
     }
 
-    /// Returns the rows that are not events, by step. A fault that ended before `first_step` is left out, unless it is needed.
+    /// Returns the rows that are not events, by step. A fault that ended before `first_step` is left out, unless the
+    /// violation needs it.
     fn non_event_rows(&self, first_step: u64) -> BTreeMap<u64, Row> {
         let (mut faults, mut jumps, mut requests, mut sent) = (Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
         let fault_row =
@@ -140,6 +144,7 @@ impl Failure<'_> {
                     sent.insert(operation, [method, path, body]);
                 }
                 What::OperationAnswered { operation, status, body, .. } => {
+                    // If no event breaks the rule, the response at the violation's step does.
                     let is_wrong = record.step == self.run.point() && self.breach.violating().is_none();
                     if let Some(asked) =
                         sent.get(operation).filter(|_| is_wrong || self.breach.requests.contains(operation))

@@ -50,6 +50,7 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
         (!run.manifest.faults.is_empty() && !run.is_trial()).then_some(("faults", "Faults")),
     ];
     let rows = Rows::story(run);
+    // If an id has failed, its events are drawn as rails at the top, and the other sections are collapsed.
     let has_rails = detail.breach.is_some();
     let hosts = html! { section {
         h2 #diagram { "What happened" }
@@ -128,17 +129,18 @@ fn violation_records(run: &Run) -> Markup {
     }
 }
 
+/// Renders all windows. The one with the step that the run is about is plain markup, and the others are compressed.
 fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
-    let at = rows.rows.partition_point(|row| row.through < run.point()).min(rows.rows.len().saturating_sub(1));
+    let point_row = rows.rows.partition_point(|row| row.through < run.point()).min(rows.rows.len().saturating_sub(1));
     let windows = rows.rows.len().div_ceil(ROWS).max(1);
     // A story that fits in one window gets no anchor, so that it is read from its beginning.
     let anchor = Some(run.point()).filter(|_| windows > 1 || !diagram.is_by_host());
-    let shown = at / ROWS;
-    let window = |number: usize| diagram.window(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()), anchor);
+    let shown = point_row / ROWS;
+    let end_row = |number: usize| ((number + 1) * ROWS).min(rows.rows.len());
+    let window = |number: usize| diagram.window(number * ROWS, end_row(number), anchor);
+    // The first and the last step of a window.
     let first = |number: usize| rows.rows.get(number * ROWS).map_or(0, |row| row.step);
-    let last = |number: usize| {
-        rows.rows.get(((number + 1) * ROWS).min(rows.rows.len()).saturating_sub(1)).map_or(0, |row| row.through)
-    };
+    let last = |number: usize| rows.rows.get(end_row(number).saturating_sub(1)).map_or(0, |row| row.through);
     html! {
         div {
             @if windows > 1 { noscript { p.alert { "Without JavaScript, only steps " (grouped(first(shown))) " to " (grouped(last(shown))) " are shown." } } }
@@ -149,7 +151,7 @@ fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
                     @else {
                         div.chunk.packed data-packed=(compress(&window(number)))
                             data-first=(first(number)) data-last=(last(number))
-                            style={ "height:" (diagram.height(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()))) "px" } { "steps " (first(number)) " to " (last(number)) }
+                            style={ "height:" (diagram.height(number * ROWS, end_row(number))) "px" } { "steps " (first(number)) " to " (last(number)) }
                     }
                 }
             }

@@ -27,20 +27,22 @@ impl Lanes {
     pub(crate) fn of(run: &Run, rows: &Rows) -> Self {
         let mut hosts = run::lanes(&run.records);
         if !run.has_bus() {
+            // In reverse, so that a node's first start is the one that stays in the map.
             let starts = run.records.iter().rev().filter(|record| matches!(record.what, What::Started { .. }));
             let first: BTreeMap<&NodeName, u64> = starts.map(|record| (&record.node, record.step)).collect();
-            // `customer-2` stands before `customer-10`.
+            // Customers never start, and so come first. `customer-2` stands before `customer-10`.
             hosts.sort_by_key(|node| (first.get(node).copied(), node.as_str().len(), node.clone()));
         }
         let involved: BTreeSet<&NodeName> = rows.rows.iter().flat_map(|row| hosts_of(run, rows, row)).collect();
         hosts.retain(|host| involved.contains(host));
-        let (folds, racing) = (hosts.len() > SEPARATE_MAX, racing_hosts(run, rows));
+        let has_many_hosts = hosts.len() > SEPARATE_MAX;
+        let racing = racing_hosts(run, rows);
         let mut lanes = Self { hosts: Vec::new(), columns: BTreeMap::new() };
         let mut shared = BTreeMap::new();
         for host in hosts {
             let next = lanes.hosts.len();
-            let column =
-                if folds && !racing.contains(&host) { *shared.entry(service_of(&host)).or_insert(next) } else { next };
+            let shares_lane = has_many_hosts && !racing.contains(&host);
+            let column = if shares_lane { *shared.entry(service_of(&host)).or_insert(next) } else { next };
             if column == next {
                 lanes.hosts.push(Vec::new());
             }

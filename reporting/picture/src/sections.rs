@@ -37,7 +37,8 @@ pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
     opening(run, detail, None, None)
 }
 
-/// Renders the top of a run's page. If an id has failed, it shows the suspect line and the id's events, and collapses the story.
+/// Renders the top of a run's page. If an id has failed, which `detail.breach` describes, it shows the suspect line and the
+/// id's events, and collapses the story.
 pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Option<&str>) -> Markup {
     let manifest = &run.manifest;
     let Some(violation) = &manifest.violation else {

@@ -15,7 +15,9 @@ const ROWS_MAX: usize = 40;
 
 /// Shows, up to `step`, each state of the `chosen` key, or else of the violation's keys, or else the latest of every key.
 pub fn section(run: &Run, detail: &Detail, step: u64, chosen: Option<&Key>) -> Markup {
+    // An invocation that reports a state is a fold.
     let reported = detail.invocations.iter().filter(|fold| fold.state.is_some() && fold.step <= step);
+    // The violation's keys are those that its text mentions.
     let seen = run.manifest.violation.as_ref().map_or("", |violation| violation.seen());
     let is_wanted = |fold: &&Invocation| match chosen {
         Some(key) => key.as_str() == fold.key,

@@ -36,7 +36,7 @@ enum Side<'a> {
     Host(&'a str),
 }
 
-/// The steps of a run that its story mentions.
+/// The steps of a run that its story mentions: the actions that have `is_told`.
 struct Steps<'a> {
     actions: Vec<&'a Action>,
     /// The first two have a column each. The steps of others lie across both.
@@ -63,6 +63,7 @@ pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let (is_trial, steps) = (is_trial_difference(run), Steps::of(run, detail, address));
     let story = if detail.story.is_empty() { &lines_of(&violation.story(), is_trial) } else { &detail.story };
+    // Steps are drawn for a request that has another side beside it, and for any trial that has steps. Requests sort first.
     let is_drawn = match steps.sides[..] {
         [] => false,
         [Side::Request(_), _, ..] => true,
@@ -107,6 +108,7 @@ pub(crate) fn is_trial_difference(run: &Run) -> bool {
 
 fn story_markup(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
     let story = finding::whole_sentences(story);
+    // A block is a stretch of comparisons, or of other lines of one kind.
     let is_one_block = |one: &Line, other: &Line| match (&one.comparison, &other.comparison) {
         (None, None) => one.kind == other.kind,
         (one, other) => one.is_some() && other.is_some(),
@@ -156,8 +158,9 @@ impl<'a> Steps<'a> {
         let mut actions: Vec<&Action> =
             detail.actions.iter().filter(|it| it.is_told && it.kind != Kind::Undone).collect();
         let sides: BTreeSet<Side<'_>> = actions.iter().map(|action| Side::of(action)).collect();
-        // A request itself is the heading of its column.
-        actions.retain(|it| !(it.is_http() && it.cause.is_none() && it.request.is_some()) || it.is_deciding);
+        // A request itself is the heading of its column, and is a step only if it is part of the cause.
+        let opens_request = |it: &Action| it.is_http() && it.cause.is_none() && it.request.is_some();
+        actions.retain(|it| !opens_request(it) || it.is_deciding);
         let (sides, requests) = if actions.is_empty() {
             Default::default()
         } else {

@@ -47,6 +47,7 @@ pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> O
         bounds.width = bounds.width.max(text_width(caption) as i32);
     }
     let (width, height) = (bounds.width + 2 * MARGIN, bounds.height + 2 * MARGIN);
+    // The commonest arrow comes first. An arrow with more than a third of its count gets the class `main`.
     let max_count = flow.arrows.first().map_or(0, |arrow| arrow.count);
     html! {
         svg.map.flow xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)

@@ -1,5 +1,7 @@
 //! Draws the causation graph: a node for each event, a solid line from cause to effect, a dashed one to the next event
 //! on the same key.
+//!
+//! A *slot* is an index into `folded.drawn`. An *index* is one into the graph's nodes. Sizes are in pixels.
 
 use std::collections::BTreeMap;
 
@@ -112,6 +114,7 @@ pub(super) fn arrow_defs() -> Markup {
     }
 }
 
+/// Whether the event, or one in the fold, lies on the critical path.
 fn is_critical(picture: &Picture<'_>, place: usize) -> bool {
     match &picture.folded.drawn[place] {
         Drawn::Event(index) => picture.graph.nodes()[*index].critical,
@@ -141,7 +144,8 @@ fn edge_path(layout: &Layout, sizes: &[(u32, u32)], from: usize, to: usize) -> S
     curve((middle(a, from), a.y + NODE_HEIGHT as i32), (middle(b, to), b.y - 1))
 }
 
-/// Dashed lines between neighbours on a key that are both drawn.
+/// Dashed lines between neighbours on a key that are both drawn. A line goes from side to side if the later event lies to
+/// the right, and otherwise from bottom to top, bulging to the left.
 fn key_edges(picture: &Picture<'_>, layout: &Layout, sizes: &[(u32, u32)]) -> Markup {
     let shown: BTreeMap<usize, usize> = picture.folded.shown();
     html! {
@@ -203,6 +207,7 @@ fn badge_width(badges: &[Badge]) -> u32 {
     badges.iter().map(|badge| text_width(&badge.text) + 16).sum()
 }
 
+/// Returns the width that the symbol and the longer line of text need, or the badges if they need more.
 fn node_width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u32 {
     match drawn {
         Drawn::Event(index) => {
@@ -232,6 +237,7 @@ fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, p
         event.position,
         since.as_ref().map(|since| format!(", {since} after its cause")).unwrap_or_default()
     );
+    // The badges are lined up from right to left. Each gets its left edge and its width.
     let mut badge_right = right - 4;
     let badges: Vec<(i32, u32, Badge)> = badges
         .into_iter()

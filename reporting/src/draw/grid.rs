@@ -42,6 +42,7 @@ pub(super) fn cells(flow: &Flow) -> Vec<Cell> {
         let left = part_cells.values().map(|cell| cell.column).min().unwrap_or_default();
         let width = part_cells.values().map(|cell| cell.column - left + 1).max().unwrap_or(1);
         let height = part_cells.values().map(|cell| cell.row + 1).max().unwrap_or(1);
+        // In each run of `width` columns, the part could begin below the fullest one. The highest such corner wins.
         let corners = free.windows(width).enumerate();
         let corners = corners.map(|(column, rows)| Cell { row: rows.iter().copied().fold(0, usize::max), column });
         let corner = corners.min().unwrap_or_default();
@@ -85,6 +86,7 @@ impl<'a> Ranking<'a> {
         Self { incoming, depths, weights }
     }
 
+    /// Places the nodes of one connected part, from row 0 on.
     fn place(&self, mut part: Vec<usize>) -> BTreeMap<usize, Cell> {
         part.sort_by_key(|node| (self.depths[*node], Reverse(self.weights[*node])));
         let (mut cells, mut taken) = (BTreeMap::<usize, Cell>::new(), BTreeSet::new());
@@ -94,8 +96,9 @@ impl<'a> Ranking<'a> {
             let mut row = causes.iter().map(|cause| cause.row + 1).max().unwrap_or_default();
             let cell = loop {
                 let free = (0..COLUMNS).map(|column| Cell { row, column }).filter(|cell| !taken.contains(cell));
-                match free.min_by_key(|cell| (cell.column.abs_diff(wanted), Reverse(cell.column.abs_diff(COLUMNS / 2))))
-                {
+                // Of two cells that are equally near, the one further from the middle is taken.
+                let distance = |cell: &Cell| (cell.column.abs_diff(wanted), Reverse(cell.column.abs_diff(COLUMNS / 2)));
+                match free.min_by_key(distance) {
                     Some(cell) => break cell,
                     None => row += 1,
                 }

@@ -74,7 +74,7 @@ pub(crate) fn draw_accounts(
         edges(flows, names).into_iter().map(|(from, to)| (from.min(to), from.max(to))).collect();
     downwards.sort_unstable();
     downwards.dedup();
-    // Where everyone pays everyone, each account would get a row of its own.
+    // Where everyone pays everyone, each account would get a row of its own. So only its topmost neighbour places it.
     if downwards.len() > 2 * names.len() {
         downwards.sort_unstable_by_key(|(from, to)| (*to, *from));
         downwards.dedup_by_key(|(_, to)| *to);
@@ -91,6 +91,7 @@ fn edges(flows: &Flows, names: &[&str]) -> Vec<(usize, usize)> {
     flows.keys().map(|(from, to)| (place(from), place(to))).collect()
 }
 
+/// Draws a box for each name and a line for each flow. Only the edges in `downwards` decide the rows of the boxes.
 fn draw_map(
     flows: &Flows,
     names: &[&str],

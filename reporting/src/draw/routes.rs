@@ -42,6 +42,7 @@ pub(super) fn between(
     let (mut routes, mut extents) = (Vec::new(), Vec::new());
     let lines: Vec<Vec<Curve>> =
         (0..edges.len()).map(|edge| curves(boxes, edges, edge, apart, &mut crossings)).collect();
+    // Seventeen points along each curve, with the index of their edge. They show which lines lie under a label.
     let mut points = BTreeSet::new();
     for (edge, curves) in lines.iter().enumerate() {
         points.extend(
@@ -59,6 +60,7 @@ pub(super) fn between(
             );
         }
         let around = |point| Rectangle::around(point, text_width(label) as i32 * 11 / 10 + 12, LABEL_HEIGHT);
+        // The candidates for the label's centre: the middles of the curves first, then points nearer to their ends.
         let places =
             [0.5, 0.3, 0.7, 0.15, 0.85].into_iter().flat_map(|share| curves.iter().map(move |curve| at(curve, share)));
         // A label that lies on two lines could belong to either.
@@ -85,6 +87,7 @@ fn curves(
     crossings: &mut BTreeSet<Point>,
 ) -> Vec<Curve> {
     let (from, to) = (boxes[edges[edge].0], boxes[edges[edge].1]);
+    // End 0 of an edge is its source, and end 1 its target.
     let [start, end] = [0, 1].map(|end| port(boxes, edges, edge, end));
     if from.y == to.y {
         return vec![[start, (start.0, start.1 + DIP), (end.0, end.1 + DIP), end]];
@@ -93,6 +96,7 @@ fn curves(
     let rows: BTreeSet<i32> = boxes.iter().map(|one| one.y).filter(|y| (top.1..bottom.1).contains(y)).collect();
     let mut points = vec![top];
     for y in rows {
+        // Aim halfway to the lower end, at a multiple of `apart`. The nearest free corridor is taken.
         let wanted = points[points.len() - 1].0.midpoint(bottom.0) / apart * apart;
         let is_free = |x: &i32| {
             let corridor = Rectangle { x: x - apart, y, width: 2 * apart, height: from.height };
@@ -107,16 +111,20 @@ fn curves(
     if from.y > to.y {
         points.reverse();
     }
+    // The points pair up: the two ends of each curve. A curve leaves and arrives vertically.
     let bend = |&[a, b]: &[Point; 2]| [a, (a.0, a.1.midpoint(b.1)), (b.0, a.1.midpoint(b.1)), b];
     points.as_chunks().0.iter().map(bend).collect()
 }
 
 /// Returns where an end of an edge touches its box. The lines on one side are spread out in the order of their other ends.
 fn port(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, end: usize) -> Point {
+    // Returns the side of an end (its box, and whether it is the top), and a key that orders the ends on that side.
     let seen_from = |edge: usize, end: usize| {
         let ends: [usize; 2] = edges[edge].into();
         let (own, other) = (ends[end], boxes[ends[1 - end]]);
-        ((own, other.y < boxes[own].y), (ends[0] == ends[1], other.x + other.width / 2, edge, end))
+        let is_top = other.y < boxes[own].y;
+        let is_loop = ends[0] == ends[1];
+        ((own, is_top), (is_loop, other.x + other.width / 2, edge, end))
     };
     let (side, order) = seen_from(edge, end);
     let all = (0..edges.len()).flat_map(|edge| [seen_from(edge, 0), seen_from(edge, 1)]);

@@ -61,6 +61,7 @@ fn variant_json(snapshot: &Snapshot<'_>, variant: &Variant, campaigns: &Campaign
         State::NotJudged => "unknown",
         State::Satisfied => "completed",
     };
+    // The empty members have a meaning only for guessed workflows.
     let stopped =
         json!({ "at": path.last(), "expected": "", "expected_from": "", "awaits_request": false, "went_on": 0 });
     Ok(json!({

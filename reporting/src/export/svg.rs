@@ -17,6 +17,9 @@ use crate::{
 /// A picture has at most this many rows, which a browser can still show. A longer run is cut around its point of interest.
 pub const ROWS_MAX: usize = 2_000;
 
+/// By default, a picture goes on for this many rows after the point of interest.
+const ROWS_AFTER_POINT: usize = 20;
+
 /// The colour scheme of a picture.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Theme {
@@ -75,7 +78,8 @@ pub fn run(run: &Run, rows_max: Option<usize>) -> String {
     let rows = Rows::of(run, false);
     let diagram = Diagram::of(run, &rows);
     let at = rows.rows.partition_point(|row| row.through < run.point());
-    let to = (at + 1 + rows_max.map_or(20, |_| 0)).min(rows.rows.len());
+    let rows_after = if rows_max.is_some() { 0 } else { ROWS_AFTER_POINT };
+    let to = (at + 1 + rows_after).min(rows.rows.len());
     let from = to.saturating_sub(rows_max.unwrap_or(ROWS_MAX).clamp(1, ROWS_MAX));
     let (head, picture) = (diagram.head().into_string(), diagram.window(from, to, Some(run.point())).into_string());
     // The names of the lanes are a picture of their own, above the diagram.

@@ -47,10 +47,12 @@ fn split_words(text: &str) -> Result<Vec<Vec<Letter>>, NoFilter> {
     let mut letters = text.chars();
     while let Some(letter) = letters.next() {
         let is_curly = CURLY.contains(&letter);
+        let is_quotation_mark = is_curly || letter == '"';
         match letter {
             // A quotation ends with the kind of mark that it began with.
-            _ if (is_curly || letter == '"') && (!quoted || is_curly == by_curly) => {
-                (quoted, by_curly) = (!quoted, is_curly);
+            _ if is_quotation_mark && (!quoted || is_curly == by_curly) => {
+                quoted = !quoted;
+                by_curly = is_curly;
                 // Keep the marks as letters, so that a quoted word is recognised as text even if it is empty.
                 word.push(('"', false));
                 in_word = true;
@@ -95,12 +97,14 @@ fn parse_term(word: &[Letter], now: WallTime) -> Result<Term, NoFilter> {
     Ok(Term { negated, what: parse_what(word, body, now)? })
 }
 
+/// Parses the condition of a term. `body` is `word` without its sign of negation.
 fn parse_what(word: &[Letter], body: &[Letter], now: WallTime) -> Result<What, NoFilter> {
     let empty = || NoFilter::Empty(unquoted(word));
     if let Some(found) = parse_payload(body)? {
         return Ok(found);
     }
     let colon = body.iter().position(|letter| *letter == (':', false));
+    // A word that begins with a quotation mark is a text, even if it has a colon.
     let begins_with_name = body.first().is_some_and(|letter| *letter != ('"', false));
     let Some(colon) = colon.filter(|_| begins_with_name) else {
         let text = unquoted(body);
@@ -122,6 +126,7 @@ fn parse_what(word: &[Letter], body: &[Letter], now: WallTime) -> Result<What, N
         "status" => parts.iter().map(|part| status(part)).collect::<Result<_, _>>().map(What::Status),
         "after" => parse_bound(&unquoted(value), now).map(What::After),
         "before" => parse_bound(&unquoted(value), now).map(What::Before),
+        // A number before the colon is the hour of a time that is not valid.
         _ if name.parse::<u8>().is_ok() => Err(NoFilter::Bound(unquoted(word))),
         _ => Err(NoFilter::Field(name)),
     }
@@ -151,6 +156,7 @@ fn parse_payload(body: &[Letter]) -> Result<Option<What>, NoFilter> {
     let value = match exact_f64(&text).filter(|_| !is_quoted) {
         Some(number) => Value::Number(number),
         None if !is_quoted && is_grouped(&text) => return Err(NoFilter::Number(unquoted(body))),
+        // Any text can be equal or different. Only a number, such as one too long for an `f64`, can be greater or less.
         None if matches!(comparison, Comparison::Equal | Comparison::Different) || Number::of(&text).is_some() => {
             Value::Text(text)
         }

@@ -62,6 +62,7 @@ pub(crate) fn among(log: &mut Log, declared: &Declared, events: &[Arc<Event>]) -
         let find = |id: &EventId| by_id.get(id).copied().or_else(|| fetched.get(id));
         for mut chain in std::mem::take(&mut chains) {
             match chain.last().and_then(|event| event.causation.as_ref()).map(find) {
+                // The chain has reached its first cause.
                 None => forged.extend(check_chain(log, declared, &chain)?.map(|one| (one.position, one))),
                 Some(Some(cause)) => {
                     chain.push(Arc::clone(cause));

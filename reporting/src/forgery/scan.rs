@@ -74,12 +74,14 @@ impl Scan {
             return Ok(());
         }
         let (reached, last) = self.cursor();
-        if log.at(reached)?.map(|event| event.id.clone()) != last {
+        let was_restored = log.at(reached)?.map(|event| event.id.clone()) != last;
+        if was_restored {
             let mut state = self.state();
             *state = State { has_thread: state.has_thread, knows_requests: true, ..State::default() };
         }
-        if end.0.saturating_sub(self.cursor().0.0) <= INLINE_MAX {
-            while self.cursor().0 < end && self.scan_page(log, declared)? {}
+        let reached = || self.cursor().0;
+        if end.0.saturating_sub(reached().0) <= INLINE_MAX {
+            while reached() < end && self.scan_page(log, declared)? {}
         } else {
             self.spawn_search(log, declared);
         }
@@ -112,7 +114,8 @@ impl Scan {
     pub(crate) fn marks(&self, declared: &Declared, event: &Event) -> bool {
         let state = self.state();
         let is_effect = event.causation.as_ref().is_some_and(|cause| state.causes.contains(cause));
-        state.marked.contains_key(&event.position) || is_effect && declared.change(event).is_some_and(|by| by < 0)
+        let is_debit = || declared.change(event).is_some_and(|by| by < 0);
+        state.marked.contains_key(&event.position) || (is_effect && is_debit())
     }
 
     /// Whether requests are recorded in the log, or named by its events.
@@ -168,16 +171,20 @@ impl Scan {
             for forged in found {
                 state.add(forged);
             }
-            (state.findings.reached, state.findings.error, state.last) = (reached, None, last);
+            state.findings.reached = reached;
+            state.findings.error = None;
+            state.last = last;
         }
         Ok(page.next.is_some() || state.findings.reached < reached)
     }
 
     fn on_thread_end(&self, error: Option<String>) {
         let mut state = self.state();
-        (state.has_thread, state.findings.error) = (false, error);
+        state.has_thread = false;
+        state.findings.error = error;
     }
 
+    /// Returns the position that the search has reached, and the id of the event there.
     fn cursor(&self) -> (Position, Option<EventId>) {
         let state = self.state();
         (state.findings.reached, state.last.clone())

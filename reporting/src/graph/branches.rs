@@ -70,12 +70,13 @@ pub(crate) struct Branches<'a> {
     graph: &'a Graph,
     all: Vec<Branch>,
     stretches: OnceCell<BTreeMap<usize, Stretch>>,
+    /// The events that the reader has opened or closed.
     open: &'a BTreeSet<Position>,
     closed: &'a BTreeSet<Position>,
 }
 
 enum Task {
-    /// Shows an event. `ahead` more events of its path are shown before a fold.
+    /// Shows an event. `ahead` more events of its path are shown before a fold. It is `None` if no path leads here.
     Visit {
         index: usize,
         ahead: Option<usize>,
@@ -124,7 +125,9 @@ impl<'a> Branches<'a> {
         let lines_of =
             |equals: &Vec<usize>| if equals.len() < EQUALS_MIN { equals.len() * self.all[equals[0]].lines } else { 1 };
         let shape = below().map(|branch| branch.digest).fold(0, u64::wrapping_add);
+        // A path continues with the effect whose branch has the greatest mark, and then the most events.
         let main = effects.iter().copied().max_by_key(|effect| (self.all[*effect].mark, self.all[*effect].events));
+        // Only that effect may matter: the other branches are small together, or it alone has a mark.
         let is_path = |main: &usize| match below().filter(|branch| branch.mark > Mark::None).count() {
             0 => self.all[*main].events + OPEN_LINES_MAX >= events,
             marked => marked == 1,
@@ -159,27 +162,32 @@ impl<'a> Branches<'a> {
     fn visit(&self, index: usize, ahead: Option<usize>) -> (Line, Vec<Task>) {
         let branch = &self.all[index];
         // This many events are shown at the start and at the end of a path.
-        let (first, last) = if branch.mark >= Mark::Wrong { (1, 1) } else { (8, 4) };
+        let (shown_first, shown_last) = if branch.mark >= Mark::Wrong { (1, 1) } else { (8, 4) };
         let length = branch.path.map_or(0, |(_, length)| length);
-        let is_long = ahead == Some(0) && length > 2 * last && !self.is_small();
+        let is_long = ahead == Some(0) && length > 2 * shown_last && !self.is_small();
         if is_long && !self.is_opened(index) {
-            let path = std::iter::successors(Some(index), |at| Some(self.all[*at].path?.0)).take(length - last + 1);
+            let path =
+                std::iter::successors(Some(index), |at| Some(self.all[*at].path?.0)).take(length - shown_last + 1);
             // End the fold at the event that breaks a repetition, unless something is known to be wrong.
-            let stretch = (branch.mark < Mark::Wrong)
-                .then(|| self.stretches.get_or_init(|| self.graph.stretches()).get(&index))
-                .flatten();
+            let stretch = if branch.mark < Mark::Wrong {
+                self.stretches.get_or_init(|| self.graph.stretches()).get(&index)
+            } else {
+                None
+            };
             let end = path.clone().find(|at| stretch.is_some_and(|it| it.next == *at)).or(path.last()).unwrap_or(index);
             let fold =
                 Line::Fold { first: index, events: branch.events - self.all[end].events, is_repeat: stretch.is_some() };
-            return (fold, vec![Task::Visit { index: end, ahead: Some(first) }]);
+            return (fold, vec![Task::Visit { index: end, ahead: Some(shown_first) }]);
         }
         let is_root = self.graph.cause(index).is_none() && self.all.len() == branch.events;
         let is_wanted = branch.mark > Mark::None || branch.lines <= OPEN_LINES_MAX || ahead.is_some() || is_root;
         let is_open =
             (is_wanted || self.is_small() || self.is_opened(index)) && !self.closed.contains(&self.position(index));
+        // An event within a path can be closed only where the path branches.
         let can_close = branch.events > 2 && (ahead.is_none() || branch.effects.len() > 1);
         let line = Line::Event { index, branch: (can_close || !is_open).then_some((branch.events - 1, is_open)) };
-        let ahead = if is_long { PAGE } else { ahead.unwrap_or(first) }.saturating_sub(1);
+        // A fold that the reader has opened shows another page of its path.
+        let ahead = if is_long { PAGE } else { ahead.unwrap_or(shown_first) }.saturating_sub(1);
         let path = branch.path.map(|(next, _)| (next, ahead));
         (line, if is_open { self.siblings(&branch.effects, path) } else { Vec::new() })
     }
@@ -193,12 +201,16 @@ impl<'a> Branches<'a> {
         if self.is_small() {
             return siblings.iter().map(visit).collect();
         }
-        let (mut tasks, mut left) = (Vec::new(), siblings.iter().map(|index| self.all[*index].events).sum::<usize>());
+        let mut tasks = Vec::new();
+        // The number of events in the branches that have no task yet.
+        let mut left = siblings.iter().map(|index| self.all[*index].events).sum::<usize>();
         for class in self.classes(siblings) {
             let Branch { mark, events, .. } = self.all[class[0]];
+            // This many of the equal siblings get lines of their own, before the rest share one.
             let singles = if mark >= Mark::Wrong { EQUALS_MIN } else { usize::from(mark == Mark::Notable) };
             for (rank, index) in class.iter().enumerate() {
-                if !tasks.is_empty() && tasks.len().is_multiple_of(PAGE) && !self.is_opened(*index) {
+                let is_page_full = !tasks.is_empty() && tasks.len().is_multiple_of(PAGE);
+                if is_page_full && !self.is_opened(*index) {
                     tasks.push(Task::Put(Line::Fold { first: *index, events: left, is_repeat: false }));
                     return tasks;
                 }

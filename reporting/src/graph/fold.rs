@@ -111,7 +111,8 @@ impl Graph {
             if folded.drawn.len() <= folding.drawn_max {
                 return folded;
             }
-            // Folds that the user has opened are closed last, and then all at once, since some picture must be possible.
+            // Narrow the fan-out first, then the depth: from no limit to 32, and on by halves. Folds that the user has opened are
+            // closed last, and then all at once, since some picture must be possible.
             if folding.fan_out_max > 2 {
                 folding.fan_out_max /= 2;
             } else if depth_max > 1 {
@@ -211,6 +212,7 @@ impl<'a> Walk<'a> {
             }
             return;
         }
+        // A *stretch* is a part in which a pattern of events repeats. One without branches is left to `chain`.
         if let Some(&stretch) = self.stretches.get(&index) {
             let at = self.graph.nodes()[stretch.first].event.position;
             if stretch.has_branches && !self.folding.open.contains(&at) {
@@ -289,6 +291,7 @@ impl<'a> Walk<'a> {
         let mut at = index;
         let next = loop {
             let [next] = self.graph.effects(at)[..] else { break at };
+            // The chain stops before the last pinned event of a path, which must be drawn.
             let is_goal =
                 self.pinned.contains(&next) && !self.graph.effects(next).iter().any(|it| self.pinned.contains(it));
             let plain = !is_goal && !self.graph.is_wrong(&self.graph.nodes()[next]);
@@ -300,6 +303,7 @@ impl<'a> Walk<'a> {
         };
         // The last one of the chain stays outside the fold.
         members.pop();
+        // The chain is the fold's members with the event at each end.
         if members.len() + 2 <= self.folding.chain_max || next == index {
             return None;
         }

@@ -89,6 +89,7 @@ impl Graph {
             if let Some(cause) = cause {
                 causes.add_edge(NodeIndex::new(cause), NodeIndex::new(index), ());
             }
+            // The record of a request is a parent, but no cause, so there is no time since it.
             let cause = cause.filter(|_| event.causation.is_some());
             let since = cause.map(|cause| event.time.0 as i64 - events[cause].time.0 as i64);
             nodes.push(Node {
@@ -177,6 +178,7 @@ impl Graph {
         let uncaused = all.clone().filter(|index| self.cause(*index).is_none());
         let mut search = Dfs::empty(&self.causes);
         let mut roots = Vec::new();
+        // Each search visits a whole tree. An event that is still unvisited after those without a cause hangs on a cycle.
         for index in uncaused.chain(all) {
             search.move_to(NodeIndex::new(index));
             if search.next(&self.causes).is_some() {

@@ -25,6 +25,7 @@ impl Graph {
     /// Maps each event on the spine of a stretch to that stretch.
     pub(crate) fn stretches(&self) -> BTreeMap<usize, Stretch> {
         let order = tree::order(self);
+        // For each event: the size and a digest of its whole subtree, and the effect on which its spine continues.
         let mut sizes = vec![0_usize; order.len()];
         let mut digests = vec![0_u64; order.len()];
         let mut spine_next: Vec<Option<usize>> = vec![None; order.len()];
@@ -39,8 +40,10 @@ impl Graph {
         let mut stretches = BTreeMap::new();
         for (top, _) in order {
             let (mut spine, mut shapes, mut at) = (Vec::new(), Vec::new(), top);
+            // `take` makes sure that each spine is walked once, from its top.
             while let Some(next) = spine_next[at].take() {
                 spine.push(at);
+                // The digests are sums, so the difference is that of this event with what branches off it.
                 shapes.push(digests[at].wrapping_sub(digests[next]));
                 at = next;
             }

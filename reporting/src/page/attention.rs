@@ -43,6 +43,7 @@ pub(super) fn overview(
     Ok((overview_of(context.log.reader(), &context.standing, now)?, note))
 }
 
+/// Renders all cards. `judged` has the verdicts of the declared workflows and invariants, if there are any.
 pub(super) fn list(
     context: &mut PageContext<'_>,
     overview: &Overview,
@@ -54,6 +55,7 @@ pub(super) fn list(
     let mut inquiry = Inquiry::new(context.log.store(), &context.standing, overview).knowing(stuck.as_ref());
     let found = inquiry.attention(snapshot)?;
     let rows = snapshot.map(dacapo_check::Snapshot::rows).transpose()?.unwrap_or_default();
+    // A run's own violation gets a card if no declaration shows a violated id, since the log alone may not reveal it.
     let cards = html! {
         @if let Some(judged) = judged { (judged.violated(context, &rows, GROUPS_MAX)?) }
         @if let Some(problem) = context.log.violation().filter(|it| !it.is_stuck && rows.iter().all(|row| row.violated == 0)) {
@@ -65,6 +67,7 @@ pub(super) fn list(
         @if let Some(judged) = judged { (judged.blind_spots(context, &rows)?) }
     };
     let has_failed = context.run.as_ref().is_some_and(|run| run.manifest.violation.is_some());
+    // The page says that all declarations hold only if none has a mistake, and each has judged some id.
     let is_certain = snapshot.is_some_and(|it| it.mistakes().is_empty() && it.lost_variables().is_empty());
     let all_hold = is_certain && !has_failed && rows.iter().all(|row| row.violated + row.stuck == 0 && row.ids > 0);
     Ok(html! { @if let Some(judged) = judged { (judged.alerts()) } div #problems {
@@ -86,6 +89,7 @@ pub(super) fn cause_cards(
     bus: Option<&dyn RunningBus>,
 ) -> Result<Markup, PageError> {
     let stuck = format!("{}?show=stuck", context.link(&["workflows"]));
+    // A cause holds up ids of declarations, or else only keys. Its `declarations` are indices into the snapshot's list.
     let rows = judged.into_iter().flat_map(|(_, rows)| rows).filter(|row| row.stuck > 0);
     Ok(html! {
         @if found.stuck > 0 { p { @for row in rows { a href=(stuck) { strong { (row.name) ": " (grouped(row.stuck)) " stuck" } } ". " } (found.note().unwrap_or_default()) } }
@@ -190,7 +194,8 @@ fn other_cards(context: &PageContext<'_>, overview: &Overview) -> Markup {
 
 /// Renders a card that lists `items`, or nothing if there are none.
 fn card(title: &str, mut items: impl Iterator<Item = Markup>, advice: &Markup) -> Markup {
-    let (named, others): (Vec<Markup>, u64) = (items.by_ref().take(NAMED_MAX).collect(), items.count() as u64);
+    let named: Vec<Markup> = items.by_ref().take(NAMED_MAX).collect();
+    let others = items.count() as u64;
     html! { @if !named.is_empty() { div.card.warn {
         h3 { (title) }
         ul { @for item in named { li { (item) } } @if others > 0 { li { "and " (grouped(others)) " more, which " code { "dacapo why" } " lists" } } }

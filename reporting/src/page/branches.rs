@@ -30,6 +30,7 @@ pub(super) struct Tree<'a> {
     /// The events that match the filter, if there is one. The other events are their causes.
     pub(super) matches: Option<&'a BTreeSet<Position>>,
     pub(super) ask: &'a Ask,
+    /// Returns the URL of the page with these further query parameters.
     pub(super) address: &'a dyn Fn(&str) -> String,
 }
 
@@ -50,7 +51,8 @@ pub(super) fn with_causes(events: &[Arc<Event>], positions: &BTreeSet<Position>)
     for index in (0..events.len()).filter(|index| positions.contains(&events[*index].position)) {
         let mut next = Some(index);
         while let Some(index) = next.filter(|index| !is_kept[*index]) {
-            (is_kept[index], next) = (true, causes[index]);
+            is_kept[index] = true;
+            next = causes[index];
         }
     }
     events.iter().zip(is_kept).filter(|(_, is_kept)| *is_kept).map(|(event, _)| Arc::clone(event)).collect()
@@ -63,6 +65,7 @@ impl Tree<'_> {
         let causes: Vec<Option<usize>> = nodes.iter().map(|node| self.graph.cause(node.index)).collect();
         let event_rows = EventRows::new(&events, &causes, self.annotator.context.declared, &happened);
         let marks: Vec<Mark> = nodes.iter().map(|node| self.mark(node, causes[node.index], selected)).collect();
+        // An event's line can be followed by rows for what it awaits, so lines and rows have different indices.
         let (mut rows, mut row_of_line) = (Vec::<Row>::new(), Vec::new());
         for (line, cause) in
             Branches::of(self.graph, &marks, &positions(self.ask, "open"), &positions(self.ask, "close")).lines()
@@ -74,7 +77,8 @@ impl Tree<'_> {
                 continue;
             };
             let (node, event) = (&nodes[index], &events[index]);
-            let mut notes = self.annotator.notes(event, cause.is_none() && event.correlation != events[0].correlation);
+            let is_other_correlation = cause.is_none() && event.correlation != events[0].correlation;
+            let mut notes = self.annotator.notes(event, is_other_correlation);
             if let Some((events, is_open)) = branch {
                 let words =
                     format!("{} {}", if is_open { "▾" } else { "▸" }, count(events as u64, "effect", "effects"));
@@ -109,13 +113,12 @@ impl Tree<'_> {
         let wait = waits.iter().find(|wait| wait.event.position == node.event.position);
         let has_failed = wait.is_some_and(|wait| wait.reason.has_failed())
             || states(node).any(|it| matches!(it, State::Parked { .. }));
+        let has_notable_cause = || cause.is_some_and(|cause| is_notable(&self.graph.nodes()[cause]));
         if selected == Some(node.event.position) {
             Mark::Selected
         } else if has_failed || self.graph.is_wrong(node) {
             Mark::Wrong
-        } else if (wait.is_some() || is_notable(node))
-            && !cause.is_some_and(|cause| is_notable(&self.graph.nodes()[cause]))
-        {
+        } else if (wait.is_some() || is_notable(node)) && !has_notable_cause() {
             Mark::Notable
         } else {
             Mark::None
@@ -153,6 +156,7 @@ impl Tree<'_> {
         let at = self.graph.nodes()[index].event.position;
         let (mut opened, mut closed) = (positions(self.ask, "open"), positions(self.ask, "close"));
         let (remove_from, add_to) = if is_open { (&mut opened, &mut closed) } else { (&mut closed, &mut opened) };
+        // If the URL has set the present state, removing that entry restores the default.
         if !remove_from.remove(&at) {
             add_to.insert(at);
         }

@@ -37,6 +37,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
     let before = walk(context, &event, across, causes)?;
     let after = walk(context, &event, across, effects)?;
     let gave_up = before.gave_up || after.gave_up;
+    // Each walk includes the event itself.
     let (cause_count, effect_count) = (before.found.len() - 1, after.found.len() - 1);
     let events: Vec<Arc<Event>> =
         before.found.into_iter().chain(after.found).collect::<BTreeMap<_, _>>().into_values().collect();
@@ -79,6 +80,7 @@ fn walk(context: &mut PageContext<'_>, from: &Arc<Event>, across: bool, step: St
 fn causes(context: &mut PageContext<'_>, event: &Event, across: bool) -> Result<Vec<Arc<Event>>, StoreError> {
     let mut found = Vec::from_iter(context.log.parent(event)?);
     if across && event.version.0 > 1 {
+        // The previous event of the key is the first one after version n - 2.
         found.extend(context.log.key(&event.key, Version(event.version.0 - 2), 1)?.0);
     }
     Ok(found)

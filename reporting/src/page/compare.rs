@@ -55,6 +55,7 @@ impl Focus<'_> {
 
 /// The body of the page.
 pub fn show(a: &Run, b: &Run, declared: Option<&Declared>, ask: &Ask) -> Result<Markup, PageError> {
+    // The index of the first record that differs. Steps count from 1.
     let at = divergence(&a.records, &b.records);
     let focus = at.map(|at| read_focus([a, b], declared, at, ask)).transpose()?;
     Ok(html! {
@@ -88,6 +89,7 @@ fn read_focus<'a>(
     let last = runs.iter().map(|run| run.records.len() as u64).max().unwrap_or(1);
     let (mut node, mut key) = (chosen_node(&runs, ask)?, chosen_key(ask)?);
     // Use the defaults only if the form was not sent. A form that was sent empty selects nothing.
+    // `telling` finds the node and the key that show the difference first.
     if ask.parameters.iter().all(|(name, _)| name != "node" && name != "key") {
         (node, key) = telling(&runs[0].records, &runs[1].records, at);
     }
@@ -193,6 +195,7 @@ fn side_cells(side: &Side, with_node: bool, declared: Option<&Declared>) -> Mark
 fn node_states(focus: &Focus<'_>, node: &NodeName) -> Markup {
     let moments =
         focus.runs.map(|run| Moment::of(&run.records, &Rows::of(run, true), node, focus.step, focus.declared));
+    // For each key, what the node knew of it in each run.
     let mut keys: BTreeMap<&Key, [Option<Known>; 2]> = BTreeMap::new();
     for (index, moment) in moments.iter().enumerate() {
         for (key, own, _) in &moment.knew {

@@ -120,6 +120,7 @@ pub fn selected(
     events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
     let matches = events.iter().map(|event| event.position).collect();
     let violations = Violations::find(context, all, None)?;
+    // The tree needs the causes of the matching events too. The other views show only the matches.
     let shown = if view == "rails" { branches::with_causes(all, &matches) } else { events.clone() };
     let graph = &graph_of(context, &shown)?.with_breaking(violations.positions());
     let obstacles = Obstacles::among(context.log.store(), &context.standing, all)?;
@@ -131,6 +132,7 @@ pub fn selected(
     };
     let annotator =
         &Annotator { context, subject: "", outcomes, problems: &violations.0, waits, handlers: Handlers::Active(None) };
+    // This is `None` if the filter hides nothing.
     let matches = (events.len() < all.len()).then_some(&matches);
     Ok(html! {
         (above)
@@ -182,6 +184,7 @@ pub(crate) fn judged_graph_of(context: &mut PageContext<'_>, events: &[Arc<Event
     Ok(graph_of(context, events)?.with_breaking(violations.positions()))
 }
 
+/// Renders the figures of a selection. `verdict` is "violated" or "stuck", and `progress` is the worst wait of its events.
 fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdict: Option<&str>) -> Markup {
     let states =
         || graph.nodes().iter().flat_map(|node| outcomes.of(node.event.position)).map(|handling| &handling.state);

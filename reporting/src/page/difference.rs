@@ -23,7 +23,8 @@ pub(super) fn side(record: Option<&Record>, other: Option<&Record>) -> Markup {
     let [place, other_place] = [record, other].map(|record| format!("{} {}", record.at, record.node));
     let [text, other_text] = [record, other].map(demands::words);
     // Times are rounded, so two different ones may look the same.
-    let is_hidden = text == other_text && (record.what != other.what || (place == other_place && record != other));
+    let has_hidden_time = place == other_place && record != other;
+    let is_hidden = text == other_text && (record.what != other.what || has_hidden_time);
     html! {
         span.mono.faint { (highlight(&place, &other_place)) } " " (highlight(&text, &other_text))
         @if is_hidden {

@@ -41,6 +41,7 @@ fn render(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, P
     let cause = context.log.parent(event)?;
     let (effects, more) = context.log.children(event, EFFECTS_SHOWN)?;
     let [previous, next] = neighbours(context, event)?;
+    // A lane that is parked at this event may hold only a placeholder for its error. `recall` puts the real one there.
     let mut standing = context.standing.clone();
     let at_this_event =
         standing.lanes.iter_mut().filter(|lane| lane.key == event.key && lane.next_version == event.version);
@@ -161,6 +162,7 @@ fn mentioned_keys(context: &mut PageContext<'_>, event: &Event) -> Result<Vec<Ke
 
 /// The events before and after it on its key.
 fn neighbours(context: &mut PageContext<'_>, event: &Event) -> Result<[Option<Arc<Event>>; 2], PageError> {
+    // Read three events, from the previous version on.
     let after = Version(event.version.0.saturating_sub(2));
     let (around, _) = context.log.key(&event.key, after, 3)?;
     let at = |version: u64| around.iter().find(|other| other.version.0 == version).cloned();

@@ -80,6 +80,7 @@ pub(super) fn position(ask: &Ask, name: &str) -> Result<Option<Position>, PageEr
 /// also adds new events after `data-after`.
 fn search_status(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Markup {
     let end = found.end.0;
+    // How many events were searched, and the `rel` and the name of the link that continues the search.
     let (searched, link, name) = match anchor {
         Anchor::Oldest | Anchor::After(_) => (found.newer.map_or(end, |newer| newer.0), "prev", "Newer"),
         Anchor::Newest | Anchor::Before(_) => {

@@ -25,6 +25,7 @@ pub(super) struct States {
     at: Option<Position>,
     /// The moment as it was typed, and the error if it is not valid.
     input: (String, Option<String>),
+    /// The name of each service, with its state.
     held: Vec<(String, Held)>,
 }
 

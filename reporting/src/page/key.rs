@@ -94,7 +94,7 @@ pub(crate) fn with_states(
     Ok(page(context, &Head::below(name), &body))
 }
 
-/// The balance after each version that is shown, folded from the beginning.
+/// The balance after each version that is shown, and at the head. `None` if the key is no account, or is too long.
 fn balances(
     context: &mut PageContext<'_>,
     key: &Key,
@@ -137,8 +137,10 @@ fn rows(
     let obstacles = Obstacles::among(context.log.store(), &context.standing, events)?;
     let waits = &waits_among(context.log.store(), &context.standing, events, &obstacles)?;
     let mut all = with_refusals(context, key.as_str(), events)?;
+    // Refusals outside this page's events are kept only at the ends of the key: on its first page and on its last.
     let from = if first.version.0 == 1 { Position::ZERO } else { first.position };
-    all.retain(|event| from <= event.position && (last.version == head || event.position <= last.position));
+    let is_last_page = last.version == head;
+    all.retain(|event| from <= event.position && (is_last_page || event.position <= last.position));
     let annotator =
         Annotator { context, subject: key.as_str(), outcomes, problems: &violations.0, waits, handlers: Handlers::All };
     let (causes, time_of) = (causes::among(&all), |event: &Event| event.time);

@@ -20,6 +20,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
     let survey = Survey::of(context.log, &context.standing)?;
     let link = |name: &str| context.has_service(name).then(|| context.link(&["service", name]));
     let forged = context.log.scan().findings().unwrap_or_default().payments;
+    // An edge is marked if it carries the first cause of a forged payment, and the survey has read that event.
     let edge = |pair: &(String, String)| {
         let surveyed = forged.iter().filter(|one| one.origin().0 + survey.looked_at > context.standing.end.0);
         let on_edge: Vec<_> = surveyed

@@ -80,12 +80,14 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
     let direction = if ask.get("way") == Some("backwards") { Way::Backwards } else { Way::Forwards };
     let mut trace =
         Trace { declared, way: direction, start: None, about: html! {}, trail: Trail::default(), forged: Vec::new() };
+    // The trace begins either with these payments or, if `trace.start` is set, with an account.
     let mut payments = Vec::new();
     if let Some(id) = ask.get("event") {
         let event = event::find(context, id)?;
         let movement = money::find_transfer(context.log, declared, &event)?;
         let (event, flow) = movement.ok_or_else(|| PageError::Asked("this event does not move money".to_owned()))?;
         trace.about = html! { (forged::payment(declared, &flow)) ", at position " (event.position) ". " };
+        // A payment out of an account is followed by itself. Otherwise the trace begins at its payer, or else at its payee.
         if direction == Way::Forwards && flow.from.is_some() {
             payments.push(event);
         } else {
@@ -94,6 +96,7 @@ fn trace<'a>(context: &mut PageContext<'_>, declared: &'a Declared, ask: &Ask) -
         }
     } else if let Some(account) = ask.get("account").map(str::trim) {
         let at = ask.get("at").and_then(|text| text.parse().ok()).map(Position);
+        // By default, the whole log is traced.
         let at = at.unwrap_or(if direction == Way::Forwards { Position::ZERO } else { Position(u64::MAX >> 1) });
         let account = account.strip_prefix(declared.account_key.as_str()).unwrap_or(account).to_owned();
         trace.start = Some(Start { account, at, amount: None });

@@ -53,6 +53,7 @@ pub(super) fn retry(
 fn retry_command(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<String> {
     let (mut words, names) = (vec!["dacapo", "retry"], [service.as_str(), key.as_str()]);
     words.extend(bus.into_iter().flat_map(|address| ["--bus", address]));
+    // `--` keeps such a name from being read as an option.
     words.extend(names.iter().any(|name| name.starts_with('-')).then_some("--"));
     shlex::try_join(words.into_iter().chain(names)).ok()
 }

@@ -13,7 +13,7 @@ const REHEARSED_MAX: u64 = 10_000;
 /// At most this many positions of a finding are linked.
 const POSITIONS_SHOWN: usize = 8;
 
-/// Every set of fields that a type was written with.
+/// Renders the *forms* of the event type `name`: every set of fields that it was written with.
 pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageError> {
     let missing = || PageError::Missing(format!("there is no event of the type {name:?} in this log"));
     let types = vec![EventType::new(name.to_owned()).map_err(|_| missing())?];
@@ -22,7 +22,8 @@ pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Markup,
     while query.cursor.is_some() && counted < COUNTED_MAX {
         let page = context.log.ask(&query)?;
         page.events.iter().for_each(|event| forms.add(event));
-        (query.cursor, counted) = (page.next, counted + page.events.len());
+        query.cursor = page.next;
+        counted += page.events.len();
     }
     if counted == 0 {
         return Err(missing());

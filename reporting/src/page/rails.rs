@@ -54,9 +54,10 @@ impl Annotator<'_> {
         notes
     }
 
-    /// Returns a row for each timer, response or handler that is awaited after `event`. A failed wait gets no row.
+    /// Returns a row for each timer, response or handler that is awaited after `event`. `cause` is the index of the event's row.
     pub(super) fn awaited_rows(&self, event: &Event, cause: usize, colour: usize) -> Vec<Row> {
         let labels = self.waits_at(event).filter_map(|wait| match (&wait.reason, Call::of(event)) {
+            // `errors` shows the waits that have failed, and those after which nothing will follow.
             (reason, _) if reason.has_failed() || reason.is_final() => None,
             (Reason::Timer { step }, _) => {
                 Some(html! { strong { (step) } " " span.data.dated { "from the timer, at " (parts::time(wait.due?)) } })
@@ -70,13 +71,15 @@ impl Annotator<'_> {
         });
         let to_row = |labels| {
             let mut row = awaited_row(&labels);
-            (row.cause, row.colour) = (Some(cause), colour);
+            row.cause = Some(cause);
+            row.colour = colour;
             row
         };
         labels.map(to_row).collect()
     }
 
     /// What is wrong with an event: the rules that it has broken, and the errors that stop it.
+    /// If a handler fails at an earlier event of the same key, this event is said to be "behind" that one.
     pub(super) fn errors(&self, event: &Event) -> Markup {
         html! {
             @for problem in self.problems.iter().filter(|it| breaking_position(it) == Some(event.position)) { p.error {
@@ -101,12 +104,16 @@ impl Annotator<'_> {
     /// Describes how a service handled `event`. A completion is plain text, since green would suggest that it was correct.
     fn describe_handling(&self, event: &Event, handling: &Handling) -> Markup {
         let State::Completed { produced, attempt, instance, .. } = &handling.state else {
+            // If the service is awaited, `awaited_rows` or `errors` names it already.
             let has_wait = self.waits_at(event).any(|wait| wait.reason.service() == Some(&handling.service));
             return html! { @if !has_wait { (parts::outcome_chips(std::slice::from_ref(handling))) } };
         };
         let is_selected = self.handlers == Handlers::Active(Some(event.position));
-        html! { @if !produced.is_empty() || *attempt > 1 || is_selected || self.handlers == Handlers::All { span {
-            "handled by " (handling.service) @if let Some(instance) = instance.as_ref().filter(|_| self.handlers == Handlers::All) { " (" (instance) ")" }
+        let names_all = self.handlers == Handlers::All;
+        let is_active = !produced.is_empty() || *attempt > 1;
+        html! { @if is_active || is_selected || names_all { span {
+            "handled by " (handling.service)
+            @if let Some(instance) = instance.as_ref().filter(|_| names_all) { " (" (instance) ")" }
             @if *attempt > 1 { " at attempt " (attempt) }
             @if produced.is_empty() && is_selected { ", which emitted nothing" }
         } } }

@@ -1,4 +1,6 @@
 //! `/run/{id}`: the violated property, the diagram of messages, the state of each node, the faults and the plan.
+//!
+//! The diagram has three views: the story (`?view=story`), the bus's records, and every record, minor ones too (`?quiet=1`).
 
 use dacapo_core::{Key, NodeName};
 pub use dacapo_picture::sections::head;
@@ -36,25 +38,29 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
     let is_story = !quiet && (ask.get("view") == Some("story") || !names_record);
     let mut rows = if is_story { Rows::story(run) } else { Rows::of(run, quiet) };
     let (host, text) = (ask.get("host"), ask.get("text"));
-    if host.or(text).is_some() {
+    let is_filtered = host.is_some() || text.is_some();
+    if is_filtered {
         rows.filter(run, host, text);
     }
     let (key, node) = (chosen_key(ask)?, chosen_node(&[run], ask)?);
     if let Some(key) = &key {
+        // Finds the nodes that have owned the key. This removes no rows.
         rows.owned(&run.records, std::slice::from_ref(key));
     }
     let step: u64 = match ask.get("step") {
         Some(text) => text.parse().map_err(|_| PageError::Asked(format!("{text:?} is not a step; use a number")))?,
         None => run.point(),
     };
+    // A row may fold several steps, of which `through` is the last. The rows `from..to` are drawn.
     let selected_row = rows.rows.partition_point(|row| row.through < step).min(rows.rows.len().saturating_sub(1));
     let from = selected_row.saturating_sub(ROWS_BEFORE);
     let to = (from + WINDOW_ROWS).min(rows.rows.len());
     let detail = Detail::of(run);
     let drawing = if is_story { Drawing::of_story(run, &rows) } else { Drawing::of(run, &rows) };
     let path = format!("/run/{}", encoded(&run.id));
-    let drawing = if host.or(text).is_none() { drawing.with_detail(&detail) } else { drawing };
+    let drawing = if is_filtered { drawing } else { drawing.with_detail(&detail) };
     let requests = requests::section(run, &detail, Some(&path), ask.get("request").and_then(|step| step.parse().ok()));
+    // The part of the query that keeps the current view in links.
     let view = if quiet {
         "&quiet=1"
     } else if is_story {

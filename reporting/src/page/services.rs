@@ -11,6 +11,7 @@ use crate::words::{grouped, lasting};
 const ROWS_MAX: usize = 100;
 
 pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
+    // The rows of the three tables are rendered first, so that `table` can leave out a table that has none.
     let age_cell = |since: Option<WallTime>| html! { td.mono.nowrap { @if let Some(since) = since { (duration::show(overview.age(since))) } @else { "–" } } };
     let services = html! { @for service in &overview.services { tr {
         th scope="row" {

@@ -31,8 +31,10 @@ pub(super) fn parse_ending_at(ask: &Ask, last: WallTime) -> Result<Span, PageErr
 }
 
 /// Returns the URL of `path` for the current span. The parameters in `more` are added, or replace those of the span.
+/// An empty value removes its parameter.
 pub(super) fn link(context: &PageContext<'_>, ask: &Ask, path: &[&str], more: &[(&str, &str)]) -> String {
-    let kept = TIME_PARAMETERS.into_iter().chain(["before"]).filter(|name| more.iter().all(|(own, _)| own != name));
+    let is_replaced = |name: &str| more.iter().any(|(given, _)| *given == name);
+    let kept = TIME_PARAMETERS.into_iter().chain(["before"]).filter(|name| !is_replaced(name));
     let kept = kept.map(|name| (name, ask.get(name).unwrap_or_default()));
     let (mut link, mut separator) = (context.link(path), "?");
     for (name, value) in kept.chain(more.iter().copied()).filter(|(_, value)| !value.is_empty()) {

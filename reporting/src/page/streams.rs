@@ -16,6 +16,7 @@ const TYPES_SHOWN: usize = 200;
 
 /// Renders the section, or nothing if the log has no public types and no service has moved.
 pub(super) fn section(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {
+    // Retirements are folded from all their events. For the readings, and for each service's moves, the newest event is enough.
     let (mut retirements, mut readings, mut moved) = (Retirements::default(), Readings::default(), Vec::<Moved>::new());
     let mut query = Query { types: Retirements::types(), ..Query::default() };
     loop {
@@ -36,6 +37,7 @@ pub(super) fn section(context: &mut PageContext<'_>) -> Result<Markup, StoreErro
         let last = context.log.ask(&newest_of(MOVED, Some(service_key(&service.name))))?.events;
         moved.extend(last.first().and_then(|event| event.data.to().ok()));
     }
+    // A type is public if its name has a version such as `v1`, if it is retired, or if a reading of it was noted.
     let is_public = |it: &&EventType| {
         has_version(it.as_str())
             || retirements.of(it.as_str()).is_some()

@@ -83,16 +83,20 @@ impl Trace<'_> {
 
     /// The names of payer and recipient. Money that comes from no account, such as cashback, is named by its reason.
     fn party_names(&self, one: &Move) -> (String, String) {
+        // An event that has no flow only changes one balance, so the log does not name the other party.
         let has_flow = self.declared.flow(&one.event).is_some();
         let fallback = || if has_flow { OUTSIDE } else { UNKNOWN }.to_owned();
         let reason = || self.declared.why(&one.event).filter(|_| !has_flow).map(|why| format!("({why})"));
-        (one.flow.from.clone().or_else(reason).unwrap_or_else(fallback), one.flow.to.clone().unwrap_or_else(fallback))
+        let payer = one.flow.from.clone().or_else(reason).unwrap_or_else(fallback);
+        let recipient = one.flow.to.clone().unwrap_or_else(fallback);
+        (payer, recipient)
     }
 
     fn link_to(&self, pages: Pages<'_>, name: &str) -> Option<String> {
         Some(pages?.link(&["key", self.declared.key(name)?.as_str()]))
     }
 
+    /// Draws a node for each party, and an edge with the sum of the moves for each pair of payer and recipient.
     fn picture(&self, pages: Pages<'_>) -> Markup {
         let ends: Vec<_> = self.trail.moves.iter().map(|one| self.party_names(one)).collect();
         let (mut by_pair, mut names) = (BTreeMap::<_, Vec<&Move>>::new(), Vec::new());
@@ -105,8 +109,12 @@ impl Trace<'_> {
             }
         }
         // Money flows downwards: from those who only pay, to where the search ends or began.
-        let last = self.start.as_ref().filter(|_| self.way == Way::Backwards).map_or(OUTSIDE, |start| &start.account);
-        names.sort_by_cached_key(|name| (*name == last, ends.iter().any(|(_, to)| to == name)));
+        let last = match &self.start {
+            Some(start) if self.way == Way::Backwards => start.account.as_str(),
+            _ => OUTSIDE,
+        };
+        let receives = |name: &str| ends.iter().any(|(_, to)| to == name);
+        names.sort_by_cached_key(|name| (*name == last, receives(name)));
         let sum = |moves: &[&Move]| {
             moves.iter().map(|one| one.traced.unwrap_or(one.flow.amount)).fold(0, u64::saturating_add)
         };
@@ -123,6 +131,7 @@ impl Trace<'_> {
             };
             Edge { link: events_link(pages, moves), mark }
         };
+        // Only accounts get a link, not labels such as `OUTSIDE`.
         let parties = self.trail.moves.iter().flat_map(|one| [one.flow.from.as_deref(), one.flow.to.as_deref()]);
         let accounts: BTreeSet<&str> = parties.flatten().collect();
         let link = |name: &str| self.link_to(pages, accounts.get(name)?);
@@ -172,14 +181,14 @@ fn events_link(pages: Pages<'_>, moves: &[&Move]) -> Option<String> {
 fn summary(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Markup {
     let Whereabouts { accounts, outside, unknown } = whereabouts;
     let (named, others) = accounts.split_at(accounts.len().min(NAMED_MAX));
+    // If all the money of an account is traced, what that account holds of it has come back.
     let back = |account: &str| {
         if start.is_some_and(|start| start.amount.is_none() && account == start.account) { "back " } else { "" }
     };
-    let places = named.iter().map(|(account, rest)| (*rest, format!("is {}with {account}", back(account)))).chain([
-        (
-            others.iter().map(|(_, rest)| rest).sum(),
-            format!("is with {}", count(others.len() as u64, "other account", "other accounts")),
-        ),
+    let named_places = named.iter().map(|(account, rest)| (*rest, format!("is {}with {account}", back(account))));
+    let other_accounts = count(others.len() as u64, "other account", "other accounts");
+    let places = named_places.chain([
+        (others.iter().map(|(_, rest)| rest).sum(), format!("is with {other_accounts}")),
         (*outside, "left the bank".to_owned()),
         (*unknown, "went to an unknown recipient".to_owned()),
     ]);

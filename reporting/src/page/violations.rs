@@ -99,6 +99,7 @@ pub(super) fn breaking_position(problem: &Problem) -> Option<Position> {
 fn find(snapshot: &Snapshot<'_>, events: &[Arc<Event>], key: Option<&Key>) -> Result<Vec<Problem>, PageError> {
     let positions: BTreeSet<Position> = events.iter().map(|event| event.position).collect();
     let mut problems = Vec::new();
+    // The ids that the events belong to, each with the index of its declaration.
     let mut ids = BTreeSet::new();
     for (index, declaration) in snapshot.rules.list().iter().enumerate() {
         if let Some(key) = key {

@@ -20,6 +20,7 @@ use crate::log::{Log, PAYLOAD_BYTES_MAX, payload_bytes};
 
 /// The budget of reads for one page. Each read may be a round trip to a database.
 const READS_MAX: usize = 600;
+/// Of those, one workflow may use at most this many.
 const WORKFLOW_READS_MAX: usize = 100;
 /// All those reads together may return at most this many events.
 const EVENTS_MAX: usize = 12_000;
@@ -56,16 +57,17 @@ impl Beyond {
         let keys = continuing_keys(log, events)?;
         let causes = causes_of_later_events(log, events, part.last)?;
         for workflow in workflows.iter().rev().filter(|workflow| !workflow.is_partial) {
-            let continues = |event: &Arc<Event>| {
-                causes.contains(&event.position) || (event.version.0 == 1 && keys.contains(&event.key))
-            };
+            let begins_continuing_key = |event: &Event| event.version.0 == 1 && keys.contains(&event.key);
+            let continues = |event: &Arc<Event>| causes.contains(&event.position) || begins_continuing_key(event);
             if !workflow.variant.waits && !workflow.events.iter().any(continues) {
                 continue;
             }
             if self.followed.len() >= READS_MAX || self.is_full() {
-                (part.first, part.has_older) = (workflow.first().position.next(), true);
+                part.first = workflow.first().position.next();
+                part.has_older = true;
                 break;
             }
+            // Only the keys that the workflow has begun are followed.
             self.follow(log, &workflow.events, Version(1))?;
         }
         Ok(())
@@ -103,6 +105,7 @@ impl Beyond {
             let page = log.ask(&query)?;
             self.events_read += page.events.len();
             self.bytes_read += payload_bytes(&page.events);
+            // A key or a correlation that does not fit one page leads no further.
             if page.next.is_none() {
                 queue.extend(leads(&page.events, version_max));
             } else {
@@ -127,6 +130,7 @@ fn leads(events: &[Arc<Event>], version_max: Version) -> Vec<Lead> {
 
 /// Returns the keys that began among `events` and have later events too.
 fn continuing_keys(log: &mut Log, events: &[Arc<Event>]) -> Result<BTreeSet<Key>, StoreError> {
+    // The newest version among `events` of each key whose first event is among them.
     let mut versions: BTreeMap<&Key, Version> = BTreeMap::new();
     for event in events {
         if let Some(version) = versions.get_mut(&event.key) {

@@ -84,15 +84,23 @@ impl Campaigns {
         self.judge_digest(workflow, digest_of(0, path), state)
     }
 
+    /// Says what campaigns know of a case in `state`, whose path has the digest `path`.
     pub(crate) fn judge_digest(&self, workflow: &str, path: u64, state: State) -> InCampaign<'_> {
+        if !self.has_paths() {
+            return InCampaign::Unknown;
+        }
+        if state == State::Open {
+            return InCampaign::NotEnded;
+        }
         let runs = || self.paths.get(&path).into_iter().flatten().filter(|run| run.workflow == workflow);
-        match (runs().find(|run| run.broken.is_some()), runs().find(|run| run.broken.is_none())) {
-            _ if !self.has_paths() => InCampaign::Unknown,
-            _ if state == State::Open => InCampaign::NotEnded,
-            (Some(failed), passed) if state.is_problem() || passed.is_none() => InCampaign::Failed(failed),
+        let failed = runs().find(|run| run.broken.is_some());
+        let passed = runs().find(|run| run.broken.is_none());
+        match (failed, passed) {
+            (Some(failed), _) if state.is_problem() => InCampaign::Failed(failed),
             (_, Some(passed)) => InCampaign::Reached(passed),
-            _ if state == State::Waiting => InCampaign::NotEnded,
-            _ => InCampaign::Never,
+            (Some(failed), None) => InCampaign::Failed(failed),
+            (None, None) if state == State::Waiting => InCampaign::NotEnded,
+            (None, None) => InCampaign::Never,
         }
     }
 
@@ -101,6 +109,7 @@ impl Campaigns {
         self.paths.values().flatten().filter(move |run| run.broken.as_deref() == Some(invariant))
     }
 
+    /// Says what campaigns know of a guessed workflow.
     pub(crate) fn judge(&self, workflow: &Workflow) -> Coverage<'_> {
         if self.files.is_empty() {
             return Coverage::Unknown;

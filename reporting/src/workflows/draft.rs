@@ -20,6 +20,8 @@ const FIELDS_MAX: usize = 3;
 /// A draft with more endings, or more steps to wait at, describes no workflow.
 const TYPES_MAX: usize = 8;
 const HOUR_SECONDS: u64 = 3_600;
+/// A draft is named after the letters with which a key begins, and has at most this many.
+const NAME_LETTERS_MAX: usize = 20;
 
 /// A suggested workflow declaration. `Display` prints it as Lua.
 pub(crate) struct Draft {
@@ -71,12 +73,17 @@ impl Draft {
     fn with_ids(beginning: &Beginning, by: IdSource) -> Option<Self> {
         let example = beginning.usual().example();
         let begins = example.first().event_type.as_str();
-        let (mut non_final, mut last_steps, mut longest_us) = (BTreeSet::from([begins]), Vec::new(), 0);
+        // The steps that have a successor in some workflow, and so are no endings.
+        let mut non_final = BTreeSet::from([begins]);
+        // The last step of each completed workflow.
+        let mut last_steps = Vec::new();
+        let mut longest_us = 0;
         for workflow in beginning.rows.iter().flat_map(|row| &row.workflows) {
             let id = by.id_of(workflow.first())?;
             let own = workflow.events.iter().filter(|event| by.id_of(event).as_ref() == Some(&id));
-            let steps: Vec<&str> =
-                own.map(|event| event.event_type.as_str()).filter(|it| called(it).is_none()).collect();
+            let is_call = |event_type: &str| called(event_type).is_some();
+            let steps: Vec<&str> = own.map(|event| event.event_type.as_str()).filter(|it| !is_call(it)).collect();
+            // A new beginning is no successor: it starts the next case.
             non_final.extend(steps.windows(2).filter(|pair| pair[1] != begins).map(|pair| pair[0]));
             if workflow.progress() == Progress::Completed {
                 last_steps.push(*steps.last()?);
@@ -89,9 +96,10 @@ impl Draft {
         }
         let [ends, waits_after] =
             [ended, waiting].map(|steps| steps.into_iter().map(str::to_owned).collect::<BTreeSet<_>>());
+        // Twice the longest workflow, rounded up to whole hours.
         let within_seconds = (2 * longest_us / 1_000_000).max(1).next_multiple_of(HOUR_SECONDS);
-        let prefix: String =
-            example.first().key.as_str().chars().take_while(char::is_ascii_alphabetic).take(20).collect();
+        let letters = example.first().key.as_str().chars().take_while(char::is_ascii_alphabetic);
+        let prefix: String = letters.take(NAME_LETTERS_MAX).collect();
         let name = if prefix.is_empty() { "order".to_owned() } else { prefix };
         let (begins, completed) = (begins.to_owned(), last_steps.len());
         let is_small = ends.len().max(waits_after.len()) <= TYPES_MAX;
@@ -117,6 +125,7 @@ impl Draft {
             let found = events.binary_search_by_key(&position, |(event, _)| event.position);
             found.is_ok_and(|index| events[index].1 == Progress::Completed)
         };
+        // An id that is still unsatisfied is open, which the id of a completed workflow must not be.
         !memory.entries.values().any(|entry| entry.unsatisfied.is_some() && is_completed(entry.position))
     }
 }

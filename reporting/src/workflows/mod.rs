@@ -77,6 +77,7 @@ impl WorkflowCounts {
         focus: Option<&Arc<Event>>,
     ) -> Result<Self, StoreError> {
         let (mut part, mut events) = Part::read(log, span, standing.end)?;
+        // `follow_all` may shorten `part`, which says what is counted. `read_part` keeps what was read.
         let read_part = part;
         let mut beyond = Beyond::default();
         if let Some(event) = focus {
@@ -91,12 +92,14 @@ impl WorkflowCounts {
         let obstacles = obstacles(log, standing, read_part, &events)?;
         let mut workflows = Workflow::group(&events);
         workflow::assign_obstacles(&mut workflows, &obstacles);
+        // A workflow may have more events if one of its correlations was not read to its end.
         for workflow in workflows.iter_mut().filter(|workflow| !is_read_to_end(read_part, workflow.first())) {
             workflow.has_more = workflow.events.iter().any(|event| beyond.unread.contains(&event.correlation));
         }
         let is_focus = |event: &Arc<Event>| focus.is_some_and(|focus| focus.position == event.position);
         let focus = workflows.iter().find(|workflow| workflow.events.iter().any(is_focus)).cloned();
 
+        // Only the workflows that began in the part are counted.
         events.retain(|event| part.contains(event.position));
         workflows.retain(|workflow| part.contains(workflow.first().position));
         let begun_earlier = workflows.extract_if(.., |workflow| workflow.is_partial).count();
@@ -164,6 +167,7 @@ fn is_read_to_end(part: Part, event: &Event) -> bool {
     part.last == part.log_end && event.position >= part.first
 }
 
+/// Finds what the events wait for: services that have not handled them, and timers that have not ended.
 fn obstacles(log: &mut Log, standing: &Standing, read: Part, events: &[Arc<Event>]) -> Result<Obstacles, StoreError> {
     let mut obstacles = Obstacles::of_services(log.store(), standing, events)?;
     let mut checked = 0;

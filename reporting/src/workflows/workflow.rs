@@ -42,6 +42,7 @@ pub(crate) struct Step {
 impl Workflow {
     /// Groups `events`, which are in log order, into workflows, sorted by their first events.
     pub(super) fn group(events: &[Arc<Event>]) -> Vec<Self> {
+        // `push` accepts only the events that are steps, so `step_events` has the same indices as `all.all()`.
         let mut all = Steps::default();
         let step_events: Vec<_> = events.iter().filter(|event| all.push(event).is_some()).collect();
         let mut workflows = Vec::new();
@@ -49,11 +50,14 @@ impl Workflow {
             let (mut events, mut steps) = (Vec::new(), Vec::new());
             for &index in &found.steps {
                 let step = &all.all()[index];
+                // The index among all steps becomes an index within this workflow.
                 let cause = step.cause.and_then(|cause| found.steps.binary_search(&cause).ok());
                 steps.push(Step { name: step.name(), cause });
                 events.push(Arc::clone(step_events[index]));
             }
-            let (key, variant, is_partial) = (all.key_of(&found).clone(), all.variant(&found), found.is_partial);
+            let key = all.key_of(&found).clone();
+            let variant = all.variant(&found);
+            let is_partial = found.is_partial;
             workflows.push(Self { events, steps, key, variant, obstacle: None, is_partial, has_more: false });
         }
         workflows
@@ -103,6 +107,7 @@ impl Workflow {
     /// Returns the step names, each with whether it is repeated. A call is listed once for each type of response: all calls
     /// to one external service have the same name, so a charge and its refund would otherwise look like a repeated charge.
     pub(crate) fn path(&self) -> Vec<(&str, bool)> {
+        // For each step that is a call, the name of its response.
         let mut responses = vec![None; self.steps.len()];
         for step in &self.steps {
             if let Some(call) = step.cause.filter(|cause| called(&self.steps[*cause].name).is_some()) {
@@ -112,6 +117,7 @@ impl Workflow {
         let (mut path, mut seen) = (Vec::new(), BTreeSet::new());
         for (step, response) in self.steps.iter().zip(responses) {
             if seen.insert((&step.name, response)) {
+                // A call counts as repeated if its response is.
                 let counted = if called(&step.name).is_some() { response } else { Some(&step.name) };
                 path.push((step.name.as_str(), counted.is_some_and(|name| self.variant.repeated.contains(name))));
             }
@@ -130,6 +136,7 @@ pub(super) fn assign_obstacles(workflows: &mut [Workflow], obstacles: &Obstacles
     if others.is_empty() {
         return;
     }
+    // The index of each key's only workflow, or `None` if several share the key.
     let mut by_key: Unordered<Key, Option<usize>> = Unordered::default();
     let mut by_correlation: Unordered<CorrelationId, usize> = Unordered::default();
     for (index, workflow) in workflows.iter().enumerate() {
@@ -140,6 +147,7 @@ pub(super) fn assign_obstacles(workflows: &mut [Workflow], obstacles: &Obstacles
     }
     for obstacle in others {
         let owner = by_key.get(&obstacle.event.key).and_then(Option::as_ref);
+        // `Progress` is ordered from the best to the worst.
         if let Some(&index) = owner.or_else(|| by_correlation.get(&obstacle.event.correlation))
             && workflows[index].progress() < obstacle.progress
         {

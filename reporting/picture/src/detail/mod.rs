@@ -141,9 +141,9 @@ pub enum Kind {
     Close,
     /// A message that expects a reply.
     Call,
-    /// That reply.
-    Reply,
     /// The reply to a `Call`.
+    Reply,
+    /// A message that is neither a call nor a reply.
     Message,
     /// A file is opened, read, changed, renamed or deleted.
     File,
@@ -266,7 +266,7 @@ impl Action {
         if self.is_message() { format!("→ {}: {}", self.peer, self.text) } else { self.text.clone() }
     }
 
-    /// `process 7, thread 9, connection 3`
+    /// Says where on its host the action happened: `process 7, thread 9, connection 3`. A main thread is left out.
     pub fn place(&self) -> String {
         let thread = if self.thread == self.process { 0 } else { self.thread };
         let all = [("process", self.process.into()), ("thread", thread.into()), ("connection", self.connection)];
@@ -283,7 +283,8 @@ impl Action {
     pub fn plain(&self, chars_max: usize) -> String {
         let mut text = self.text.clone();
         let is_sql = ["select", "insert", "update", "delete"].contains(&&*text.get(..6).unwrap_or("").to_lowercase());
-        if is_sql && text.chars().count() > chars_max && !self.object.is_empty() && !self.object.starts_with('/') {
+        let has_table = !self.object.is_empty() && !self.object.starts_with('/');
+        if is_sql && has_table && text.chars().count() > chars_max {
             text = text.replace(['"', '`'], "").replace(&format!("{}.", self.object), "");
             let lowercase = text.to_ascii_lowercase();
             if let Some(from) =

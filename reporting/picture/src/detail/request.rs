@@ -52,6 +52,7 @@ impl Detail {
                 What::OperationSent { operation, method, path, body, .. } => {
                     let (asked, outcome) = (with_body(format!("{method} {path}"), body), "no response".to_owned());
                     let request = Request { step, at, host: node.to_string(), asked, outcome, ..Request::default() };
+                    // A further attempt adds no request: it belongs to the one at its operation's first step.
                     all.entry(*first_step.entry(operation).or_insert(step)).or_insert(request);
                     continue;
                 }
@@ -66,6 +67,7 @@ impl Detail {
                 request.has_succeeded = status.is_some_and(|status| status < 500);
             }
         }
+        // The operations of clients are recorded as a history, and are displayed as `asked → outcome`.
         for operation in History::of(records).operations {
             let text = operation.to_string();
             let (asked, outcome) = text.split_once(" → ").unwrap_or_default();

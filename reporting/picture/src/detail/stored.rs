@@ -46,7 +46,7 @@ impl Detail {
         Self { actions, story, invocations, breach, ..Self::default() }
     }
 
-    /// Writes its files into the directory of a run. A run without programs has at most its story and its breach.
+    /// Writes its files into the directory of a run. A run without programs, which has no packets, has at most its story and breach.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         if !self.story.is_empty() || !self.packets.is_empty() {
             fs::write(directory.join(STORY), serde_json::to_string(&self.story)? + "\n")?;
@@ -72,6 +72,7 @@ impl Detail {
             text.push_str(&trace::encode(record));
             let actions: Vec<String> = self.after(record.step).map(encode).collect();
             if !actions.is_empty() {
+                // Takes the closing brace off the record, to add a member.
                 text.pop();
                 text.extend([r#","detail":["#, &actions.join(","), "]}"]);
             }

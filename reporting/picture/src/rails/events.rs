@@ -78,7 +78,8 @@ impl<'a> EventRows<'a> {
 
     /// The row of the event with this index. `cause` is the row of its nearest cause that is shown.
     pub fn row(&self, index: usize, cause: Option<usize>, notes: &Notes) -> Row {
-        let (event, Caption { shape, kind, name, details: rest }) = (&self.events[index], self.caption(index));
+        let event = &self.events[index];
+        let Caption { shape, kind, name, details: rest } = self.caption(index);
         let has_payload = !matches!(event.data.as_str(), "null" | "{}");
         let content = html! {
             div.what {
@@ -140,6 +141,7 @@ impl<'a> EventRows<'a> {
             return caption(Shape::Call, "Call to", &outside, html! { bdi { (clipped(&request, NAME_CHARS_MAX)) } });
         }
         let data = html! { bdi { (summary(self.declared, event)) } };
+        // An event whose cause is a call is the response to it.
         match self.causes[index].and_then(|cause| called(self.events[cause].event_type.as_str())) {
             _ if is_of_timer(event) => caption(Shape::Timer, "Timer fired", name, data),
             _ if is_bookkeeping(&event.event_type) => caption(Shape::Bookkeeping, "", name, data),

@@ -2,7 +2,7 @@
 //!
 //! * Rows are HTML, so they wrap, and a browser can search them.
 //! * A bar shows the time from a row's cause to the row.
-//! * In log order, the rows long before the first wrong row are collapsed, so that the wrong row is on the first screen.
+//! * Unless rows are ordered by cause, those long before the first wrong row are collapsed, so that it is on the first screen.
 
 mod events;
 mod outline;
@@ -100,11 +100,13 @@ pub fn list(rows: &[Row], order: Order) -> Markup {
     let began = times.clone().map(|(_, own)| own).min().unwrap_or_default();
     let ended = times.map(|(_, own)| own).max().unwrap_or_default();
     let first_wrong = rows.iter().position(|row| row.tone == Tone::Wrong).unwrap_or(0);
-    let closed = if order != Order::Causes && first_wrong > LEAD_ROWS_MAX { first_wrong - LEAD_ROWS_OPEN } else { 0 };
-    let (mut items, mut previous) = (Vec::new(), None);
+    let collapses = order != Order::Causes && first_wrong > LEAD_ROWS_MAX;
+    let closed = if collapses { first_wrong - LEAD_ROWS_OPEN } else { 0 };
+    let (mut items, mut previous_time) = (Vec::new(), None);
     for (number, (row, rail)) in rows.iter().zip(tracks::draw(rows, order)).enumerate() {
-        previous = previous.filter(|_| number != closed);
-        let when = row.times.map(|times| time_cell(times, previous.replace(times.1), (began, ended), order));
+        // The first row after the `closed` ones shows its time in full, since the row before it is hidden.
+        previous_time = previous_time.filter(|_| number != closed);
+        let when = row.times.map(|times| time_cell(times, previous_time.replace(times.1), (began, ended), order));
         items.push(item(row, &rail, when));
     }
     html! {
@@ -151,6 +153,7 @@ fn item(row: &Row, rail: &tracks::Rail, when: Option<Markup>) -> Markup {
 
 /// Renders a row's time, and the bar from its cause's time. The time is left out if the row before has it, as in one commit.
 fn time_cell((from, own): (u64, u64), former: Option<u64>, (began, ended): (u64, u64), order: Order) -> Markup {
+    // The time from `began` to `ended` takes 96 % of the width. The other 4 % are the least width of a bar.
     let share = |time: u64| time.clamp(began, own).saturating_sub(began) as f64 * 96.0 / (ended - began).max(1) as f64;
     let day = |time: u64| day_and_clock(WallTime(time)).0;
     html! { div.when.dated[former.is_none_or(|former| day(former) != day(own))] {

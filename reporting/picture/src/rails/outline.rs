@@ -62,6 +62,7 @@ fn display_order(events: &[Arc<Event>], causes: &[Option<usize>]) -> Vec<usize> 
     let mut order = Vec::with_capacity(events.len());
     let mut is_placed = vec![false; events.len()];
     for (index, cause) in causes.iter().enumerate() {
+        // An event that has a cause but no `causation` was written by a request, whose record follows it in the log.
         let request = cause.filter(|_| events[index].causation.is_none());
         for next in request.into_iter().chain([index]) {
             if !std::mem::replace(&mut is_placed[next], true) {

@@ -39,6 +39,7 @@ pub(super) struct Rail {
 /// For each track, the row whose effects it leads to.
 type Tracks = [Option<usize>; TREE_TRACKS.0];
 
+/// Where a row's rails run. `above` and `below` are the tracks that are held at its upper and at its lower edge.
 struct RowLayout {
     above: Tracks,
     below: Tracks,
@@ -86,6 +87,7 @@ fn assign_tracks(rows: &[Row], tracks_max: usize) -> Vec<RowLayout> {
             Some(from) if is_last_effect => from,
             _ => (from.unwrap_or(0)..tracks_max).find(|track| tracks[*track].is_none()).unwrap_or(tracks_max),
         };
+        // The row holds the track only if it has effects. `tracks_max` stands for the place beside the tracks.
         if track < tracks_max {
             tracks[track] = last_effects[index].map(|_| index);
         }
@@ -94,6 +96,7 @@ fn assign_tracks(rows: &[Row], tracks_max: usize) -> Vec<RowLayout> {
     placed
 }
 
+/// Draws the tracks that pass the row, the rail from its cause, the rail to its effects, and its node.
 fn picture(rows: &[Row], row: &Row, layout: &RowLayout, track_width: i32, tracks: usize) -> Markup {
     let x = |track: usize| track_width * track as i32 + track_width / 2;
     let class = |row: &Row| format!("r{}", row.colour % COLOURS);

@@ -54,6 +54,7 @@ impl Layout {
     fn node(&self, node: &Node<'_>, row: usize, has_letter: bool) -> Markup {
         let ((x, y), width) = (self.origin(node, row), self.width - node.depth.min(DEPTH_MAX) * self.indent);
         let left = if has_letter { 32 } else { 10 };
+        // A character is 7.3 pixels wide.
         let chars = (width - left - 6) * 10 / 73;
         let time = if self.class == "wide" { node.times().0.to_string() + " " } else { String::new() };
         let below = format!("{time}{}: {}", node.actor(), readable(node.result()));

@@ -39,11 +39,13 @@ struct Node<'a> {
 pub fn section(run: &Run, detail: &Detail, address: Option<&str>, chosen: Option<u64>) -> Option<Markup> {
     let (requests, replies) = (detail.requests(&run.records), detail.replies());
     let notes: Vec<_> = detail.actions.iter().filter(|it| it.kind == Kind::Note).collect();
+    // The requests that are drawn at once: the chosen one, or else those that the story mentions.
     let is_first =
         |it: &&Request<'_>| chosen.map_or_else(|| it.actions.iter().any(|it| it.is_told), |step| it.step == step);
     let (first, mut others): (Vec<_>, Vec<_>) =
         requests.values().filter(|it| !it.actions.is_empty()).partition(is_first);
     let (all, mut nodes) = (others.len(), 0);
+    // Of `all` other requests, those at the violation's steps are kept first, then those nearest to the drawn ones.
     let steps = run.manifest.violation.as_ref().map_or(&[][..], |it| &it.steps);
     let near = first.first().map_or(run.point(), |it| it.step);
     others.sort_by_key(|it| (!it.is_at(steps), it.step.abs_diff(near)));
@@ -76,6 +78,7 @@ pub fn link() -> Markup {
     html! { p.actions { a.button.to-requests href="#requests" { "What the requests did" } } }
 }
 
+/// Draws the graph and the timeline of `requests`. Routine actions, and the rest of a long request, are only listed below.
 fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
     let (mut nodes, mut folded) = (Vec::<Node<'_>>::new(), Vec::new());
     for (column, request) in requests.iter().enumerate() {
@@ -94,9 +97,11 @@ fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
                 folded.push(action);
                 continue;
             }
-            let cause =
-                nodes[root..].iter().find(|it| it.action.map(|it| it.id) == action.cause).unwrap_or(&nodes[root]);
-            let (cause, depth, reply) = (Some(cause.id.clone()), cause.depth + 1, replies.get(&action.id).copied());
+            // An action whose cause has no node hangs below its request.
+            let is_cause = |node: &&Node<'_>| node.action.map(|it| it.id) == action.cause;
+            let parent = nodes[root..].iter().find(is_cause).unwrap_or(&nodes[root]);
+            let (cause, depth) = (Some(parent.id.clone()), parent.depth + 1);
+            let reply = replies.get(&action.id).copied();
             nodes.push(Node {
                 id: format!("a{}", action.id),
                 cause,
@@ -126,6 +131,7 @@ fn draw(requests: &[&Request<'_>], replies: &BTreeMap<u64, &Action>) -> Markup {
 fn timeline(nodes: &[Node<'_>], has_letters: bool) -> Markup {
     let begin = nodes.iter().map(|node| node.times().0.0).min().unwrap_or_default();
     let whole = nodes.iter().map(|node| node.times().1.0 - begin).max().unwrap_or_default().max(1);
+    // The picture is 1,000 units wide, of which a few are kept for the least width of a bar.
     let share = |us: u64| u128::from(us) * 995 / u128::from(whole);
     html! { div.bars { @for node in nodes {
         @let (from, to) = node.times();

@@ -29,6 +29,7 @@ pub(super) fn merge(records: &[Record], messages: &mut [Message]) -> BTreeMap<u6
                 open.insert(node, Attempt { sent: record.step, request: None, response: None });
             }
             What::Message { to, .. } => {
+                // A customer's first message carries its request, and the last message to it carries the response.
                 if let Some(open) = open.get_mut(node).filter(|open| open.request.is_none()) {
                     open.request = Some(record.step);
                     moved.insert(record.step, open.sent);

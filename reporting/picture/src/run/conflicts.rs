@@ -14,7 +14,9 @@ use dacapo_core::{
 /// Counts each event's conflicts: those of its completions, and those of attempts to publish it before it was accepted.
 pub fn conflicts(records: &[Record]) -> BTreeMap<Position, u64> {
     let mut found: BTreeMap<Position, u64> = BTreeMap::new();
+    // The events of each publication that awaits its receipts, by its connection and its request number.
     let mut publishing: BTreeMap<(u64, u64), Vec<&EventId>> = BTreeMap::new();
+    // The conflicts of events that have no position yet.
     let mut rejections: BTreeMap<&EventId, u64> = BTreeMap::new();
     for record in records {
         match &record.what {

@@ -23,7 +23,7 @@ pub struct Delivery {
     pub token: Token,
     /// Whether it arrived.
     pub arrived: bool,
-    /// What came of it, each with its step: `complete`, `nack`, `pause`, `conflict`, `fenced`, `completed`.
+    /// What came of it, each with its step: `complete`, `nack`, `pause`, `conflict` or `fenced`.
     pub answers: Vec<(u64, String)>,
 }
 

@@ -61,6 +61,7 @@ impl Knew {
         let mut nodes: BTreeMap<NodeName, Known> = BTreeMap::new();
         let mut changes: Vec<Change> = Vec::new();
         for record in records {
+            // The node whose state the record changes, or `None` for the log. A record that changes nothing is passed over.
             let node = match &record.what {
                 What::CommitDurable { commit } => {
                     let before = log.version;
@@ -76,6 +77,7 @@ impl Knew {
                     }
                     None
                 }
+                // A restore puts the log back to what it was after the step `as_of`.
                 What::LogReplaced { as_of, .. } => {
                     let restored =
                         changes.iter().rev().find(|change| change.step <= *as_of).map_or(empty, |change| change.log);

@@ -77,6 +77,7 @@ pub fn messages(records: &[Record]) -> Vec<Message> {
         }),
         _ => None,
     }));
+    // Each of the two kinds is in order already, so only a mix needs sorting.
     if before > 0 && before < messages.len() {
         messages.sort_by_key(|message| message.sent);
     }
@@ -86,6 +87,7 @@ pub fn messages(records: &[Record]) -> Vec<Message> {
 fn match_frames(records: &[Record]) -> Vec<Message> {
     let mut matching = Matching::default();
     let mut sent: Vec<(u64, End)> = Vec::new();
+    // The node that each end has last exchanged a frame with. A frame that never arrived is taken to be meant for it.
     let mut last_link: BTreeMap<End, NodeName> = BTreeMap::new();
     for record in records {
         match &record.what {
@@ -165,6 +167,7 @@ impl Matching {
         Some((other, step))
     }
 
+    /// Returns the index of the oldest frame with this digest that is in flight from `end`.
     fn find(&self, end: &End, digest: u64) -> Option<usize> {
         self.in_flight.get(end)?.iter().position(|sent| sent.digest == digest)
     }

@@ -50,6 +50,7 @@ pub fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Own
                     owners.push(Owner { to: record.step, ..previous });
                 }
             }
+            // The node that has recovered the log is the bus.
             What::Recovered { .. } => leader = Some(&record.node),
             // When the bus stops, every ownership ends. When an instance stops, only its own do.
             What::Stopped { .. } => {

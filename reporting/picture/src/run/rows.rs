@@ -118,6 +118,7 @@ impl Rows {
         let last = run.records.last().map_or(0, |record| record.step);
         let mut rows = Self { messages: messages(&run.records), ..Self::default() };
         rows.collect_spans(&run.records, last);
+        // A message that only carries a customer's request or response gets no row. This maps its step to that of the operation.
         let joined = if quiet || run.has_bus() { BTreeMap::new() } else { merge(&run.records, &mut rows.messages) };
         let story: BTreeSet<u64> = run
             .manifest
@@ -130,15 +131,17 @@ impl Rows {
             run.manifest.faults.iter().map(|fault| (fault.id, fault.text.as_str())).collect();
         let lost: BTreeSet<u64> =
             rows.messages.iter().filter(|message| message.fate == Fate::Lost).map(|message| message.sent).collect();
-        // Receiving a frame is as minor as sending it. A frame that was lost always gets a row.
+        // The minor records since the last row.
         let mut fold: Vec<&Record> = Vec::new();
         let mut previous_at = Timestamp::ZERO;
+        // These records get no row, and are not counted in a fold either.
         let is_detail = |record: &Record| match &record.what {
             What::Program(InProgram::Headers { .. } | InProgram::Found(_) | InProgram::Raced(_)) => !quiet,
             What::Program(InProgram::Assertion(assertion)) => assertion.evaluation == Evaluation::Declared,
             _ => false,
         };
         for record in run.records.iter().filter(|record| !joined.contains_key(&record.step) && !is_detail(record)) {
+            // A frame that was lost always gets a row.
             let is_loud = quiet || story.contains(&record.step) || lost.contains(&record.step) || matters(&record.what);
             if !is_loud {
                 fold.push(record);
@@ -203,6 +206,7 @@ impl Rows {
 
     /// Collects what spans several records: uptimes, faults, work in progress and redeliveries.
     fn collect_spans(&mut self, records: &[Record], last: u64) {
+        // What has begun and not ended yet, each with its first step. Work is identified by its node, its class and a number.
         let mut lives: BTreeMap<NodeName, u64> = BTreeMap::new();
         let mut faults: BTreeMap<u32, u64> = BTreeMap::new();
         let mut open: BTreeMap<(NodeName, &'static str, u64), (u64, String)> = BTreeMap::new();
@@ -221,6 +225,7 @@ impl Rows {
                     if let Some(from) = lives.remove(node) {
                         self.lives.push(Life { node: node.clone(), from, to: step });
                     }
+                    // A node's work ends with it, but a customer's operation stays open.
                     let gone: Vec<_> =
                         open.keys().filter(|(own, class, _)| own == node && *class != "operation").cloned().collect();
                     for key in gone {
@@ -355,7 +360,7 @@ fn is_of_simulator(record: &Record) -> bool {
     )
 }
 
-/// Whether a record has a row of its own.
+/// Whether a record has a row of its own. Receiving a frame is as important, or as minor, as sending it.
 fn matters(what: &What) -> bool {
     match what {
         What::FrameSent { frame, .. } | What::FrameReceived { frame, .. } => match frame {

@@ -22,6 +22,7 @@ impl Rows {
         if !run.has_bus() {
             return Self::of(run, false);
         }
+        // Begins with a row for every record, which `Story` rewords, counts or drops. Only the messages of programs keep their arrows.
         let mut all = Self::of(run, true);
         all.messages.retain(|it| run.at(it.sent).is_some_and(|record| matches!(record.what, What::Message { .. })));
         let joined = merge(&run.records, &mut all.messages);
@@ -73,6 +74,7 @@ struct Story<'a> {
 }
 
 impl<'a> Story<'a> {
+    /// Adds the record's row, if it has one. Records with a `text` are only counted when they repeat; the others return early.
     fn add_record(&mut self, record: &'a Record, row: Row) {
         let is_named = self.named.contains(&row.step);
         let text = match &record.what {
@@ -108,6 +110,7 @@ impl<'a> Story<'a> {
             _ => None,
         };
         let Some(text) = text.or_else(|| is_named.then(|| row.text.clone())) else { return };
+        // For a new text, the index is that of the row about to be added, so `get_mut` finds nothing.
         let index = *self.row_of_text.entry((row.node.clone(), text.clone())).or_insert(self.rows.len());
         match self.rows.get_mut(index).filter(|_| !is_named) {
             Some((_, times)) => *times += 1,
@@ -142,6 +145,7 @@ impl<'a> Story<'a> {
                 let data = dacapo_core::json::one_line(event.data.as_str().to_owned());
                 format!("{} on {}@{} {data}", event.event_type, event.key, event.version)
             });
+            // Only the writes that belong to the violation say what they demanded.
             let demands =
                 writer.filter(|_| row.story).and_then(|(.., demanded)| Some(format!("demands {}", demanded.as_ref()?)));
             let text = format!("writes {}", lines.chain(demands).collect::<Vec<_>>().join("\n"));

@@ -5,9 +5,11 @@ use dacapo_core::finding::{self, Line, LineKind};
 /// Reads the kinds of lines from their indentation and first words.
 pub fn lines_of(texts: &[impl AsRef<str>], is_trial: bool) -> Vec<Line> {
     let mut lines: Vec<Line> = texts.iter().map(|text| parse_line(text.as_ref())).collect();
+    // A trial's story begins with its request, and goes on with what "was" done to it.
     if lines.get(1).is_some_and(|line| line.to_string().starts_with("was ")) {
         lines[0] = LineKind::Request.line(lines[0].to_string());
     }
+    // The steps are the first block of details, in a trial or if one of its lines has the letter of a request.
     let has_letter = |line: &Line| line.text.starts_with("A ") || line.text.starts_with("A?");
     let is_of_steps =
         |block: &&mut [Line]| block[0].kind == LineKind::Detail && (is_trial || block.iter().any(has_letter));

@@ -22,6 +22,7 @@ pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginn
         return html! {};
     }
     let names = merge_steps(workflow, usual);
+    // Whether a workflow has the step, and whether it repeats it. A row is marked if the two workflows differ in either.
     let kind = |side: &Workflow, name: &str| (side.variant.steps.contains(name), side.variant.repeated.contains(name));
     html! { section {
         h2 #usual { "Beside the usual variant" }
@@ -43,6 +44,7 @@ fn merge_steps<'a>(own: &'a Workflow, usual: &'a Workflow) -> Vec<&'a str> {
     let mut others = usual.step_names().into_iter();
     let (mut names, mut passed) = (Vec::new(), BTreeSet::new());
     for name in own.step_names() {
+        // At a step that both have, walks through the steps of `usual` up to that one, unless it has been passed already.
         while usual.variant.steps.contains(name)
             && !passed.contains(name)
             && let Some(other) = others.next()

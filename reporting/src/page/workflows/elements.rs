@@ -95,6 +95,7 @@ impl Pages<'_> {
 
     /// Says whether a campaign has reached the workflow's variant, with the command that replays it or the nearest one.
     pub(super) fn simulation_card(&self, workflow: &Workflow) -> Markup {
+        // There is no card without a campaign's file, or for a workflow that has not ended: campaigns record only endings.
         html! { @match self.campaigns.judge(workflow) {
             Coverage::Unknown | Coverage::NotEnded => {}
             Coverage::Reached(reached) => div.card.good.simulation {
@@ -131,12 +132,15 @@ pub(super) fn title(workflow: &Workflow) -> String {
 
 /// Returns the last step on the workflow's own key, or the last step of all if it continued only on other keys.
 fn last_step(workflow: &Workflow) -> &str {
+    // `ends` is the last step on the workflow's own key.
+    let ends_where_it_begins = workflow.variant.ends == workflow.variant.begins;
     match workflow.steps.last() {
-        Some(last) if workflow.variant.ends == workflow.variant.begins && last.cause.is_some() => &last.name,
+        Some(last) if ends_where_it_begins && last.cause.is_some() => &last.name,
         _ => &workflow.variant.ends,
     }
 }
 
+/// Renders a chip for a workflow that waits or has failed. Only `Completed` and `Unknown`, the two lowest states, get none.
 pub(super) fn state_chip(progress: Progress) -> Markup {
     html! { @if progress > Progress::Unknown { (state::chip(progress)) } }
 }
@@ -157,6 +161,7 @@ pub(super) fn share(beginning: &Beginning, row: &Row) -> String {
     percent(row.workflows.len() as u64, beginning.total as u64)
 }
 
+/// Formats a share. One below 1 % or above 99 % gets decimals, so that it is not rounded to none or all.
 pub(super) fn percent(part: u64, all: u64) -> String {
     let percent = 100.0 * part as f64 / all as f64;
     if (1.0..=99.0).contains(&percent) || part == all {

@@ -23,6 +23,7 @@ struct Tab {
     parameter: &'static str,
     name: &'static str,
     explanation: &'static str,
+    /// Whether the tab lists a row, which is one variant with its workflows.
     lists: fn(&Campaigns, &Beginning, &Row) -> bool,
 }
 
@@ -127,6 +128,7 @@ fn example_key(counts: &WorkflowCounts) -> String {
     counts.rows().next().map_or_else(|| "a key".to_owned(), |(_, row)| row.example().key.to_string())
 }
 
+/// Renders the tabs with their counts. "Never simulated" is offered only on a live log, and counted only if a campaign is known.
 fn tabs(pages: &Pages<'_>, counts: &WorkflowCounts, asked: &str) -> Markup {
     html! { nav.tabs aria-label="Lists" {
         @for (number, tab) in (1..).zip(&TABS).filter(|(_, tab)| pages.context.live || tab.parameter != NEVER_SIMULATED) {

@@ -41,6 +41,7 @@ impl Verdicts<'_> {
     pub(super) fn not_judged(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
         let total: u64 = rows.iter().map(|row| row.not_judged).sum();
         let (range, other_pages) = self.pages(context).page_range(&["workflows"], total as usize);
+        // The page runs on from one declaration's ids to the next one's. `skipped` counts the ids still to pass before it begins.
         let (mut shown, mut skipped) = (Vec::new(), range.start as u64);
         for (declaration, row) in rows.iter().enumerate() {
             shown.extend(self.snapshot.not_judged(declaration, skipped, range.len() - shown.len())?);

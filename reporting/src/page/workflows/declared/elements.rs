@@ -57,7 +57,8 @@ impl Verdicts<'_> {
 
     /// Says why the figures may be wrong or old.
     pub(crate) fn alerts(&self) -> Markup {
-        let (status, behind) = (self.status, self.status.step.end.0.saturating_sub(self.snapshot.position().0));
+        let status = self.status;
+        let behind = status.step.end.0.saturating_sub(self.snapshot.position().0);
         html! {
             @if let Some(reason) = &status.bad_edit { p.alert { "The edited file cannot be used, so the former one judges: " (reason) } }
             @if let Some(error) = &status.error { p.alert { "New events are not judged: " (error) } }
@@ -71,6 +72,7 @@ impl Verdicts<'_> {
     pub(crate) fn replay_offer(&self, invariant: &str, id: &str) -> Result<Markup, PageError> {
         let Some(any) = self.campaigns.failures(invariant).next() else { return Ok(html! {}) };
         let dossier = self.snapshot.dossier(id)?.unwrap_or_default();
+        // The workflow and the steps of each case of the id.
         let mut cases = Vec::new();
         for (declaration, record) in &dossier.records {
             cases.extend(record.cases.list().iter().map(|case| (self.name(*declaration), &case.path)));
@@ -89,6 +91,7 @@ impl Verdicts<'_> {
 
     pub(crate) fn simulation_card(&self, declaration: usize, path: &Path, state: State) -> Markup {
         let workflow = self.name(declaration);
+        // There is no card if the campaigns cannot tell, or if the case has not ended.
         html! { @match self.campaigns.judge_path(workflow, path, state) {
             InCampaign::Unknown | InCampaign::NotEnded => {}
             InCampaign::Failed(run) => div.card.bad.simulation {
@@ -137,6 +140,7 @@ pub(crate) fn chip(state: State) -> Markup {
     html! { span .chip .(class) { (words) } }
 }
 
+/// Renders the steps in one line, with repeats counted. A path that was cut for its length lacks the steps before its last.
 pub(crate) fn steps(path: &Path) -> Markup {
     let whole = &path.steps[..path.steps.len() - usize::from(path.is_cut)];
     html! { ol.path {

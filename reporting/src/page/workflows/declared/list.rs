@@ -32,10 +32,12 @@ struct Tab {
     content: Content,
 }
 
+/// What a tab lists.
 #[derive(Clone, Copy)]
 enum Content {
     Ids(State),
     NotJudged,
+    /// The variants that the function accepts.
     Variants(fn(&Line<'_>) -> bool),
 }
 
@@ -110,11 +112,13 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
         None => {}
     }
+    // A row has the figures of one declaration, and a line those of one variant.
     let (rows, lines) = (snapshot.rows()?, variant_lines(judged)?);
+    let is_all_tab = asked.is_empty();
     let problems = match tab.content {
         Content::Ids(State::Violated) => judged.violated_list(context, &rows)?,
         Content::Ids(_) => judged.stuck_list(context, &rows)?,
-        _ if asked.is_empty() => {
+        _ if is_all_tab => {
             let (overview, _) = attention::overview(context, judged.bus)?;
             attention::list(context, &overview, Some(judged), judged.bus)?
         }
@@ -125,7 +129,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
         (pages.heading("an id"))
         p.part { "The whole log: " (count(snapshot.position().0, "event", "events")) ", judged by " code { (snapshot.rules.name) } "." }
         @if let Content::Variants(_) = tab.content { (span::form(context, ask, "workflows")) }
-        @if asked.is_empty() { h2.hidden { "What needs attention" } (problems) } @else { (judged.alerts()) }
+        @if is_all_tab { h2.hidden { "What needs attention" } (problems) } @else { (judged.alerts()) }
         (tabs(&pages, &rows, &lines, asked))
         p.faint { (tab.explanation) }
         @match tab.content {
@@ -135,7 +139,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
             Content::Variants(has) => (tables(judged, &pages, &lines, has)?),
         }
         @if campaigns.has_paths() { (pages.compared_with()) }
-        @if asked.is_empty() {
+        @if is_all_tab {
             h2 { "What was judged" }
             ul #judged {
                 @for row in &rows { li { strong { (row.name) } ": " (row) } }

@@ -24,7 +24,8 @@ use crate::{
 /// How long a page waits for the newest events to be judged.
 pub(crate) const REFRESH_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Serves the paths whose pages depend on declarations. Returns `None` for any other path.
+/// Serves the paths whose pages depend on declarations. Returns `None` for any other path, and where the page of
+/// guessed workflows is to be shown instead.
 pub(crate) fn route(
     context: &mut PageContext<'_>,
     sources: Sources<'_>,
@@ -46,6 +47,7 @@ pub(crate) fn route(
         let has_workflows = snapshot.rules.has_workflows();
         let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck" | blind::NOT_JUDGED));
         Ok(Some(match *path {
+            // The overview and an id's page show the progress themselves. For the others it replaces the page, and an export fails.
             [] | ["overview" | "waiting"] => Reply::page(overview::of(context, sources)?),
             ["workflow"] => one::show_id(context, sources)?,
             _ if !status.has_caught_up => {
@@ -55,8 +57,10 @@ pub(crate) fn route(
             }
             ["workflow", event] => one::show_event(context, sources, event)?,
             ["workflows"] if has_workflows || lists_problems => list::show(context, &verdicts)?,
+            // Only invariants are declared, so workflows are still guessed.
             _ if !has_workflows => return Ok(None),
             ["variant", id] => return Ok(variant::show(context, &verdicts, id)?.map(Reply::page)),
+            // Only `["map"]` is left.
             _ => flow::show(context, ask, bus, Some(snapshot))?,
         }))
     })

@@ -1,4 +1,6 @@
 //! Lists the violated and the stuck ids of the whole log. Violated ids are also grouped by what they broke.
+//!
+//! `rows` has the figures of each declaration, and a `declaration` is an index into it.
 
 use dacapo_check::{Error, Group, Problem, Row, State, history::Inquiry};
 use dacapo_core::digest::digest_of;
@@ -30,7 +32,8 @@ impl Verdicts<'_> {
 
     /// Renders the causes of stuck ids, and one page of ids: those of the requested cause or group, or else all.
     pub(super) fn stuck_list(&self, context: &mut PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
-        let (snapshot, (overview, _)) = (self.snapshot, attention::overview(context, self.bus)?);
+        let snapshot = self.snapshot;
+        let (overview, _) = attention::overview(context, self.bus)?;
         let mut found = Inquiry::new(context.log.store(), &context.standing, &overview).attention(Some(snapshot))?;
         found.causes.retain(|cause| !cause.ids.is_empty());
         let mut chosen = self.chosen_group(rows, State::Stuck)?;
@@ -47,6 +50,7 @@ impl Verdicts<'_> {
         Ok(html! { div #problems { (cards) } (self.table(context, &page)) })
     }
 
+    /// Returns the ids of the group that `?group=` names, if there is such a group.
     fn chosen_group(&self, rows: &[Row], state: State) -> Result<Option<Choice>, PageError> {
         let Some(asked) = self.ask.get("group") else { return Ok(None) };
         Ok(self.problem_ids(rows, state)?.iter().find_map(|broken| {
@@ -56,15 +60,25 @@ impl Verdicts<'_> {
         }))
     }
 
-    fn page(&self, context: &PageContext<'_>, rows: &[Row], state: State, of: Option<Choice>) -> Result<Page, Error> {
-        let all = of.as_ref().map_or(rows.iter().map(|row| id_count(row, state) as usize).sum(), |it| it.ids.len());
-        let ((range, others), mut problems) = (self.pages(context).page_range(&["workflows"], all), Vec::new());
-        if let Some(Choice { title, ids }) = of {
+    /// Reads the requested page of the chosen ids, or else of all ids in `state`.
+    fn page(
+        &self,
+        context: &PageContext<'_>,
+        rows: &[Row],
+        state: State,
+        chosen: Option<Choice>,
+    ) -> Result<Page, Error> {
+        let in_state = rows.iter().map(|row| id_count(row, state) as usize).sum();
+        let total = chosen.as_ref().map_or(in_state, |choice| choice.ids.len());
+        let (range, others) = self.pages(context).page_range(&["workflows"], total);
+        let mut problems = Vec::new();
+        if let Some(Choice { title, ids }) = chosen {
             for (declaration, id) in &ids[range] {
                 problems.extend(self.snapshot.problem(*declaration, id)?);
             }
             return Ok(Page { title: Some((title, link(context, state))), problems, others });
         }
+        // The page runs on from one declaration's ids to the next one's. `skipped` counts the ids still to pass before it begins.
         let mut skipped = range.start as u64;
         for (declaration, row) in rows.iter().enumerate() {
             problems.extend(self.snapshot.problems(declaration, state, skipped, range.len() - problems.len())?);

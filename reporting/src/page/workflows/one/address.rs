@@ -22,7 +22,8 @@ pub(crate) fn id_link(context: &PageContext<'_>, id: &str) -> String {
 
 /// Returns the URL of an id's page if the search is nothing but that id or key. Any other filter gives `None`.
 pub(crate) fn search_redirect(context: &mut PageContext<'_>, ask: &Ask) -> Result<Option<String>, PageError> {
-    let (Some(typed), 1) = (ask.get("q"), ask.parameters.len()) else { return Ok(None) };
+    let is_only_parameter = ask.parameters.len() == 1;
+    let Some(typed) = ask.get("q").filter(|_| is_only_parameter) else { return Ok(None) };
     let terms = context.filter(typed).map(|filter| filter.terms).unwrap_or_default();
     if terms.iter().any(|term| term.negated || !matches!(term.what, What::Text(_))) {
         return Ok(None);
@@ -46,10 +47,11 @@ pub(super) fn known_id<'t>(
         {
             return Ok(Some(text));
         }
-        if let Ok(key) = Key::new(text.to_owned())
-            && context.log.key(&key, Version::ZERO, 1)?.1 > Version::ZERO
-        {
-            return Ok(Some(text));
+        if let Ok(key) = Key::new(text.to_owned()) {
+            let (_, head) = context.log.key(&key, Version::ZERO, 1)?;
+            if head > Version::ZERO {
+                return Ok(Some(text));
+            }
         }
     }
     Ok(None)
@@ -61,6 +63,7 @@ pub(super) fn id_of_key(
     snapshot: &Snapshot<'_>,
     name: &str,
 ) -> Result<Option<String>, PageError> {
+    // Only ids have a dossier, which is what the declarations have recorded of them.
     let (Ok(key), None) = (Key::new(name.to_owned()), snapshot.dossier(name)?) else { return Ok(None) };
     let (first, _) = context.log.key(&key, Version::ZERO, 1)?;
     let Some(id) = first.first().and_then(|event| workflow_ids(snapshot, event).pop()) else { return Ok(None) };
@@ -82,8 +85,11 @@ pub(super) fn id_of_event(
     let (mut ids, mut event) = (Vec::new(), Arc::clone(asked));
     for _ in 0..INSPECTED_MAX {
         ids = workflow_ids(snapshot, &event);
-        let Some(cause) = event.causation.as_ref().filter(|_| ids.is_empty()) else { break };
-        let Some(cause) = context.log.event(cause)? else { break };
+        if !ids.is_empty() {
+            break;
+        }
+        let Some(cause_id) = &event.causation else { break };
+        let Some(cause) = context.log.event(cause_id)? else { break };
         event = cause;
     }
     for id in ids.into_iter().chain([asked.key.to_string()]) {
@@ -94,6 +100,7 @@ pub(super) fn id_of_event(
     Ok(None)
 }
 
+/// Returns the ids that the declared workflows give to `event`. A declaration without steps is no workflow.
 fn workflow_ids(snapshot: &Snapshot<'_>, event: &Event) -> Vec<String> {
     let workflows = snapshot.rules.list().iter().filter(|declaration| declaration.steps().is_some());
     workflows.flat_map(|workflow| workflow.ids_of(event)).collect()

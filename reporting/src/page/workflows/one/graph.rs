@@ -43,16 +43,19 @@ pub(super) fn show(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result
     } })
 }
 
+/// Builds the rows of the events and of the folds between them, then those of all that is awaited.
 fn build_rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<Row>, PageError> {
     let IdFacts { id, history, problems, .. } = *facts;
     let events = with_refusals(context, id, &history.events)?;
     let (causes, waits) = (causes::among(&events), &history.waits);
+    // The outline folds long stretches of events, but no event that has broken a rule or at which something waits.
     let marked = problems.iter().filter_map(breaking_position).chain(waits.iter().map(|wait| wait.event.position));
     let lines = rails::outline(&events, &causes, &marked.collect());
     let shown = lines
         .iter()
         .filter_map(|line| if let Line::Event { index, .. } = line { Some(Arc::clone(&events[*index])) } else { None });
     let outcomes = &context.log.outcomes(&shown.collect::<Vec<_>>(), &context.standing)?;
+    // If nothing waits at the last step, its row names all handlers, even those that emitted nothing.
     let last_step =
         history.steps().next_back().filter(|last| waits.iter().all(|it| it.event.position != last.position));
     let handlers = Handlers::Active(last_step.map(|last| last.position));

@@ -19,6 +19,7 @@ const PROBLEMS_MAX: usize = 12;
 
 pub(super) struct Judgement<'a> {
     pub(super) judged: &'a Verdicts<'a>,
+    /// What each declaration has recorded of the id, by the declaration's index.
     pub(super) dossier: Dossier,
     /// The id's own problems.
     pub(super) problems: Vec<Problem>,
@@ -40,8 +41,8 @@ impl<'a> Judgement<'a> {
         for declaration in dossier.records.keys() {
             problems.extend(judged.snapshot.problem(*declaration, id)?);
         }
-        let recorded =
-            judged.violation.as_ref().filter(|it| it.id == id && !problems.iter().any(|facts| is_same(facts, it)));
+        let is_listed = |problem: &Problem| problems.iter().any(|own| is_same(own, problem));
+        let recorded = judged.violation.as_ref().filter(|violation| violation.id == id && !is_listed(violation));
         problems.extend(recorded.cloned());
         Ok(Self { judged, dossier, problems })
     }
@@ -54,7 +55,8 @@ impl<'a> Judgement<'a> {
     pub(super) fn statuses(&self) -> impl Iterator<Item = RuleStatus<'_>> {
         let snapshot = self.judged.snapshot;
         self.dossier.records.iter().map(move |(&index, record)| {
-            let ((state, since), declaration) = (snapshot.standing(index, record), &snapshot.rules.list()[index]);
+            let (state, since) = snapshot.standing(index, record);
+            let declaration = &snapshot.rules.list()[index];
             // A recorded run may have found a violation that its log alone does not show.
             let problem = self.problems.iter().find(|problem| problem.invariant == declaration.name);
             let state = problem.map_or(state, |problem| if problem.is_stuck { State::Stuck } else { State::Violated });
@@ -87,9 +89,9 @@ impl<'a> Judgement<'a> {
                         @if state == State::Satisfied { span.chip.good { "holds" } }
                         @if record.entry.is_late { " " span.chip.warn { "late" } }
                     }
-                    @if let Some((path, state)) = case {
+                    @if let Some((path, case_state)) = case {
                         (steps(path))
-                        p { a href=(context.link(&["variant", &snapshot.variant_id(index, state, digest_of(0, path))])) { "All that went this way" } }
+                        p { a href=(context.link(&["variant", &snapshot.variant_id(index, case_state, digest_of(0, path))])) { "All that went this way" } }
                     }
                 }
                 // If a simulation has failed in the same way, the verdict at the top already offers its replay.

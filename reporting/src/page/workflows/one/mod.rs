@@ -38,6 +38,7 @@ pub(crate) struct Sources<'a> {
     pub(crate) ask: &'a Ask,
     pub(crate) campaigns: &'a Campaigns,
     pub(crate) bus: Option<&'a dyn RunningBus>,
+    /// The verdicts of the declarations. `None` if there are no declarations, or while the log is being judged.
     pub(crate) judged: Option<&'a Verdicts<'a>>,
     /// The progress card, which is shown instead of the verdicts while the log is being judged.
     pub(crate) progress: Option<&'a Markup>,
@@ -76,6 +77,7 @@ pub(crate) fn show_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Re
     }
     let judgement = sources.judged.map(|judged| Judgement::of(judged, id)).transpose()?;
     let key = Key::new(id.to_owned()).ok();
+    // A workflow is guessed only if no declared one has the id, which is not known while the log is being judged.
     let is_declared = judgement.as_ref().is_some_and(Judgement::has_workflow);
     let guess = match &key {
         Some(key) if !is_declared && sources.progress.is_none() => Guess::of_key(context, sources.ask, key)?,
@@ -96,6 +98,7 @@ pub(crate) fn show_event(context: &mut PageContext<'_>, sources: Sources<'_>, id
         return Ok(Reply::redirect(id_link(context, event.key.as_str())));
     };
     let key = &guess.workflow.key;
+    // If other workflows share the key, neither its events nor its verdicts can be taken for this workflow's.
     let own_key = guess.owns_key(context, key)?.then(|| key.clone());
     let judgement = match sources.judged {
         Some(judged) if own_key.is_some() => Some(Judgement::of(judged, key.as_str())?),
@@ -105,6 +108,7 @@ pub(crate) fn show_event(context: &mut PageContext<'_>, sources: Sources<'_>, id
     page(context, sources, Subject::new(key.as_str(), own_key), judgement.as_ref(), Some(&guess))
 }
 
+/// Reads the history of `subject`, adds the problems in which it is involved, and renders the page.
 fn page<'a>(
     context: &mut PageContext<'_>,
     sources: Sources<'_>,
@@ -121,8 +125,9 @@ fn page<'a>(
     }
     let mut history = History::read(context.log.store(), &context.standing, &subject)?;
     // If the bus does not respond, the page shows only what the store knows.
-    if let Some(Ok(overview)) =
-        sources.bus.filter(|_| history.waits.iter().any(Wait::is_of_service)).map(RunningBus::overview)
+    if let Some(bus) = sources.bus
+        && history.waits.iter().any(Wait::is_of_service)
+        && let Ok(overview) = bus.overview()
     {
         history.consult(&overview);
     }
@@ -130,6 +135,7 @@ fn page<'a>(
     add_recorded(context, &mut problems, &history.events, subject.id);
     if problems.iter().any(|problem| problem.is_stuck && problem.id == subject.id) {
         let cause = history.cause(context.log.store())?;
+        // A final reason, such as a handler that emitted nothing, is no open work and so not among the waits. It is put first.
         history.waits.splice(..0, cause.filter(|cause| cause.reason.is_final()));
     }
     let facts = IdFacts { id: subject.id, history: &history, problems: &problems, judgement };

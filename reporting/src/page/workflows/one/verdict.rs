@@ -2,7 +2,7 @@
 //!
 //! * Each source adds its findings, which are sorted by [`Rank`]. A cause comes before its symptom.
 //! * Red means that something is wrong, amber that something is awaited, and green that a declaration holds.
-//! * A page that has found something wrong shows no green.
+//! * A page that has found something wrong, or an id that is not judged, shows no green.
 
 use dacapo_check::{Problem, State, history::History};
 use dacapo_core::{Event, recorded::Answered};
@@ -80,6 +80,7 @@ pub(super) fn findings(
         all.extend(at_rest_finding(context, facts));
     }
     all.sort_by_key(|finding| finding.rank);
+    // The ranks up to `NotJudged` say that something is wrong, unanswered or unknown.
     if all.first().is_some_and(|worst| worst.rank <= Rank::NotJudged) {
         all.retain(|finding| finding.rank != Rank::Holds);
     }
@@ -93,6 +94,7 @@ pub(super) fn cards(findings: &[Finding]) -> Markup {
     } } } }
 }
 
+/// Describes a violated or stuck id. That is the page's own id, or another in whose problem its events are involved.
 fn problem_finding(context: &PageContext<'_>, facts: &IdFacts<'_>, problem: &Problem) -> Result<Finding, PageError> {
     let breaking = breaking_position(problem).and_then(|position| facts.history.index_of(position));
     let is_own = problem.id == facts.id;

@@ -15,6 +15,7 @@ pub(super) fn finding(context: &PageContext<'_>, id: &str, bus: Option<&dyn Runn
     let (rank, label) = match &wait.reason {
         Reason::Parked { .. } => (Rank::Failed, "Parked"),
         reason if reason.has_failed() => (Rank::Failed, "Failed"),
+        // A final reason means that no work is open, so nothing will follow.
         reason if reason.is_final() => (Rank::Failed, "Stopped"),
         Reason::Timer { .. } => (Rank::Timer, "Waiting"),
         _ => (Rank::Pending, "Waiting"),
@@ -34,6 +35,7 @@ fn describe_wait(context: &PageContext<'_>, wait: &Wait) -> Markup {
     let (event, key) = (&*wait.event, parts::key(context, &wait.event.key));
     let due = wait.due.map(|due| html! { span.dated { (parts::time(due)) } });
     html! { @match (&wait.reason, &wait.failure) {
+        // A handler fails at the event `failing`, which is the awaited event or an earlier one of its key.
         (reason, Some((failing, failures))) => {
             @if let Some(service) = reason.service() { (parts::service(context, service.as_str())) }
             " has failed " (count(u64::from(*failures), "time", "times")) " at " (link(context, failing)) " on " (key)
@@ -51,6 +53,7 @@ fn describe_wait(context: &PageContext<'_>, wait: &Wait) -> Markup {
         (reason, _) if reason.has_failed() || reason.is_final() => {
             (link(context, event)) " came at " (parts::since(context, event.time)) ". " (data(context, event))
         }
+        // A call or a handler is only slow.
         _ => {
             @if let Some(Call { outside, request, .. }) = Call::of(event) {
                 strong { (event.source) } " has asked for " a href=(context.event(event)) { "a call" } " to the external service "
