@@ -48,6 +48,7 @@ pub struct LuaBank {
 
 impl LuaBank {
     fn new(name: &'static str, scripts: Vec<(&'static str, usize, Script)>) -> Self {
+        // With `compares`, every call of a script is made twice and compared with its rebuild handler.
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         Self { name, scripts, settings }
     }
@@ -173,6 +174,7 @@ impl Scenario for LuaBank {
         let mut all = handlers::properties();
         for property in Bank.properties() {
             let is_conserved = property.name() == properties::MoneyIsConserved::default().name();
+            // Cashback for points is a further source of money, which that property must know.
             let inner: Box<dyn Property> = if self.has_nectar() && is_conserved {
                 Box::new(properties::MoneyIsConserved::with_cashback())
             } else {

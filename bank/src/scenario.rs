@@ -79,6 +79,7 @@ impl Scenario for Bank {
         skippable
     }
 
+    /// The bank is known to reach every coverage mark, so a campaign that misses one has proved nothing.
     fn leads_everywhere(&self) -> bool {
         true
     }

@@ -106,6 +106,7 @@ impl Service for Users {
         Some(Contribution { gather: created.user.key(), value })
     }
 
+    /// After a person was forgotten, it is enough to follow the affected keys again.
     fn begin_refolding(&self, _: &std::collections::BTreeSet<Key>) -> bool {
         true
     }

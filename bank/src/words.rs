@@ -20,6 +20,7 @@ fn text<'a>(payload: &'a Value, field: &str) -> &'a str {
 /// Describes an event, such as `alice-1 paid carol-1 £17.00`. A debit or credit is described by its transfer in `together`.
 pub(crate) fn describe_event(event: &Event, together: &[&Event]) -> Option<String> {
     let data = payload(event);
+    // The key without its prefix: the id of an account, or else of a user or a transfer.
     let account = event.key.as_str().split_once('-').map_or("", |(_, id)| id);
     Some(match event.event_type.as_str() {
         "UserCreated" => format!("{account} became a customer"),

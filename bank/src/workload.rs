@@ -27,12 +27,15 @@ const BURST_SPREAD_US: u64 = 3_000;
 /// Draws about `operations` operations over `duration_us` for `customers` customers, in order of their times.
 pub(crate) fn draw(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
     let mut plan = Plan { draw, operations: Vec::new(), accounts: Vec::new(), orders: Vec::new() };
-    // Signing up takes at most a third of the operations. A small plan has fewer users, rather than users without money.
+    // Signing up takes at most a third of the operations: one for each user, and two for each account, so at least three
+    // per user. A small plan has fewer users, rather than users without money.
     let users = (operations / 9).clamp(1, (customers as usize).max(1));
     let accounts_max = ((operations / 3 / users).saturating_sub(1) / 2).clamp(1, ACCOUNTS_PER_USER_MAX);
+    let sign_up_us = duration_us / 6;
     for user in 0..users {
-        plan.sign_up(user, accounts_max, duration_us / 6);
+        plan.sign_up(user, accounts_max, sign_up_us);
     }
+    // All other operations begin between 20 % and 95 % of the duration.
     let rest = operations.saturating_sub(plan.operations.len());
     let (first_us, last_us) = (duration_us / 5, duration_us / 20 * 19);
     let mut times: Vec<u64> = (0..rest).map(|_| first_us + plan.below(last_us - first_us + 1)).collect();
@@ -98,6 +101,7 @@ impl Plan<'_> {
     /// Adds a user with accounts and a deposit in each, all within `within_us`.
     fn sign_up(&mut self, user: usize, accounts_max: usize, within_us: u64) {
         let name = user_name(user);
+        // The owner of a hot account gets a second one, for savings, if there is room.
         let count = if user < HOT_ACCOUNTS_MAX && accounts_max > 1 {
             2 + self.below(accounts_max as u64 - 1)
         } else {
@@ -145,8 +149,10 @@ impl Plan<'_> {
     /// Draws the index of an account for which `wanted` holds, or of any account if there is none.
     fn pick_account(&mut self, wanted: impl Fn(&Account) -> bool) -> usize {
         let found: Vec<usize> = (0..self.accounts.len()).filter(|&index| wanted(&self.accounts[index])).collect();
-        let index = self.below(if found.is_empty() { self.accounts.len() } else { found.len() } as u64) as usize;
-        found.get(index).copied().unwrap_or(index)
+        if found.is_empty() {
+            return self.below(self.accounts.len() as u64) as usize;
+        }
+        found[self.below(found.len() as u64) as usize]
     }
 
     /// Orders a transfer between accounts of the plan, and expects it to go well if the money is there.
@@ -188,6 +194,7 @@ impl Plan<'_> {
         for number in 0..count {
             let customer = (first + number) % self.user_count();
             let to = self.pick_recipient(from);
+            // More than half of the balance, so that no two of the transfers fit.
             let pence = (balance / 2 + 1 + self.below(balance / 4)).min(balance.max(1));
             let at_us = at_us + self.below(BURST_SPREAD_US);
             self.order(customer as usize, at_us, from, to, pence);

@@ -83,6 +83,7 @@ impl Property for AccountsAreOpened {
             self.requested.iter().filter(|(id, _)| is_stuck(id)).map(|(id, (_, step))| (id, *step)).collect();
         let Some((first, _)) = stuck.first() else { return Ok(()) };
         let message = format!("accounts that were asked for and never opened: {}, among them {first}", stuck.len());
+        // The violation has no step of its own, hence 0. It names the steps of up to eight requests.
         broken(self, 0, message, stuck.iter().map(|(_, step)| *step).take(8).collect())
     }
 

@@ -121,6 +121,7 @@ impl AnswersAgreeWithLog {
             if attempts == 1 {
                 operation.refused_at = Some(step);
             }
+            // An effect contradicts the refusal only if it cannot come from another attempt that was still in flight.
             return match effect {
                 Some(effect) if was_in_log || attempts == 1 => {
                     let message =
@@ -143,6 +144,7 @@ impl AnswersAgreeWithLog {
         };
         let event = &effect.event;
         let data: Value = event.data.to().unwrap_or(Value::Null);
+        // A field that the request has left out is not compared.
         let mismatch = fields.iter().find(|(field, value)| !value.is_null() && data[*field] != *value);
         if event.event_type.as_str() != event_type || event.key.as_str() != key || mismatch.is_some() {
             let message = format!(

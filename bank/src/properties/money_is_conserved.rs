@@ -206,11 +206,11 @@ impl MoneyIsConserved {
         let own: Vec<&Move<'_>> =
             moves.iter().filter(|money| money.transaction.as_deref() == Some(id) && money.why == "transfer").collect();
         for (is_debit, what, account) in [(true, "debit", &ordered.from), (false, "credit", &ordered.to)] {
-            let is_correct = |money: &&&Move<'_>| {
+            let is_correct = |money: &Move<'_>| {
                 money.account == account && money.pence == ordered.pence && money.event.correlation == event.correlation
             };
-            let all: Vec<_> = own.iter().filter(|money| money.is_debit == is_debit).collect();
-            if all.len() != 1 || all.iter().filter(|money| is_correct(money)).count() != 1 {
+            let all: Vec<&Move<'_>> = own.iter().copied().filter(|money| money.is_debit == is_debit).collect();
+            if !matches!(all[..], [only] if is_correct(only)) {
                 let seen: Vec<String> = all
                     .iter()
                     .map(|money| {

@@ -119,6 +119,7 @@ impl ReadModelsAgree {
         let shown = subject.value_in(status, &serde_json::from_str(body).unwrap_or(Value::Null));
         let empty = Vec::new();
         let history = self.histories.get(&subject).unwrap_or(&empty);
+        // The response may show the value that held when the request was sent, or any later one.
         let since = history.partition_point(|(position, _)| *position <= sent_at);
         let before = since.checked_sub(1).map_or(Value::Null, |last| history[last].1.clone());
         let possible: Vec<Value> =

@@ -65,6 +65,7 @@ impl Property for TransfersAreDecided {
             .collect();
         let Some((first, _)) = stuck.first() else { return Ok(()) };
         let message = format!("transfers that were ordered and never decided: {}, among them {first}", stuck.len());
+        // The violation has no step of its own, hence 0. It names the steps of up to eight orders.
         broken(self, 0, message, stuck.iter().map(|(_, step)| *step).take(8).collect())
     }
 

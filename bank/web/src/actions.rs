@@ -151,7 +151,8 @@ impl ActionHandler {
             (status, _) => return Err(refused(status)),
         }
         // The response proves that it happened. Wait for the ledger too, or the next page might show the old balance.
-        // The position in the response is that of the last event, whose type the ledger may not follow.
+        // The position in the response is that of the last event, whose type the ledger may not follow. So it is enough
+        // that the ledger has the request's entry, or has passed that position.
         let position = response.position.unwrap_or(Position::ZERO);
         let entered = |ledger: &Ledger| {
             let entries = ledger.account(&account).map(|account| account.entries.iter().rev());
@@ -218,6 +219,7 @@ impl ActionHandler {
     async fn own_account(&self, user: &UserId, account: &str) -> Result<(AccountId, String), Refusal> {
         let not_yours = || Outcome::rejected("account", "This is not your account. Choose one of yours.");
         let id = AccountId::new(account).map_err(|_| not_yours())?;
+        // It always returns `Some`, so `until` waits only for the ledger. The inner option is `None` for a foreign account.
         let owned_name = |ledger: &Ledger| {
             let account = ledger.account(&id).filter(|account| account.owner == *user);
             Some(account.map(|account| account.name.clone()))

@@ -82,11 +82,13 @@ fn parse_digits(number: &str) -> Digits {
         Some(separator) => {
             let mut groups = whole.split(separator);
             let first = groups.next().unwrap_or_default();
-            let is_first = matches!(first.len(), 1..=3) && all_digits(first) && !first.starts_with('0');
-            let are_groups = groups.clone().all(|group| group.len() == 3 && all_digits(group));
-            if !is_first || !are_groups || Some(separator) == point || !matches!(separator, ',' | '.' | ' ' | '\'') {
+            let is_first_valid = matches!(first.len(), 1..=3) && all_digits(first) && !first.starts_with('0');
+            let are_others_valid = groups.clone().all(|group| group.len() == 3 && all_digits(group));
+            let is_separator_valid = matches!(separator, ',' | '.' | ' ' | '\'') && Some(separator) != point;
+            if !(is_first_valid && are_others_valid && is_separator_valid) {
                 return Digits::None;
             }
+            // Such as `1.250`.
             if separator == '.' && places.is_empty() && groups.clone().count() == 1 {
                 return Digits::Ambiguous { before: first.to_owned(), after: groups.collect() };
             }
@@ -94,7 +96,9 @@ fn parse_digits(number: &str) -> Digits {
         }
     };
     let plain = plain.trim_start_matches('0');
+    // The caller refuses `u64::MAX` as too large.
     let whole = if plain.len() > DIGITS_MAX { u64::MAX } else { plain.parse().unwrap_or_default() };
+    // Pad the decimal places on the right: `.5` is 50 pence.
     Digits::Amount { whole, pence: format!("{places:0<2}").parse().unwrap_or_default() }
 }
 

@@ -38,8 +38,10 @@ impl Limiter {
     pub fn take(&self, who: &str, now: Timestamp) -> Result<(), Duration> {
         let mut buckets = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
         let refill_time = self.pace.every * self.pace.tries;
+        // Each try delays the moment at which the bucket is full. It is overdrawn if that is more than a whole refill away.
         let full_at = buckets.get(who).copied().unwrap_or(now).max(now) + self.pace.every;
-        if let Some(wait) = full_at.since(now).checked_sub(refill_time).filter(|wait| !wait.is_zero()) {
+        let wait = full_at.since(now).saturating_sub(refill_time);
+        if !wait.is_zero() {
             return Err(wait);
         }
         if buckets.len() >= BUCKETS_MAX && !buckets.contains_key(who) {

@@ -67,6 +67,7 @@ pub struct Ledger {
     forgotten: Vec<UserId>,
     /// The accounts that were requested and are not open yet, each with its user.
     requested: BTreeMap<AccountId, UserId>,
+    /// All payments that are remembered, pending or decided.
     orders: BTreeMap<TransactionId, Payment>,
     /// The ids of decided orders, oldest first. The oldest are dropped from `orders`.
     decided: VecDeque<TransactionId>,
@@ -239,6 +240,7 @@ impl Ledger {
     }
 
     fn on_points(&mut self, event: &Event, update: impl Fn(u64, u64) -> u64) {
+        // The points of an account are counted by the service `nectar`, on a key of its own.
         let Some(id) = event.key.as_str().strip_prefix("nectar-").and_then(|id| AccountId::new(id).ok()) else {
             return;
         };

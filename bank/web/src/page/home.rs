@@ -116,6 +116,7 @@ fn statement(home: &Home<'_>) -> Markup {
 fn action_forms(home: &Home<'_>) -> Markup {
     let is_empty = home.view.accounts.is_empty();
     let tab = |action: &str, text: &str, key: &str| {
+        // The id of an input begins with its form's action, as in `pay-to`. A rejected form stays the chosen tab.
         let rejected = home.typed.keys().find_map(|id| id.split('-').next());
         let chosen = rejected.unwrap_or(if is_empty { "open" } else { "pay" });
         html! {

@@ -40,6 +40,7 @@ pub(crate) fn page(welcome: &Welcome<'_>, chaos: Option<&ChaosStatus>) -> Markup
     frame::page("Welcome", &frame::Head { user: None, token: welcome.token, chaos }, &body)
 }
 
+/// The form to sign up if `is_new`, or else the one to log in.
 fn form(welcome: &Welcome<'_>, is_new: bool) -> Markup {
     let (action, title, id) = if is_new { ("/sign-up", "Sign up", "new") } else { ("/log-in", "Log in", "known") };
     let wrong = welcome.wrong.filter(|_| welcome.is_new == is_new);

@@ -38,6 +38,7 @@ impl Site {
                 UserId::new(format!("c{}", self.next_number.fetch_add(1, Ordering::Relaxed))).expect("can be an id");
             let is_taken = |ledger: &Ledger| Some(ledger.knows(&id) || ledger.forgotten().contains(&id));
             let Some(is_taken) = self.ledger.until(LEDGER_WAIT_MAX, is_taken).await else { return Ok(None) };
+            // The vault may know an id that the log has lost, or a user whose name looks like this id.
             if !is_taken && self.vault.by_id(&id).await?.is_none() && self.vault.by_name(id.as_str()).await?.is_none() {
                 return Ok(Some(id));
             }
@@ -49,11 +50,11 @@ impl Site {
         let mut fields = fields.clone();
         for (_, text) in fields.iter_mut().filter(|(name, _)| ["account", "to"].contains(&name.as_str())) {
             let Ok(account) = AccountId::new(typed::account(text)) else { continue };
-            if let Some((name, rest)) = account.as_str().split_once('-')
-                && let Some(owner) = self.vault.by_name(name).await?
-                && self.ledger.until(LEDGER_WAIT_MAX, |ledger| Some(ledger.account(&account).is_some())).await
-                    != Some(true)
-            {
+            let Some((name, rest)) = account.as_str().split_once('-') else { continue };
+            let Some(owner) = self.vault.by_name(name).await? else { continue };
+            // An account that exists under the typed id is left as it is.
+            let exists = self.ledger.until(LEDGER_WAIT_MAX, |ledger| Some(ledger.account(&account).is_some())).await;
+            if exists != Some(true) {
                 *text = format!("{}-{rest}", owner.id);
             }
         }

@@ -99,7 +99,7 @@ struct LiveConnection {
     user: UserId,
     session: SecretHash,
     socket: WebSocket,
-    /// The generation of the ledger from which the page has its data. `None` at the beginning.
+    /// The generation of the ledger, which counts its rebuilds, from which the page has its data. `None` at the beginning.
     generation: Option<u64>,
     /// The page knows everything up to this position.
     at: Position,
@@ -155,11 +155,12 @@ impl LiveConnection {
     }
 
     async fn send_changes(&mut self) -> Result<(), ConnectionClosed> {
-        let (user, at, known, mark) = (&self.user, self.at, self.generation, self.mark.as_deref());
+        let (user, at, page_generation, page_mark) = (&self.user, self.at, self.generation, self.mark.as_deref());
         let read = self.site.ledger.read(|generation, ledger| {
-            let was_rebuilt = known.is_some_and(|known| known != generation);
-            let news = match mark {
-                _ if was_rebuilt || at == Position::ZERO || at > ledger.position() => None,
+            let was_rebuilt = page_generation.is_some_and(|known| known != generation);
+            let needs_whole_state = was_rebuilt || at == Position::ZERO || at > ledger.position();
+            let news = match page_mark {
+                _ if needs_whole_state => None,
                 Some(mark) => ledger.news_since(user, at, mark),
                 None => ledger.news(user, at),
             };
@@ -170,6 +171,7 @@ impl LiveConnection {
             };
             (generation, ledger.position(), update)
         });
+        // The ledger cannot be read while it is rebuilt. The page is told so once.
         let Some((generation, position, update)) = read else {
             if !std::mem::replace(&mut self.is_rebuilding, true) {
                 self.send_update(&LiveMessage::Reading).await?;

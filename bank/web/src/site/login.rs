@@ -112,7 +112,8 @@ async fn start_session(
 
 async fn register(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<Person, LoginError> {
     let text = |name: &str| fields.get(name).map_or("", String::as_str);
-    let id = parse_name(text("name")).ok_or_else(|| {
+    // The name has the type of an id, but the user's id is a new one, such as `c101`.
+    let name = parse_name(text("name")).ok_or_else(|| {
         let sentence = "Choose a name of 2 to 20 letters from a to z and digits, beginning with a letter.";
         LoginError::new(StatusCode::UNPROCESSABLE_ENTITY, sentence)
     })?;
@@ -128,15 +129,15 @@ async fn register(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<Per
     }
     site.sign_ups_of_address.take(&visitor.address.to_string(), site.now()).map_err(LoginError::rate_limited)?;
     // Repeating an unfinished sign-up checks that name's password, so it also counts as a log-in attempt.
-    site.log_ins_of_name.take(id.as_str(), site.now()).map_err(LoginError::rate_limited)?;
-    let taken = || LoginError::new(StatusCode::CONFLICT, format!("The name {id} is taken. Choose another one."));
+    site.log_ins_of_name.take(name.as_str(), site.now()).map_err(LoginError::rate_limited)?;
+    let taken = || LoginError::new(StatusCode::CONFLICT, format!("The name {name} is taken. Choose another one."));
     // A name that equals another user's id could receive that user's payments.
-    if site.vault.by_id(&id).await?.is_some_and(|other| other.name != id.as_str()) {
+    if site.vault.by_id(&name).await?.is_some_and(|other| other.name != name.as_str()) {
         return Err(taken());
     }
     let busy = || LoginError::new(StatusCode::SERVICE_UNAVAILABLE, "The bank is not responding. Try again.");
-    let number = site.new_id().await?.ok_or_else(busy)?;
-    let person = site.vault.sign_up(&number, id.as_str(), password).await?.ok_or_else(taken)?;
+    let id = site.new_id().await?.ok_or_else(busy)?;
+    let person = site.vault.sign_up(&id, name.as_str(), password).await?.ok_or_else(taken)?;
     create_user(site, &person).await?;
     Ok(person)
 }
@@ -160,7 +161,8 @@ async fn authenticate(site: &Site, visitor: &Visitor, fields: &Fields) -> Result
     Ok(person)
 }
 
-/// Whether the log has the user. A restored log lacks the users who signed up after its backup.
+/// Whether the log has the user. A restored log lacks the users who signed up after its backup. While the ledger is being
+/// rebuilt, the user is assumed to be there.
 fn is_in_log(site: &Site, id: &UserId) -> bool {
     site.ledger.read(|_, ledger| ledger.knows(id)).unwrap_or(true)
 }

@@ -26,6 +26,7 @@ const SESSIONS_MAX: u32 = 16;
 /// The number of threads that hash. A hash takes tens of milliseconds and 19 MiB, and other work needs half of the cores.
 const HASHERS: usize = 2;
 
+/// `claim` and `is_made` are a person's `request_key` and `is_created`. `kept` is the hash of a session's secret.
 const SCHEMA: &str = "
     PRAGMA fullfsync = ON;
     PRAGMA journal_mode = WAL;
@@ -204,6 +205,7 @@ impl Vault {
         let until = now + SESSION.as_micros() as i64;
         let insert = move |connection: &Connection| {
             connection.execute("DELETE FROM sessions WHERE until <= ?1", [now])?;
+            // Keep only the user's newest sessions, with room for one more. `LIMIT -1` means no limit.
             let oldest = "DELETE FROM sessions WHERE kept IN
                 (SELECT kept FROM sessions WHERE user = ?1 ORDER BY until DESC LIMIT -1 OFFSET ?2)";
             connection.execute(oldest, params![id.as_str(), SESSIONS_MAX - 1])?;
