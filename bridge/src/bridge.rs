@@ -93,6 +93,7 @@ impl Bridge {
     /// The default name of the service that sends to the topic. Dots are replaced, since names with a dot belong to couriers.
     pub(crate) fn service(&self) -> ServiceName {
         let name = format!("kafka-{}", self.topic.name.replace('.', "_"));
+        // A name that is too long is cut, and gets a hash to keep it unique.
         ServiceName::new(name.as_str())
             .unwrap_or_else(|_| ServiceName::of(format!("{name:.47}-{:016x}", digest_of(0, &name))))
     }

@@ -29,6 +29,7 @@ pub enum Error {
 impl From<ClientError> for Error {
     fn from(error: ClientError) -> Self {
         match error {
+            // Unauthorized, Forbidden and Misdirected Request.
             ClientError::Answered { status: 401 | 403 | 421, .. } => Self::Refused(error.to_string()),
             _ => Self::Unavailable(error.to_string()),
         }

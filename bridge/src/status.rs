@@ -88,7 +88,9 @@ impl Status {
 
     pub(crate) fn recover(&self, part: Part) {
         let mut problems = lock(&self.problems);
-        if problems.remove(&part).is_some() && problems.is_empty() && !matches!(part, Part::Partition(_)) {
+        let was_last_problem = problems.remove(&part).is_some() && problems.is_empty();
+        // The problem of a stopped partition ends only because this instance gives the partition up.
+        if was_last_problem && !matches!(part, Part::Partition(_)) {
             tracing::info!("the bridge works again");
         }
     }

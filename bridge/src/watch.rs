@@ -133,7 +133,8 @@ impl Watch {
         {
             tracing::warn!("{text}");
         }
-        (self.warning, self.settings_due) = (warning, now + SETTINGS_INTERVAL);
+        self.warning = warning;
+        self.settings_due = now + SETTINGS_INTERVAL;
     }
 
     fn check_beginnings(&mut self, status: &Status, topic: &Topic, partitions: &[i32]) -> Result<(), Error> {

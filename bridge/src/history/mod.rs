@@ -83,6 +83,7 @@ pub fn fill(
                 register(bridge, &service)?;
                 filled.services.push(service);
             }
+            // After a gap, the cause may be among the missing events, and is then left out.
             if let Some(cause) = event.causation.as_ref().filter(|_| filled.missing > 0)
                 && !spool.contains(cause)?
             {
@@ -112,6 +113,7 @@ fn read_topic(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
         // Read until a fetch shows the partition's end. If given the end offset, the broker Tansu leaves out most of its last batch.
         reader.read(partition, offsets.start..i64::MAX, |fetched| {
             filled.records += 1;
+            // A record belongs to the copy if it holds an original event, and was sent by this bus.
             match original::read(&fetched.record).filter(|_| mapping::sender(&fetched.record) == Some(bus)) {
                 Some(original) => filled.repeats += u64::from(!spool.add(original.log, &original.event)?),
                 None => filled.foreign += 1,
@@ -129,6 +131,7 @@ fn read_topic(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
     Ok(spool)
 }
 
+/// Refuses a bus with a service that takes any type. Those that an earlier attempt has registered take none.
 fn check_no_service(bridge: &Bridge) -> Result<(), Error> {
     let listed: Value = bridge.wait_for(bridge.bus.client.call(Method::Get, &["v1", "services"], &Value::Null))??;
     match listed["services"].as_array().into_iter().flatten().find(|service| !service["types"][0].is_null()) {

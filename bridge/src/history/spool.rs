@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::Error;
 
+/// `log` identifies the log that an event is from. `is_repeated` marks a forgetting that a restore has repeated.
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF;
     PRAGMA cache_size = -16384;
@@ -33,11 +34,13 @@ const RESTORES: &str = "
         SELECT position, max(max(time)) OVER (ORDER BY position) FROM events WHERE NOT is_repeated
         GROUP BY position HAVING count(*) > 1;";
 
+/// Removes each event that is older than the last restore at or before its position.
 const TAKE_BACK: &str = "
     DELETE FROM events WHERE time < (
         SELECT time FROM restores WHERE restores.position <= events.position ORDER BY restores.position DESC LIMIT 1)";
 
 /// Leaves one event at each position with a repeated forgetting: that one if a restore follows, and else the earlier event.
+/// `restored` has the positions of restores, and of the unbroken runs of repeated forgettings just before them.
 const RESOLVE_REPEATED: &str = "
     WITH RECURSIVE restored (position) AS (
         SELECT position FROM restores

@@ -56,11 +56,13 @@ impl<'a> Log<'a> {
 
     /// Whether a bookmark belongs to this log, which may have been restored since. If so, its oldest event is remembered.
     pub(super) fn recognise(&mut self, bookmark: &Bookmark) -> Result<bool, Error> {
+        // Without a receipt, the group has written nothing yet.
         let Some(receipt) = bookmark.receipt else { return Ok(true) };
         if self.adopt(receipt)? {
             self.remember(bookmark.oldest.unwrap_or(receipt));
             return Ok(true);
         }
+        // The log lacks the receipt's event. It is the same log, only restored, if it still has the oldest one.
         if let Some(oldest) = bookmark.oldest {
             return self.adopt(oldest);
         }
@@ -84,6 +86,7 @@ impl<'a> Log<'a> {
             return Ok(Verdict::Refused(format!("it takes {} bytes, the limit is {FRAME_BYTES_MAX}", body.len())));
         }
         let bridge = self.bridge;
+        // `None` means that the log was replaced.
         let attempt = || if self.is_same_log()? { self.attempt(content_type, body).map(Some) } else { Ok(None) };
         retrying(bridge, Part::Bus, attempt)?.ok_or_else(replaced_error)
     }
@@ -93,13 +96,18 @@ impl<'a> Log<'a> {
             Ok(receipts) => {
                 let mut figures = self.bridge.status.figures();
                 for Published { position, time, is_duplicate, .. } in receipts {
-                    *if is_duplicate { &mut figures.duplicates } else { &mut figures.records } += 1;
+                    if is_duplicate {
+                        figures.duplicates += 1;
+                    } else {
+                        figures.records += 1;
+                    }
                     self.remember(Receipt { position, time });
                 }
                 Ok(Verdict::Accepted)
             }
             Err(ClientError::Refused { reason: Refusal::Forbidden, message }) => Ok(Verdict::Forbidden(message)),
             Err(ClientError::Refused { message, .. }) => Ok(Verdict::Refused(message)),
+            // The statuses by which the bus rejects the body itself: malformed, too large, of a wrong type, or invalid.
             Err(ClientError::Answered { status: 400 | 413 | 415 | 422, detail, .. }) => Ok(Verdict::Refused(detail)),
             Err(ClientError::Inconsistent { key, head, .. }) => {
                 Ok(Verdict::Refused(format!("its expectedversion does not hold: {key} is at version {head}")))
@@ -114,6 +122,7 @@ impl<'a> Log<'a> {
         self.oldest = Some(self.oldest.unwrap_or(receipt).min(receipt));
     }
 
+    /// Whether the log still has the newest known event. If none is known, it is enough that the bus responds.
     fn is_same_log(&self) -> Result<bool, Error> {
         match self.newest {
             Some(newest) => self.has_event(newest),

@@ -42,7 +42,7 @@ pub(super) struct Member<'a> {
     partitions: BTreeMap<i32, Progress>,
     /// The partitions that have had no leader since they were assigned.
     leaderless: BTreeSet<i32>,
-    /// The last bookmark that this process has stored for each partition.
+    /// The last bookmark, which is the text beside a committed offset, that this process has stored for each partition.
     bookmarks: &'a mut BTreeMap<i32, Bookmark>,
 }
 
@@ -83,7 +83,8 @@ impl Member<'_> {
         loop {
             self.bridge.check_running()?;
             let batch = Batch::poll(self.group, &self.route, TICK);
-            if !batch.entries.is_empty() || batch.positions.is_err() || self.bridge.now().since(checked) >= IDLE_CHECK {
+            let has_news = !batch.entries.is_empty() || batch.positions.is_err();
+            if has_news || self.bridge.now().since(checked) >= IDLE_CHECK {
                 self.process_backlog(batch)?;
                 checked = self.bridge.now();
                 if was_assigned {
@@ -93,7 +94,8 @@ impl Member<'_> {
             match self.group.pending_rebalance() {
                 Some(Rebalance::Assign(partitions)) => {
                     self.assign(&partitions)?;
-                    (checked, was_assigned) = (self.bridge.now(), true);
+                    checked = self.bridge.now();
+                    was_assigned = true;
                 }
                 Some(Rebalance::Revoke(partitions)) => self.revoke(&partitions)?,
                 None if self.has_leader_returned() => self.resume()?,
@@ -105,6 +107,7 @@ impl Member<'_> {
     /// Processes a batch, and those that wait behind it.
     fn process_backlog(&mut self, mut batch: Batch) -> Result<(), Error> {
         let (group, route) = (self.group, self.route);
+        // Fetch the next batch meanwhile, unless this one is small or has failed, or the partitions are about to change.
         while batch.entries.len() >= PREFETCH_MIN
             && batch.positions.is_ok()
             && group.pending_rebalance().is_none()
@@ -133,9 +136,11 @@ impl Member<'_> {
                 _ => wanted.push(entry),
             }
         }
+        // Publishing checks that the log is still the same. With nothing to publish, that is checked here.
         if wanted.is_empty() {
             self.log.check()?;
         }
+        // Each run of records can be published in one request.
         for run in wanted.chunk_by(|one, next| next.incoming.may_follow(&one.incoming)) {
             self.publish(run)?;
         }
@@ -144,6 +149,7 @@ impl Member<'_> {
         for (partition, last) in last_records {
             self.advance(partition, last.offset + 1, Some(LastRecord::new(last)))?;
         }
+        // The consumer's positions may be beyond the last records, since some offsets have no record.
         for (partition, next) in positions? {
             let last = self.partitions.get(&partition).and_then(|progress| progress.last.clone());
             self.advance(partition, next, last)?;
@@ -253,6 +259,7 @@ impl Member<'_> {
         Ok(())
     }
 
+    /// Whether a partition that was assigned without a leader has one now.
     fn has_leader_returned(&self) -> bool {
         !self.leaderless.is_subset(&self.bridge.topic.known_partitions().leaderless)
     }

@@ -50,15 +50,20 @@ pub fn bring_in(
     let mut dead_letters = dead_letters.map(|topic| DeadLetters::open(bridge, topic)).transpose()?;
     bridge.monitor(Direction::In, http)?;
     tracing::info!("reading the topic {} in the group {}", bridge.topic.name, bridge.group());
-    let (started, mut pauses, mut bookmarks) = (bridge.now(), 1, BTreeMap::new());
+    let started = bridge.now();
+    let mut pauses = 1;
+    // The last metadata that this process has committed for each partition. It outlives a membership.
+    let mut bookmarks = BTreeMap::new();
     loop {
         let joined = bridge.now();
         match Member::run(bridge, dead_letters.as_mut(), new_log, &mut bookmarks) {
+            // A denial soon after the start ends the bridge. A later one is retried.
             Err(denied @ Error::Denied(_)) if bridge.now().since(started) < RETRY_TIMEOUT => return Err(denied),
             Err(Error::Unavailable(why) | Error::Denied(why)) => bridge.status.fail(Part::Consumer, &why),
             Err(error) => return Err(error),
         }
-        pauses = if bridge.now().since(joined) < RETRY_TIMEOUT { (2 * pauses).min(PAUSES_MAX) } else { 1 };
+        let failed_soon = bridge.now().since(joined) < RETRY_TIMEOUT;
+        pauses = if failed_soon { (2 * pauses).min(PAUSES_MAX) } else { 1 };
         (0..pauses).try_for_each(|_| bridge.pause())?;
     }
 }

@@ -25,6 +25,7 @@ pub(super) struct Progress {
     pub(super) first: i64,
     pub(super) next: i64,
     pub(super) last: Option<LastRecord>,
+    /// Whether reading has stopped at a record that was refused.
     pub(super) is_stopped: bool,
 }
 
@@ -38,8 +39,10 @@ pub(super) struct StartFinder<'a> {
 
 /// A search backwards through the log, for the newest record of each partition.
 struct Search {
+    /// Where the next page begins. `None` once the beginning of the log is reached.
     cursor: Option<Position>,
     deadline: Timestamp,
+    /// The highest offset that was found so far, by partition.
     newest: BTreeMap<i32, i64>,
 }
 
@@ -58,15 +61,19 @@ impl<'a> StartFinder<'a> {
     ) -> Result<Progress, Error> {
         let Bridge { topic, status, .. } = self.bridge;
         let progress = |first, next| Progress { first, next, last: None, is_stopped: false };
-        let (oldest, old_end) = (offsets.start, status.figures().ends.take(partition));
+        let oldest = offsets.start;
+        // The end that a broker reported last, or 0.
+        let old_end = status.figures().ends.take(partition);
         let Some(CommittedOffset { next, bookmark }) = committed else { return Ok(progress(oldest, oldest)) };
         let name = format!("partition {partition} of {}", topic.name);
 
-        if bookmark.topic_id.as_deref().zip(self.topic_id).is_some_and(|(then, now)| then != now) {
+        let is_new_topic = bookmark.topic_id.as_deref().zip(self.topic_id).is_some_and(|(then, now)| then != now);
+        if is_new_topic {
             tracing::warn!("{name} is read from its beginning, since the topic was made anew");
             return Ok(progress(oldest, oldest));
         }
         let cut = self.truncated_at(partition, &offsets, next, bookmark.last.as_ref())?;
+        // The receipt names an event. If the log still has it, it has all records before `next`.
         let mut is_in_log = true;
         if let Some(receipt) = bookmark.receipt
             && !log.adopt(receipt)?
@@ -79,10 +86,11 @@ impl<'a> StartFinder<'a> {
             status.figures().missed += (oldest - next) as u64;
         }
         if let Some(cut) = cut {
-            // Without ids, a topic that was made anew looks the same.
+            // Without ids, a topic that was made anew looks like a truncated one, so all of it is read again.
             let again = if self.topic_id.is_some() { bookmark.first.min(cut).max(oldest) } else { oldest };
             let kept = if is_in_log { "the log keeps those that were read" } else { "the log may have lost them too" };
             let consequence = format!("{kept}, and the partition is read again from offset {again}");
+            // A partition that has shrunk has also lost the records up to its old end, which were never read.
             let end = if offsets.end < old_end { next.max(old_end) } else { next };
             status.report_truncated(&topic.name, partition, cut..end, &consequence);
             return Ok(progress(bookmark.first.min(again), again));
@@ -121,7 +129,7 @@ impl<'a> StartFinder<'a> {
         });
         match read {
             Ok(()) => Ok(cut),
-            // Retention may have just deleted the record.
+            // Retention may have just deleted the record. After `Unavailable`, the bridge tries again.
             Err(Error::Failed(why)) => Err(Error::Unavailable(why)),
             Err(error) => Err(error),
         }

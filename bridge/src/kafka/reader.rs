@@ -53,6 +53,7 @@ impl<'a> Reader<'a> {
                         on_record(fetched)?;
                     }
                 }
+                // The partition has no more records, so the rest of the range is a gap.
                 Some(Err(KafkaError::PartitionEOF(ended))) if ended == partition => break,
                 Some(Err(KafkaError::MessageConsumption(code))) if is_permanent(code) => {
                     return Err(Error::Failed(failure(code.to_string())));
@@ -61,6 +62,7 @@ impl<'a> Reader<'a> {
                     let why = self.client.context().last_error().map(|complaint| complaint.text);
                     return Err(Error::Unavailable(failure(why.unwrap_or("Kafka does not respond".to_owned()))));
                 }
+                // Nothing has arrived yet, or librdkafka recovers from the error by itself.
                 _ => {}
             }
         }

@@ -106,6 +106,7 @@ impl Settings {
             }
             let value = line.split_once('=').map_or("", |(_, value)| value);
             if let Err(reason) = settings.add(line) {
+                // The line would be valid without its `#` and what follows.
                 let due_to_comment = line.split_once('#').is_some_and(|(bare, _)| Self::default().add(bare).is_ok());
                 let reason = if due_to_comment { COMMENT_HINT.to_owned() } else { settings.redact(&reason) };
                 return Err(Error::Usage(format!("{file}:{number}: {reason}")));
@@ -126,14 +127,13 @@ impl Settings {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let lowered = |name: &str| self.user.get(name).map(|value| value.to_ascii_lowercase()).unwrap_or_default();
         let (brokers, mechanism) = (self.brokers(), lowered("sasl.mechanism"));
-        if brokers.trim().is_empty()
-            || brokers.contains('@')
-            || ["http://", "https://", "tcp://"].iter().any(|it| brokers.contains(it))
-        {
+        let has_scheme = ["http://", "https://", "tcp://"].iter().any(|scheme| brokers.contains(scheme));
+        if brokers.trim().is_empty() || brokers.contains('@') || has_scheme {
             return Err(Error::Usage("name Kafka's brokers as HOST:PORT, with commas between them".to_owned()));
         }
-        if lowered("security.protocol").starts_with("sasl") && mechanism != "plain" && !mechanism.starts_with("scram-")
-        {
+        let uses_sasl = lowered("security.protocol").starts_with("sasl");
+        let is_supported = mechanism == "plain" || mechanism.starts_with("scram-");
+        if uses_sasl && !is_supported {
             let why = "the bridge has neither Kerberos nor OAuth; set sasl.mechanism to PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
             return Err(Error::Usage(why.to_owned()));
         }
@@ -146,8 +146,8 @@ impl Settings {
         let Some((name, value)) = line.split_once('=').filter(|(name, _)| is_name(name.trim())) else {
             return Err("this is no setting; write name=value on one line".to_owned());
         };
-        // librdkafka takes the settings of topics also with this prefix.
         let name = name.trim();
+        // librdkafka takes the settings of topics also with this prefix.
         let name = name.strip_prefix("topic.").filter(|short| is_known(short)).unwrap_or(name);
         let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, usual)| usual);
         let value = value.trim();

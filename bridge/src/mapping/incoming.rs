@@ -54,6 +54,7 @@ pub(crate) enum Incoming {
     Unreadable(String),
 }
 
+/// How a record holds a CloudEvent: not at all, with its attributes in headers (binary), or all in its value (structured).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
     Plain,
@@ -66,11 +67,12 @@ enum Mode {
 impl Incoming {
     pub(crate) fn convert(fetched: &FetchedRecord, route: &Route<'_>) -> Self {
         let content_type = fetched.record.header(CONTENT_TYPE).unwrap_or_default().trim().to_ascii_lowercase();
-        let converted = if content_type.starts_with("application/cloudevents+json") && fetched.record.value.is_some() {
+        let is_structured = content_type.starts_with("application/cloudevents+json") && fetched.record.value.is_some();
+        let is_binary =
+            fetched.record.header("ce_specversion").is_some() && !content_type.starts_with("application/cloudevents");
+        let converted = if is_structured {
             from_structured(fetched, route)
-        } else if fetched.record.header("ce_specversion").is_some()
-            && !content_type.starts_with("application/cloudevents")
-        {
+        } else if is_binary {
             Ok(from_binary(fetched, route, Mode::Binary))
         } else {
             from_plain(fetched, route)
@@ -121,7 +123,8 @@ fn from_binary(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incomi
     let attributes = attributes(fetched, route, mode);
     let content_type = attributes.get(DATA_CONTENT_TYPE).map(String::as_str);
     let data = binding::data_member(content_type, fetched.record.value.as_deref());
-    if matches!(data, Some(("data_base64", _))) && content_type.is_some_and(is_json) {
+    let is_mislabelled = matches!(data, Some(("data_base64", _))) && content_type.is_some_and(is_json);
+    if is_mislabelled {
         // The bus would refuse it. Serializers with a schema registry write such values.
         return from_binary(fetched, route, Mode::Mislabelled);
     }
@@ -130,7 +133,7 @@ fn from_binary(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incomi
     members.into_incoming(fetched, route, mode)
 }
 
-/// Whether the bus treats data of this content type as JSON.
+/// Whether the bus treats data of this content type as JSON. Only then does the sample `0` stay a number.
 fn is_json(content_type: &str) -> bool {
     binding::data_member(Some(content_type), Some(b"0")).is_some_and(|(_, data)| data.as_str() == "0")
 }
@@ -141,6 +144,7 @@ fn from_structured(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incomin
     let mut members =
         Members(members.map_err(|_| "its content-type is that of a CloudEvent, but it is no JSON object")?);
     for (name, text) in attributes(fetched, route, Mode::Structured) {
+        // A trace attribute in the value wins over its header.
         if !TRACE_ATTRIBUTES.contains(&name.as_str()) || members.text(&name).is_none() {
             members.set(&name, &text);
         }
@@ -176,16 +180,20 @@ impl Members {
         }
     }
 
+    /// Skips what must not enter this bus, and completes the key and correlation of everything else.
     fn into_incoming(mut self, fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
+        // `via` lists the buses that have sent the event. The seal shows whether another program has changed it since.
         if let Some(via) = self.text(VIA) {
             if self.text("type").and_then(|name| EventType::new(name).ok()).as_ref().is_some_and(is_internal) {
                 return Incoming::Skipped("it is internal to a bus");
             }
             let names_this_bus = via.split(' ').any(|bus| bus == route.bus);
             match self.detect_change(fetched, &via, names_this_bus) {
+                // With a source or id of its own it is a new event.
                 Change::Renamed => self.0.retain(|name, _| !name.starts_with(PER_EVENT_PREFIX)),
+                // It has only passed other buses, so it may enter this one.
                 _ if !names_this_bus => {}
-                // In structured mode, the value differs even if the event is unchanged.
+                // It is derived from an event of this bus. But in structured mode, the value differs even if the event is unchanged.
                 Change::Rewritten if mode != Mode::Structured => {
                     return from_plain(fetched, route).unwrap_or_else(Incoming::Unreadable);
                 }
@@ -206,6 +214,7 @@ impl Members {
             (Some(key), Some(own)) if key != own => self.set(KEY, &key),
             _ => {}
         }
+        // An event with neither a correlation nor a cause begins a correlation.
         match (self.text("correlationid"), self.text("causationid"), self.text("id")) {
             (None, None, Some(id)) => self.set("correlationid", &id),
             (None, Some(_), _) => return Incoming::Uncorrelated(Data::of(&self.0)),
@@ -227,13 +236,20 @@ fn key_text(fetched: &FetchedRecord) -> Option<String> {
 
 /// The attributes that derive from a record's headers, partition and offset.
 fn attributes(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> BTreeMap<String, String> {
-    let (record, mut attributes, mut others) = (&fetched.record, BTreeMap::new(), Vec::new());
+    let record = &fetched.record;
+    let mut attributes = BTreeMap::new();
+    // The indices of the headers that no attribute holds. They are kept together in `HEADERS`.
+    let mut others = Vec::new();
     // If several headers map to one attribute, the last wins, and a prefixed header wins over an unprefixed one.
     let (prefixed, bare): (Vec<_>, Vec<_>) =
         record.headers.iter().enumerate().rev().partition(|(_, header)| header.name.starts_with(PREFIX));
     for (index, header) in prefixed.into_iter().chain(bare) {
         let is_mapped = match (attribute_name(&header.name, mode), header.text()) {
-            (Some(name), Some(text)) => attributes.entry(name.to_owned()).or_insert_with(|| text.to_owned()) == text,
+            (Some(name), Some(text)) => {
+                let winner = attributes.entry(name.to_owned()).or_insert_with(|| text.to_owned());
+                winner == text
+            }
+            // The bridge's own headers and the content type of the envelope need not be kept.
             _ => {
                 [original::HEADER, seal::HEADER].contains(&header.name.as_str())
                     || (mode == Mode::Structured && header.name == CONTENT_TYPE)
@@ -254,10 +270,12 @@ fn attributes(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> BTreeMa
     attributes
 }
 
+/// The attribute that this header holds in this mode, if any.
 fn attribute_name(header: &str, mode: Mode) -> Option<&str> {
     let is_name =
         |name: &str| !matches!(name, "" | "data") && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9'));
     match header.strip_prefix(PREFIX) {
+        // The bus would refuse the value under this content type.
         Some(DATA_CONTENT_TYPE) if mode == Mode::Mislabelled => None,
         Some(name) => (matches!(mode, Mode::Binary | Mode::Mislabelled) && is_name(name)).then_some(name),
         None if header == CONTENT_TYPE => matches!(mode, Mode::Plain | Mode::Binary).then_some(DATA_CONTENT_TYPE),

@@ -46,6 +46,7 @@ pub(crate) fn is_internal(event_type: &EventType) -> bool {
 pub(crate) fn sender(record: &Record) -> Option<&str> {
     match record.header(seal::HEADER).and_then(|seal| SealedFields::from_record(record).change_since(seal)) {
         Some(Change::Renamed | Change::Rewritten) => None,
+        // A record without a valid seal counts as unchanged. The last bus in the list has written it.
         Some(Change::Unchanged) | None => record.header(&[PREFIX, VIA].concat())?.rsplit(' ').next(),
     }
 }

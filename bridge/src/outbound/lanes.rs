@@ -29,7 +29,7 @@ const OPEN_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// The open deliveries of each key, in order. No queue is empty.
+    /// The *lane* of each key: its deliveries that are not completed yet, in order. No lane is empty.
     open: BTreeMap<Key, VecDeque<Deliver>>,
     in_flight: BTreeMap<Key, SentEvent>,
     /// Keys whose first event may be ready to send.
@@ -40,6 +40,7 @@ pub(super) struct Lanes {
     is_isolating: bool,
     /// Failed deliveries. Until the bus has seen the `nack`, it may still deliver later events of their keys.
     failed: BTreeMap<Key, (Position, Token)>,
+    /// After a failure to send, nothing is sent before this time.
     paused_until: Timestamp,
     /// The size of the largest recent event.
     event_bytes: Option<usize>,
@@ -61,15 +62,19 @@ impl Lanes {
 
     pub(super) fn on_delivery(&mut self, delivery: Deliver) {
         let Event { key, position, data, attributes, .. } = &*delivery.event;
-        if self.failed.get(key).is_some_and(|(failed, _)| failed < position) {
+        let follows_failed = self.failed.get(key).is_some_and(|(failed_position, _)| failed_position < position);
+        if follows_failed {
             return;
         }
         self.failed.remove(key);
+        // Each delivery shrinks the remembered size a little, so that one large event does not lower the credit for ever.
         let decayed = self.event_bytes.map_or(0, |bytes| bytes - bytes / 128);
         self.event_bytes = Some(decayed.max(data.as_str().len() + attributes.bytes()));
         let lane = self.open.entry(key.clone()).or_default();
-        if lane.back().is_some_and(|last| last.event.position >= *position || last.token.epoch != delivery.token.epoch)
-        {
+        let was_restarted = lane
+            .back()
+            .is_some_and(|last| last.event.position >= *position || last.token.epoch != delivery.token.epoch);
+        if was_restarted {
             // The bus has restarted the lane, and this delivery has arrived before the `fenced` frame.
             lane.clear();
         }
@@ -90,10 +95,12 @@ impl Lanes {
     pub(super) fn take_ready(&mut self, now: Timestamp) -> Option<Arc<Event>> {
         while now >= self.paused_until && !self.is_isolating && self.in_flight.len() < self.credit() as usize {
             let is_suspect = !self.suspects.is_empty();
+            // A suspect must be alone in its batch, so it waits until nothing is in flight.
             if is_suspect && !self.in_flight.is_empty() {
                 break;
             }
             let key = self.suspects.pop_front().or_else(|| self.ready.pop_front())?;
+            // A queued key may have lost its lane since, or may still have a record in flight. It is then passed over.
             if let Some(lane) = self.open.get(&key).filter(|_| !self.in_flight.contains_key(&key)) {
                 let event = Arc::clone(&lane[0].event);
                 self.in_flight.insert(key, SentEvent { event: Arc::clone(&event), sent_at: now });
@@ -111,9 +118,10 @@ impl Lanes {
         let lane = self.open.get_mut(&key)?;
         let (first, token) = (&lane[0].event, lane[0].token);
         let position = first.position;
+        let is_of_other_event = (position, first.time, &first.id) != (sent.position, sent.time, &sent.id);
         match outcome {
             // The record is from an earlier session, perhaps even of another log.
-            _ if (position, first.time, &first.id) != (sent.position, sent.time, &sent.id) => self.ready.push_back(key),
+            _ if is_of_other_event => self.ready.push_back(key),
             Outcome::Acknowledged => {
                 self.frames.push(Complete { position, token, events: Vec::new(), guards: Vec::new() }.into());
                 lane.pop_front();
@@ -156,7 +164,8 @@ impl Lanes {
     /// Queues the records in flight again. The producer was replaced, so they will get no report.
     pub(super) fn requeue_in_flight(&mut self, now: Timestamp) {
         self.ready.extend(std::mem::take(&mut self.in_flight).into_keys());
-        (self.is_isolating, self.paused_until) = (false, now + RETRY_PAUSE);
+        self.is_isolating = false;
+        self.paused_until = now + RETRY_PAUSE;
     }
 
     /// Restarts the deadlines of open deliveries. Only the first delivery of a lane has one.

@@ -53,6 +53,7 @@ impl RestoreCheck {
         }
     }
 
+    /// Compares the partitions with the log: all of them, or only the postponed ones if the log still has `newest`.
     pub(super) fn run(&mut self, bridge: &Bridge, partitions: &Partitions, is_copy: bool) -> Result<(), Error> {
         let (mut newest, unchecked) = match &self.newest {
             Some(newest) if newest.is_in_log(bridge)? => (Some(newest.clone()), self.postponed.clone()),
@@ -88,13 +89,16 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     /// Reports the lost events at the end of a partition. Returns the newest one that the log has.
     fn report_lost(&self, partition: i32, mut unread: Range<i64>) -> Result<Option<TopicEvent>, Error> {
-        let (mut lost, mut newest_found, mut has_lost) = (LostVersions::new(), None, true);
+        let mut lost = LostVersions::new();
+        let mut newest_found = None;
         // The first read goes beyond the end that the broker has named, which may be too early.
         let mut extra = WINDOW;
-        while std::mem::take(&mut has_lost) && !unread.is_empty() {
+        while !unread.is_empty() {
             let start = (unread.end - WINDOW).max(unread.start);
+            let end = unread.end + std::mem::take(&mut extra);
+            let mut has_lost = false;
             // A restore removes only the newest events, so all events before one that survived are in the log too.
-            for sent in self.window(partition, start..unread.end + std::mem::take(&mut extra))?.into_iter().rev() {
+            for sent in self.window(partition, start..end)?.into_iter().rev() {
                 if self.has_survived(&sent)? {
                     newest_found = newest_found.max(Some(sent));
                     break;
@@ -106,6 +110,9 @@ impl Comparison<'_> {
             unread.end = start;
             if lost.len() >= KEYS_MAX {
                 warn_of_lost(self.bridge, std::mem::take(&mut lost));
+            }
+            if !has_lost {
+                break;
             }
         }
         warn_of_lost(self.bridge, lost);

@@ -37,22 +37,28 @@ impl Outbound<'_> {
     pub(super) async fn serve(&mut self, mut session: Session<BusConnect>, welcome: &Welcome) -> Result<(), Error> {
         let bridge = self.bridge;
         let heartbeat = Duration::from_millis(welcome.heartbeat_deadline_ms);
+        // Pings and extensions go out three times within their deadlines.
         let periods = [TICK, heartbeat / 3, Duration::from_millis(welcome.delivery_deadline_ms) / 3];
         let [mut ticks, mut pings, mut extensions] = periods.map(|period| {
             let mut timer = interval(period);
             timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
             timer
         });
-        let (mut last_read, mut credit, mut ends_at) = (bridge.now(), welcome.credit, None);
+        let mut last_read = bridge.now();
+        let mut credit = welcome.credit;
+        // Set once the bridge is asked to end. It then takes no more deliveries, and finishes the open ones until this time.
+        let mut ends_at = None;
         self.lanes.frames.push(Ready {}.into());
         loop {
             let wanted = if ends_at.is_some() { 0 } else { self.lanes.credit() };
-            if std::mem::replace(&mut credit, wanted) != wanted {
+            if credit != wanted {
+                credit = wanted;
                 self.lanes.frames.push(Credit { request: None, credit }.into());
             }
             self.send_records();
             session.send(&std::mem::take(&mut self.lanes.frames)).await;
-            if ends_at.is_some_and(|end| bridge.now() >= end || self.lanes.oldest_event_time().is_none()) {
+            let is_drained = || self.lanes.oldest_event_time().is_none();
+            if ends_at.is_some_and(|end| bridge.now() >= end || is_drained()) {
                 session.leave().await;
                 return Err(Error::Interrupted);
             }
@@ -92,6 +98,7 @@ impl Outbound<'_> {
         match frame.map_err(|why| disconnected(&why))? {
             FromBus::Deliver(delivery) => self.lanes.on_delivery(delivery),
             FromBus::Fenced(fenced) => self.lanes.on_fenced(&fenced),
+            // The bus also uses `Events` frames for notices: the declarations of personal fields, and that this connection may pause.
             FromBus::Events(notice) if notice.request == personal::NOTICE => {
                 self.privacy = personal::Book::default();
                 self.privacy.extend(&notice.events);
@@ -140,6 +147,7 @@ impl Outbound<'_> {
                 self.failure = None;
             }
             Outcome::Failed(why) => self.failure = Some(why.clone()),
+            // `Lanes` decides below whether this record was the cause.
             Outcome::Refused(_) => {}
         }
         if let Some(reason) = self.lanes.on_outcome(key, &outcome, self.bridge.now()) {
@@ -158,6 +166,7 @@ impl Outbound<'_> {
         status.figures().oldest_delivery =
             Duration::from_micros(now.wall.0.saturating_sub(oldest.unwrap_or(now.wall).0));
         let is_slow = self.lanes.waiting_since().is_some_and(|since| now.monotonic.since(since) > SLOW_ACK_THRESHOLD);
+        // An earlier failure counts only while a delivery is open.
         let failure = self.failure.as_deref().filter(|_| oldest.is_some());
         match failure.or(is_slow.then_some("Kafka does not acknowledge records")) {
             Some(why) => status.fail(Part::Producer, &format!("cannot write to {}: {why}", self.bridge.topic.name)),
