@@ -85,6 +85,7 @@ struct Sums {
     /// What each failing seed has broken.
     #[serde(skip)]
     failures: BTreeMap<u64, String>,
+    /// The seed and verdict of the latest run, for the report on a single one.
     #[serde(skip)]
     last: Option<(u64, Verdict)>,
     #[serde(skip)]
@@ -194,10 +195,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
         count(runs, "run", "runs"),
     ));
     let (sums, interrupted) = explore(terminal, &interrupt, (first, runs, jobs), |seed| run_one(seed, medium));
-    let (exit, verdict) = match () {
-        () if sums.broken > 0 => (Exit::Violated, bad("failed")),
-        () if interrupted => (Exit::Interrupted, strong("interrupted")),
-        () => (Exit::Passed, good("passed")),
+    let (exit, verdict) = if sums.broken > 0 {
+        (Exit::Violated, bad("failed"))
+    } else if interrupted {
+        (Exit::Interrupted, strong("interrupted"))
+    } else {
+        (Exit::Passed, good("passed"))
     };
     report(terminal, arguments, first, &sums, watch.elapsed().as_secs_f64());
     terminal.line(format_args!("{verdict} on the {} disk", arguments.disk.name()));

@@ -21,6 +21,7 @@ pub(crate) fn digests(subject: &Subject) -> Inputs {
         files.extend(surroundings.sources);
         let by_name = |file: &Path| (file.file_name().unwrap_or_default().display().to_string(), file_hash(file));
         inputs.executables = executables.iter().map(|file| by_name(file)).collect();
+        // An image, like a link, gets a digest of 32 bits.
         let image_hash = |pin: ImagePin| Some(format!("{:08x}", digest_of(0, &(pin.layers, pin.settings)) >> 32));
         inputs.images = programs.images().into_iter().map(|(service, pin)| (service, image_hash(pin))).collect();
         let link_hash = |path: &Path| Some(format!("{:08x}", digest_of(0, &fs::read_link(path).ok()) >> 32));
@@ -38,6 +39,7 @@ pub(crate) fn name(file: &Path) -> String {
     file.strip_prefix(".").unwrap_or(file).display().to_string()
 }
 
+/// A digest of 32 bits, or `None` if the file cannot be read. One with variables gets only 16, as in [`variable_hash`].
 fn file_hash(file: &Path) -> Option<String> {
     let dropped_bits = if is_env_file(file) { 48 } else { 32 };
     fs::read(file).ok().map(|bytes| format!("{:08x}", digest_of(0, &bytes) >> dropped_bits))
@@ -68,8 +70,10 @@ impl Differences {
         let (now, mut all) = (digests(subject), Self::default());
         // A variable or program that is no longer named is not reported, since the file that named it has changed.
         let differing = |then: &Digests, now: &Digests, what: &str, [new, gone, other]: [&str; 3]| {
-            let words = then.iter().filter_map(|(name, then)| {
-                let how = match (then, now.get(name).filter(|now| *now != then)?) {
+            let words = then.iter().filter_map(|(name, old_digest)| {
+                let changed_digest = now.get(name).filter(|digest| *digest != old_digest)?;
+                // A digest of `None` means that the input was absent.
+                let how = match (old_digest, changed_digest) {
                     (None, _) => new,
                     (_, None) => gone,
                     _ => other,
@@ -90,6 +94,7 @@ impl Differences {
         for (name, then) in &then.files {
             match now.files.get(name) {
                 Some(now @ Some(_)) if now != then => all.edited.push(format!("{name} differs")),
+                // It is unchanged, or it exists and is no longer an input.
                 _ if Path::new(name).symlink_metadata().is_ok() => {}
                 _ if is_env_file(name.as_ref()) => all.variables.push(format!("{name} is missing")),
                 _ => all.missing.push(format!("{name} is missing")),

@@ -101,19 +101,16 @@ fn scope(arguments: &SearchArguments) -> anyhow::Result<Scope> {
         states_max: arguments.states_max,
         planted: bug.map_or(Planted::NONE, Planted::bug),
     };
+    let bounds_only = Scope { planted: Planted::NONE, states_max: Scope::default().states_max, ..scope.clone() };
+    let has_default_bounds = bounds_only == Scope::default();
     // With `--bug` and the default bounds, use the bounds within which that bug is found.
     match bug {
-        Some(bug)
-            if (Scope { planted: Planted::NONE, states_max: Scope::default().states_max, ..scope.clone() })
-                == Scope::default() =>
-        {
-            match reach(bug) {
-                Reach::Within(within) => Ok(Scope { states_max: scope.states_max, ..within }),
-                Reach::Beyond(reason) => {
-                    Err(Usage::error(format!("`search` cannot find {bug}: {reason}; use `dacapo sim --bug {bug}`")))
-                }
+        Some(bug) if has_default_bounds => match reach(bug) {
+            Reach::Within(within) => Ok(Scope { states_max: scope.states_max, ..within }),
+            Reach::Beyond(reason) => {
+                Err(Usage::error(format!("`search` cannot find {bug}: {reason}; use `dacapo sim --bug {bug}`")))
             }
-        }
+        },
         _ => Ok(scope),
     }
 }

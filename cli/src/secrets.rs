@@ -14,12 +14,14 @@ const PROGRAMS_PREFIX: &str = "\"programs --";
 
 /// Masks the secrets in a line of `--json`, except inside its plan. Also returns a warning if that plan has secrets.
 pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
-    let Some(Ok(mut object)) = line.contains(PROGRAMS_PREFIX).then(|| serde_json::from_str::<Value>(&line)) else {
+    if !line.contains(PROGRAMS_PREFIX) {
         return (line, None);
-    };
+    }
+    let Ok(mut object) = serde_json::from_str::<Value>(&line) else { return (line, None) };
     let plan = match object.get("plan").or_else(|| object.pointer("/violation/plan")) {
         Some(Value::String(text)) => Plan::from_json(text).ok(),
         Some(plan) => Plan::from_json(&plan.to_string()).ok(),
+        // There is no plan, but the flags of the scenario must still be masked.
         None if object.get("scenario").is_some() => None,
         None => return (line, None),
     };
@@ -53,6 +55,7 @@ pub(crate) fn commit_notice(plan: &Plan) -> String {
     }
 }
 
+/// Masks the `known` secrets, and secret flags, in a member of this `name`. A plan or a file must stay usable as it is.
 fn mask(name: &str, value: &mut Value, known: &BTreeSet<String>) {
     match (name, value) {
         ("plan" | "file", _) => {}

@@ -40,6 +40,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         None => None,
     };
     let collector = settings.otlp.as_deref().map(parse_collector).transpose()?;
+    // `Kept`: tokens can be managed, but no request needs one.
     let tokens = if settings.auth { Tokens::Demanded } else { Tokens::Kept };
     let (shown, is_file) = (location::shown(&db), !location::is_address(&db));
     logging::start();
@@ -58,7 +59,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     let interrupt = Interrupt::listen()?;
     // The message of the server's error contains its causes already; printing the chain would repeat them.
     let failed = |error: anyhow::Error| match db.try_exists() {
+        // A database is opened only while serving, so these errors arise there. They keep their type, for the exit code.
         _ if !is_file && (error.is::<Usage>() || error.is::<StoreGone>()) => error,
+        // The file has vanished under the bus.
         Ok(false) if is_file => anyhow::Error::new(StoreGone(error.to_string())),
         _ => anyhow::Error::msg(error.to_string()),
     };
@@ -92,6 +95,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
             match certificate {
                 None => production::serve(plain, store, config, shutdown, old_clients).await,
                 Some(certificate) => {
+                    // A renewed certificate is picked up while the bus runs.
                     let following = std::sync::Arc::clone(&certificate);
                     let follow = tokio::spawn(async move { following.follow().await });
                     let listener = TlsListener::new(plain, certificate)?;

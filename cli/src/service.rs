@@ -70,7 +70,11 @@ struct ScriptFile {
 
 impl ScriptFile {
     fn read(&self) -> Result<Script, ScriptError> {
-        Ok(self.meaning.iter().cloned().fold(Script::read(&self.path)?, Script::with_meaning))
+        let script = Script::read(&self.path)?;
+        Ok(match self.meaning.clone() {
+            Some(meaning) => script.with_meaning(meaning),
+            None => script,
+        })
     }
 }
 
@@ -251,8 +255,9 @@ fn check_writable(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits for a new version of the script that loads.
+/// Waits for a new version of the script that loads. `code` is the running version's digest, and `is_old` its semantics.
 async fn wait_for_change(file: &ScriptFile, code: u32, is_old: bool, outsides: &outsides::OutsideArguments) -> Script {
+    // `refused` is the digest of the last version that was refused, so that it is reported only once.
     let (mut refused, mut read_failures) = (code, 0);
     loop {
         sleep(SCRIPT_POLL_INTERVAL).await;

@@ -109,6 +109,7 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
         }
         return Ok(Exit::Passed);
     }
+    // Timers and backlogs are looked up before the change, and the timers are dealt with after it.
     let finding = AffectedTimers::find(terminal, &bus.client, Types::Named(&edit.give_up), Some(service), &timers);
     let affected = if edit.give_up.is_empty() { None } else { Some(bus.runtime.block_on(finding)?) };
     let passed_over: BTreeMap<&EventType, Backlog> =
@@ -236,6 +237,7 @@ impl fmt::Display for Backlog {
     }
 }
 
+/// A connection to the bus, for the commands about one service.
 struct Target<'a> {
     service: &'a ServiceName,
     client: Client,
@@ -258,6 +260,7 @@ impl<'a> Target<'a> {
         self.call(Method::Get, &["backlog", event_type.as_str()], &Value::Null).ok()
     }
 
+    /// A courier is named `service.outside`, and takes the calls of that name.
     fn is_courier(&self) -> anyhow::Result<bool> {
         if !self.service.as_str().contains('.') {
             return Ok(false);
@@ -275,7 +278,10 @@ impl<'a> Target<'a> {
         let call_position = call_position.map(|call| call.to_string());
         for key in keys {
             let mut path = vec!["v1", "services", service.as_str(), "lanes", key.as_str()];
-            path.extend(call_position.iter().flat_map(|call| ["calls", call.as_str()]).chain(["skip"]));
+            if let Some(call) = &call_position {
+                path.extend(["calls", call.as_str()]);
+            }
+            path.push("skip");
             let response = self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null));
             let GivenUp { position, no_response_because } = match response {
                 // An interrupted command has given up the calls of its first keys. Running it again must still reach the others.

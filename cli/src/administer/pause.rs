@@ -19,6 +19,8 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// After this many polls, the user is told what the command waits for.
+const POLLS_UNTIL_NOTE: u32 = 10;
 
 /// These polls take a little longer than the defaults of a delivery's deadline and of an attempt's timeout.
 const POLLS_MAX: u32 = 350;
@@ -42,6 +44,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
     let (service, verb) = (bus.service, if arguments.resume { "resume" } else { "pause" });
     let path = ["v1", "services", service.as_str(), verb];
     let PositionReply { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
+        // The service exists, so it is the route that the bus lacks.
         Err(ClientError::Answered { status: 404, .. }) if open_deliveries(&bus)?.is_some() => {
             return Err(Usage::error("this bus cannot pause a service; upgrade it to 0.7.0 or later"));
         }
@@ -84,7 +87,7 @@ fn await_open_deliveries(terminal: &Terminal, bus: &Target<'_>) -> anyhow::Resul
     let mut polls = 0;
     while let Some(open @ 1..) = open_deliveries(bus)? {
         polls += 1;
-        if polls == 10 {
+        if polls == POLLS_UNTIL_NOTE {
             terminal.aside(format_args!("waiting for {}", deliveries(open)));
         } else if polls == POLLS_MAX {
             terminal.note(format_args!(

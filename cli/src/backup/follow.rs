@@ -61,6 +61,7 @@ pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64
         terminal.error(&anyhow::anyhow!(refusal?));
         return Ok(Exit::Refused);
     }
+    // Each file of the backup has a second copy, its *twin*. After a clean stop, either one restores everything.
     driver.follower.level_twins().map_err(|error| cli_error(to, error))?;
     driver.follower.note_clean_stop();
     Ok(Exit::Passed)
@@ -205,6 +206,7 @@ impl Driver<'_> {
                      back it up without --follow"
                 )));
             }
+            // The bus rejects the request itself, its host name, or backups as such.
             ClientError::Answered { status: 400 | 421 | 501, .. } => return Err(Usage::error(error.to_string())),
             _ if self.state == Some(State::Waiting) => {}
             _ => self.print(State::Waiting, &format!("waiting for the bus: {error}")),

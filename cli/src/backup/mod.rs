@@ -27,6 +27,7 @@ use crate::{
 pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::Result<Exit> {
     let to = &arguments.output;
     arguments.db.iter().chain([to]).try_for_each(|path| store::must_be_file(path))?;
+    // In bytes per second; the flag gives MiB.
     let rate = Some(arguments.rate << 20).filter(|rate| *rate > 0);
     let backed_up = match (&arguments.bus, &arguments.db) {
         (Some(url), _) if arguments.follow => return follow::run(terminal, &arguments.client.bus(url)?, to, rate),

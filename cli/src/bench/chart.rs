@@ -61,6 +61,7 @@ fn draw_throughput(svg: &mut String, series: &[Series<'_>]) {
             let _ = write!(points, "{:.1},{y:.1} ", x(second));
         }
         let _ = writeln!(svg, "<polyline class=\"{class}\" stroke-width=\"2\" points=\"{}\"/>", points.trim_end());
+        // The line's entry in the legend.
         let at = LEFT + 10.0 + 220.0 * n as f64;
         let _ = writeln!(svg, "<path class=\"{class}\" stroke-width=\"2\" d=\"M{at:.1} 20h24\"/>");
         text(svg, at + 30.0, 24.0, "start", name);
@@ -71,8 +72,12 @@ fn draw_throughput(svg: &mut String, series: &[Series<'_>]) {
 /// Bars on a logarithmic scale from 10 µs to a minute.
 fn draw_latencies(svg: &mut String, rows: &[(&str, &str, &Latency)]) {
     const DECADES: f64 = 7.0;
+    const SHORTEST_US: u64 = 10;
+    // The room is what the labels on both sides leave. Even the shortest bar stays visible.
+    const BAR_WIDTH_MAX: f64 = RIGHT - LEFT - 190.0;
     let (top, height) = (300.0, 16.0);
-    let width = |us: u64| (RIGHT - LEFT - 190.0) * ((us.max(10) as f64 / 10.0).log10() / DECADES).clamp(0.005, 1.0);
+    let decades = |us: u64| (us.max(SHORTEST_US) as f64 / SHORTEST_US as f64).log10();
+    let width = |us: u64| BAR_WIDTH_MAX * (decades(us) / DECADES).clamp(0.005, 1.0);
     let mut y = top;
     for (name, class, latency) in rows {
         if latency.count == 0 {

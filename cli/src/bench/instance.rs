@@ -96,6 +96,7 @@ impl Instance {
                     return;
                 }
                 let event = &deliver.event;
+                // A publisher's data is a pair: when the event was sent, and padding.
                 let sent_us = serde_json::from_str(event.data.as_str()).map_or(0, |(sent, _): (u64, String)| sent);
                 self.ledger.on_completed(self.service, &event.key, event.version, sent_us);
             }

@@ -69,6 +69,7 @@ struct Report<'a> {
 pub(crate) fn run(terminal: &Terminal, arguments: &BenchArguments) -> anyhow::Result<Exit> {
     arguments.check()?;
     let interrupt = Interrupt::listen()?;
+    // A running bus is measured once. Otherwise SQLite is measured, and with `--store` then a log on PostgreSQL.
     if arguments.bus.is_some() {
         return Ok(measure(terminal, arguments, None, &interrupt)?.0);
     }
@@ -140,10 +141,12 @@ fn measure(
             .with_context(|| format!("cannot write the chart {}; choose another path", path.display()))?;
         terminal.status("chart", path.display());
     }
-    let exit = match () {
-        () if !report.faults.is_empty() => Exit::Violated,
-        () if interrupted => Exit::Interrupted,
-        () => Exit::Passed,
+    let exit = if !report.faults.is_empty() {
+        Exit::Violated
+    } else if interrupted {
+        Exit::Interrupted
+    } else {
+        Exit::Passed
     };
     Ok((exit, report.accepted_per_s))
 }

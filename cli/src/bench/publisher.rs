@@ -32,8 +32,10 @@ struct Publisher {
     ledger: Rc<Ledger>,
     /// Differs between publishers, and between benches on one bus.
     name: String,
+    /// Each key with the head that it has once all publishes so far are accepted.
     keys: Vec<(Key, Version)>,
     expect: Expect,
+    /// In permille: how many publishes are stale, and (`hot`) how many use the first key.
     conflicts: u32,
     hot: u32,
     batch: u32,
@@ -80,11 +82,7 @@ fn run_id() -> String {
 impl Publisher {
     async fn run(mut self, window: usize) -> anyhow::Result<()> {
         loop {
-            // At least one full window is published, however short the load is.
-            while (self.ledger.is_loading() || self.next_request < window as u64)
-                && self.throttled.is_empty()
-                && self.in_flight.len() < window
-            {
+            while self.may_publish(window) {
                 self.publish();
             }
             self.connection.send().await?;
@@ -101,9 +99,16 @@ impl Publisher {
         }
     }
 
+    fn may_publish(&self, window: usize) -> bool {
+        // At least one full window is published, however short the load is.
+        let is_wanted = self.ledger.is_loading() || self.next_request < window as u64;
+        is_wanted && self.throttled.is_empty() && self.in_flight.len() < window
+    }
+
     fn publish(&mut self) {
         let request = self.next_request;
         self.next_request += 1;
+        // One digest decides three things, each by other bits: whether the publish is stale, whether it is hot, and its key.
         let draw = digest_of(request, &self.name);
         let stale = draw % 1_000 < u64::from(self.conflicts);
         let hot = (draw >> 10) % 1_000 < u64::from(self.hot);
@@ -117,6 +122,7 @@ impl Publisher {
             .map(|n| {
                 let expectation = match self.expect {
                     Expect::Any => Expectation::Any,
+                    // The whole batch is one version behind.
                     Expect::Version if stale => Expectation::Version(Version(head.0 - 1 + u64::from(n))),
                     Expect::Version => Expectation::Version(*head),
                 };

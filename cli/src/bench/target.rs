@@ -101,6 +101,7 @@ impl BusProcess {
             .stderr(Stdio::null())
             .spawn()
             .context("cannot start a bus")?;
+        // The bus's first line of JSON says where it listens.
         let address = bus.stdout.take().map(BufReader::new).and_then(|stdout| {
             let line = stdout.lines().next()?.ok()?;
             let object: serde_json::Value = serde_json::from_str(&line).ok()?;
@@ -119,6 +120,7 @@ impl BusProcess {
 
     /// Does not use the services' client, whose growing pauses between attempts would be measured as recovery time.
     fn is_ready(&self) -> std::io::Result<bool> {
+        // The buffer has the length of a status line up to its code.
         let (mut stream, mut status) = (TcpStream::connect(&self.address)?, *b"HTTP/1.0 000");
         stream.set_read_timeout(Some(READY_TIMEOUT))?;
         stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;

@@ -37,6 +37,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BridgeArguments) -> anyhow::R
 }
 
 fn run_direction(terminal: &Terminal, direction: &Direction) -> anyhow::Result<()> {
+    // `out` and `in` run for ever, so they can only end with an error, which may be `Interrupted`.
     let Err(error) = match direction {
         Direction::Out { types, all, personal, service, sides, monitoring } => {
             let selection = Selection::new((!all).then(|| types.clone()), *personal);

@@ -92,6 +92,7 @@ fn try_timings(
 /// Describes the result of the other timings. A plan that fails is written to a file, which the verdict names.
 pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, changes: &Changes) -> anyhow::Result<String> {
     match nearby {
+        // `Passes` holds the number of other timings that were tried.
         Nearby::Passes(_) if changes.env_differs() => Ok(changes.undecided()),
         Nearby::Passes(tried) if bug.plan.has_trial() => Ok(format!(
             "{}: it passes with {tried} other timings too, but an edit may only have moved the bug; `dacapo bugs rerun` \
@@ -160,14 +161,16 @@ impl Changes {
         let substitute = saved.as_ref().and_then(|then| substitute_since(then, subject));
         let inputs = saved.as_ref().map(|then| Differences::since(then, subject)).unwrap_or_default();
         let now = version(subject);
-        let [then, now] = [&bug.provenance.version, &now].map(|it| it.split_once(".files.").unwrap_or((it, "")));
-        // Whether Dacapo's code is unchanged, and whether the subject's files and inputs are.
-        let same = (then.0 == now.0, then.1 == now.1 && inputs.is_empty() && subject.to_string() == bug.scenario);
-        let summary = match same {
+        // See `version` for the two parts. Earlier releases wrote no digests, and so no `+`.
+        let [(code_then, files_then), (code_now, files_now)] =
+            [&bug.provenance.version, &now].map(|it| it.split_once(".files.").unwrap_or((it, "")));
+        let is_same_dacapo = code_then == code_now;
+        let is_same_subject = files_then == files_now && inputs.is_empty() && subject.to_string() == bug.scenario;
+        let summary = match (is_same_dacapo, is_same_subject) {
             _ if lacks_variables => {
                 "the variables of its compose files were not saved with it; check that they are the same"
             }
-            _ if !then.0.contains('+') => "it was found by an earlier version of dacapo",
+            _ if !code_then.contains('+') => "it was found by an earlier version of dacapo",
             _ if !inputs.variables.is_empty() => "its variables have changed since it was found",
             // Programs read more than is saved.
             (true, true) if subject.is_programs() => "none of its saved inputs has changed since it was found",
@@ -178,8 +181,9 @@ impl Changes {
         };
         // Another build of Dacapo can only have fixed the bug if Dacapo is also the bus, and not just the simulator.
         let is_only_simulator = subject.is_programs() && !subject.is_programs_on_bus() && saved.is_some();
-        let may_fix = !(same.1 && (same.0 || is_only_simulator));
-        let is_same_code = same.1 && (same.0 || !matches!(subject, Subject::BuiltIn(_)));
+        let may_fix = !is_same_subject || (!is_same_dacapo && !is_only_simulator);
+        // The code of a built-in scenario is a part of Dacapo.
+        let is_same_code = is_same_subject && (is_same_dacapo || !matches!(subject, Subject::BuiltIn(_)));
         Self { summary, inputs, saved: saved.unwrap_or_default(), is_same_code, may_fix, substitute }
     }
 
@@ -197,6 +201,7 @@ impl Changes {
     }
 }
 
+/// The first sentence about a substitute image whose service had another image then. Each begins with the service's name.
 fn substitute_since(then: &Inputs, subject: &Subject) -> Option<String> {
     let is_about_other_image = |sentence: &&String| {
         let service = sentence.split(' ').next().unwrap_or_default();

@@ -93,7 +93,9 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
     }
     for (inputs, occurrence, bug) in loose {
         let added = BugBase::at(bugs).adopt_with(bug, &occurrence)?;
-        inputs.map(|inputs| BugBase::at(bugs).keep_inputs(&added, &inputs)).transpose()?;
+        if let Some(inputs) = inputs {
+            BugBase::at(bugs).keep_inputs(&added, &inputs)?;
+        }
         let (id, property) = (&added.bug.id, &added.bug.property);
         terminal.status(if added.is_new { "new" } else { "known" }, format_args!("{id} ({property})"));
         terminal.object("adopted", &serde_json::json!({ "id": id, "property": property, "new": added.is_new }));
@@ -112,6 +114,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
             terminal.line("");
         }
         print_partitions(terminal, merged);
+        // A campaign is either one of `dacapo sim`, or one of a test in Rust.
         conclusions.push(if merged.name == partition::NAME {
             partition::conclude(terminal, merged, &mut saver, arguments, &journals)?
         } else {
@@ -122,6 +125,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
         let passed = conclusions.iter().filter(|conclusion| **conclusion == Conclusion::Passed).count();
         terminal.line(format_args!("\n{passed} of {} campaigns passed", conclusions.len()));
     }
+    // The worst conclusion decides.
     Ok(conclusions.into_iter().max().map_or(Exit::Passed, Exit::from))
 }
 

@@ -168,6 +168,7 @@ struct Campaign {
 /// Runs all campaigns of one bug. Returns `None` if the user interrupted them.
 fn run_campaigns(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow::Result<Option<Row>> {
     let watch = Stopwatch::start();
+    // Some bugs cannot show in the default scenario or profile, so these are replaced by ones in which they can.
     let scenario = match (bug, arguments.scenario.as_str()) {
         (Bug::OldReleaseGetsNewType, "bank") => crate::rolling_update::NAME,
         (Bug::CallKeyByPlace | Bug::CauseByPlace | Bug::ConflictIsFinal | Bug::CallOutlivesKey, "bank") => {
@@ -203,6 +204,7 @@ fn run_campaigns(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) 
             let Some(index) = campaigns.iter().position(is_ready) else { break };
             let campaign = &mut campaigns[index];
             campaign.in_flight = true;
+            // Each campaign has `cap` consecutive seeds, and the first begins at 1. So a result's seed tells its campaign.
             pool.assign(worker, Seed(index as u64 * arguments.cap + campaign.tried + 1))?;
         }
         if pool.in_flight().is_empty() {

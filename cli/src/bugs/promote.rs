@@ -136,6 +136,7 @@ fn is_found_again(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow
         Recheck::Passes(standing) => {
             terminal.aside(format_args!("{}: {}", standing.state.word(), readable(&standing.reason)));
             standing.save_in(&base.path(bug));
+            // An accepted finding still occurs.
             Ok(standing.state == State::Accepted)
         }
     }
@@ -144,6 +145,7 @@ fn is_found_again(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow
 /// The most specific mark: one that not every campaign reaches, and of these the one that was reached least often.
 fn rarest_mark(outcome: &Outcome, plan: &Plan) -> Option<String> {
     let marks = marks();
+    // A special mark needs a kind of fault that this plan has.
     let is_special = |name: &str| {
         marks.iter().any(|mark| match mark.needs {
             Needs::OneOf(families) => {

@@ -107,11 +107,15 @@ impl TrialResults {
             tally.add(result.clone());
             done.fetch_add(1, Ordering::Relaxed);
         }
-        tally.gaps.extend(suite_of(config)?.is_in_doubt().then(|| Suite::DOUBT.to_owned()));
-        Ok(Recheck::Passes(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
-            Some((_, reason)) => Standing::new(State::Accepted, reason),
-            None => retrial.standing(identity, &tally),
-        }))
+        if suite_of(config)?.is_in_doubt() {
+            tally.gaps.extend([Suite::DOUBT.to_owned()]);
+        }
+        Ok(Recheck::Passes(
+            match tally.accepted.iter().find(|(accepted_identity, _)| identity.is_like(accepted_identity)) {
+                Some((_, reason)) => Standing::new(State::Accepted, reason),
+                None => retrial.standing(identity, &tally),
+            },
+        ))
     }
 }
 

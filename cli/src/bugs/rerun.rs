@@ -197,20 +197,25 @@ fn rerun_bug(
     let changes = fix_check::Changes::detect(&subject, bug, &base.path(bug));
     let saved = base.occurrence(bug);
     let rerun = |plan| rerun_plan(&*runner, bug, &saved, plan);
-    let (mut found, warning) = rerun(&bug.plan)?;
-    let (mut small, warned) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
-    let warning = warned.unwrap_or(warning).filter(|_| !is_trial);
+    // `found` is the result of the original plan, and `small` that of the shrunk one, whose warning takes precedence.
+    let (mut found, found_warning) = rerun(&bug.plan)?;
+    let (mut small, small_warning) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
+    let warning = small_warning.unwrap_or(found_warning).filter(|_| !is_trial);
+    // Each result with its plan, the shrunk one first.
     let results = || small.iter().map(|small| (small, bug.smallest())).chain([(&found, &bug.plan)]);
     let failing = results().find(|(result, _)| result.is_failure(&saved.identity, is_trial)).map(|(_, plan)| plan);
     let others: Vec<&Occurrence> = results().filter_map(|(result, _)| result.other_finding()).collect();
     let mut accepted =
         if failing.is_some() || !others.is_empty() { find_acceptance(&subject, &*runner, bug)? } else { None };
+    // Whether the bug may still be there, behind another finding.
     let is_hidden = others.iter().any(|other| !other.rules_out(&saved.identity));
     if failing.is_none() && accepted.is_none() {
         report.others.extend(others.into_iter().cloned());
     }
     // An acceptance of another finding says nothing about this bug, unless that finding hides it.
-    accepted.take_if(|_| failing.is_none() && !is_hidden);
+    if failing.is_none() && !is_hidden {
+        accepted = None;
+    }
     if let RerunResult::StillFails { now, .. } = &found
         && saved.identity.has_moved(&now.identity)
     {
@@ -221,6 +226,7 @@ fn rerun_bug(
         (_, Some(plan)) => {
             Decision::failing(plan, None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
         }
+        // Its plans pass. That proves nothing for a trial, so new trials decide.
         _ if is_trial && !changes.env_differs() => match rechecker.check(terminal, bug, &saved.identity)? {
             Recheck::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
@@ -233,14 +239,16 @@ fn rerun_bug(
                 Decision::passing(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
             }
             // The test may no longer send the very request that has failed.
-            Recheck::Passes(standing) => Some(Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?)
-                .filter(|nearby| nearby.ending == Ending::Fails)
-                .unwrap_or_else(|| Decision::passing(standing)),
+            Recheck::Passes(standing) => {
+                let by_timings = Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?;
+                if by_timings.ending == Ending::Fails { by_timings } else { Decision::passing(standing) }
+            }
         },
         _ => Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?,
     };
     let Decision { standing, ending, summary, nearby, plan } = decision;
     if let Some(message) = nearby {
+        // That is shown as the result of the smallest plan.
         *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message };
     }
     standing.save_in(&base.path(bug));
@@ -290,6 +298,7 @@ impl Decision {
         Self { standing, ending, summary, nearby: None, plan: None }
     }
 
+    /// Decides a bug whose plans pass by running the smallest with other timings.
     fn by_timings(
         terminal: &Terminal,
         subject: &Subject,
@@ -303,6 +312,7 @@ impl Decision {
             Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), summary)),
             Nearby::Passes(_) if changes.env_differs() => (State::Undecided, Ending::Undecided),
             Nearby::Passes(_) if changes.may_fix => (State::Fixed, Ending::Passes),
+            // Nothing has changed that could have fixed it.
             Nearby::Passes(_) => (State::Undecided, Ending::Passes),
         };
         Ok(Self {
@@ -317,9 +327,13 @@ impl Decision {
 
 /// The acceptance that covers a bug, if neither of its plans would fail a campaign.
 fn find_acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> anyhow::Result<Option<Acceptance>> {
-    let (accepted, mut met) = (&accepted::read_all(subject)?, None);
+    let accepted = &accepted::read_all(subject)?;
+    if accepted.is_empty() {
+        return Ok(None);
+    }
+    let mut met = None;
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
-    for plan in bug.small.iter().map(|small| &small.plan).chain([&bug.plan]).filter(|_| !accepted.is_empty()) {
+    for plan in bug.small.iter().map(|small| &small.plan).chain([&bug.plan]) {
         let result = Examination { accepted, ..Examination::PLAIN }.run(runner, plan, &options)?.result;
         if result.failure.is_some() {
             return Ok(None);

@@ -3,7 +3,7 @@
 //! A passing saved plan proves nothing, since any edit may move the step that the plan aims at. So the test is recorded again,
 //! and the finding is fixed if all of these hold:
 //!
-//! 1. The test still has trials of the finding's route, and still sends its rival.
+//! 1. The test still has trials of the finding's route, and still sends its *rival*, the other request of a race.
 //! 2. Their baselines show each value that was wrong, and compare it.
 //! 3. All trials of the finding's group (races, crashes, or one circumstance) have run on the route. None fails, except with
 //!    another finding that cannot hide this one, or with an accepted one that was found by comparing with baselines.
@@ -117,6 +117,7 @@ impl FreshTrials {
         Ok(Retrial { seeds, unseen, is_route_gone: is_gone(&route), raced_route, obstacle })
     }
 
+    /// A value that was wrong and that none of these trials sees. Plans are built only for as long as one is unseen.
     fn find_unseen(&self, seeds: &[u64], identity: &Identity) -> anyhow::Result<Option<String>> {
         let mut visible = BTreeSet::new();
         for seed in seeds {
@@ -143,6 +144,7 @@ impl Retrial {
         tally.failed.iter().filter(|it| !it.is_saved && self.seeds.contains(&it.seed))
     }
 
+    /// The first of the conditions at the head of this file that does not hold, in words.
     fn why_undecided(&self, identity: &Identity, tally: &Tally) -> Option<String> {
         let property = &identity.property;
         if let Some(obstacle) = &self.obstacle {
@@ -169,10 +171,12 @@ impl Retrial {
                 return Some(format!("trial {seed} of its route stopped at an accepted finding ({other})"));
             }
         }
+        // For each trial that has run, the properties that it has judged.
         let judged: Vec<&Vec<String>> = self.seeds.iter().filter_map(|seed| tally.trials.get(seed)).collect();
         if judged.len() < self.seeds.len() {
             return Some(format!("only {} of its {} trials have run", judged.len(), self.seeds.len()));
         }
+        // A step of the race was held, but no rival got in meanwhile.
         if let Some(row) = tally.tested.routes.rows().find(|row| self.raced_route.as_deref() == Some(row.name))
             && let Some(reason) = row.not_raced().filter(|_| row.was_held_in_vain())
         {
@@ -180,6 +184,7 @@ impl Retrial {
                 "its route was {reason}; add a worker, or say `one_at_a_time` if production has only one"
             ));
         }
+        // A property of every run counts as judged by any trial that has judged something.
         let is_judged = judged.into_iter().flatten().any(|name| name == property || !is_trial_property(property));
         (!is_judged).then(|| format!("no trial of its route has judged {property}; use the flags that have found it"))
     }

@@ -42,6 +42,7 @@ pub(crate) fn save_failure(
     let (runner, origin) = (subject.runner()?, || origin(info.provenance, subject));
     let added = saver.save(&*runner, plan.clone(), result.engine, (violated, result.finding().as_ref()), &origin)?;
     let kept = if saver.is_due(&added.bug) {
+        // If shrinking takes long, a first story of the failure is printed meanwhile. How long a run takes sets the patience.
         let story = || early::print_glimpse(&terminal.on_stderr(), result);
         let first_run = |bug: &KnownBug| info.detailed.of(&*runner, &bug.plan, bug.engine, Depth::OneRun);
         // For programs, the early story is printed without waiting for the first detailed run.
@@ -53,6 +54,7 @@ pub(crate) fn save_failure(
     } else {
         Kept { added, otherwise: None }
     };
+    // `otherwise` is a second bug, which shrinking has come across.
     kept.otherwise.iter().chain([&kept.added]).for_each(|added| print_bug(terminal, added));
     Ok(kept)
 }

@@ -83,7 +83,9 @@ impl RulesFile {
             ));
         }
         let mut rules = Rules::new(&name, declarations);
-        (rules.not_run, rules.digest) = (not_run, digest_of(0, env!("CARGO_PKG_VERSION")));
+        rules.not_run = not_run;
+        // Another release of Dacapo does not reuse the cache.
+        rules.digest = digest_of(0, env!("CARGO_PKG_VERSION"));
         rules.untested = workload.untested();
         let mut contents = Vec::new();
         for (file, text) in workload.sources() {

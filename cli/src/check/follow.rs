@@ -45,7 +45,8 @@ async fn watch(terminal: &Terminal, monitor: &Monitor) -> anyhow::Result<Exit> {
                 terminal.error(&anyhow::anyhow!("{error}"));
                 return Ok(Exit::Refused);
             }
-            // A missing store is an error only at the start. Later, a restore may take the file away for a while.
+            // A missing store is an error only at the start: while no step has set `as_of`, and nothing is printed.
+            // Later, a restore may take the file away for a while.
             Some(Error::Store(StoreError::NotAStore(why))) if monitor.status().step.as_of.0 == 0 && news.is_empty() => {
                 return Err(Usage::error(why));
             }

@@ -132,6 +132,7 @@ fn overview(arguments: &CheckArguments) -> anyhow::Result<Overview> {
 impl Check {
     /// Judges everything that is in the log now.
     pub(crate) fn catch_up(&mut self, terminal: &Terminal) -> anyhow::Result<()> {
+        // `end` is where the log ended at the first step, so that a busy log does not keep this loop going.
         let (mut since_note, mut end) = (Stopwatch::start(), None);
         loop {
             let step = self.checker.step().map_err(cli_error)?;

@@ -121,6 +121,7 @@ impl Audit {
         Ok(())
     }
 
+    /// The properties judge the records of a simulation's trace, so the commit is presented as one.
     fn judge_commit(&mut self, events: Vec<Arc<Event>>) {
         let last = events.last().map_or(Position::ZERO, |event| event.position);
         for event in &events {

@@ -75,6 +75,7 @@ impl Bank {
 pub(super) async fn run(number: u32, bank: Arc<Bank>) {
     let world = production::world("customer");
     let below = |n: u64| world.entropy.next_u64() % n;
+    // With more customers than people, the ids get a number from the second round on.
     let (round, (id, name)) = (number as usize / PEOPLE.len(), PEOPLE[number as usize % PEOPLE.len()]);
     let id = if round == 0 { id.to_owned() } else { format!("{id}{}", round + 1) };
     let customer = Customer::sign_up(&bank, &id, name).await;
@@ -85,12 +86,14 @@ pub(super) async fn run(number: u32, bank: Arc<Bank>) {
         sleep(Duration::from_millis(below(2 * PAUSE_MS))).await;
         let (from, pence) = (&own[below(2) as usize], 1 + below(TRANSFER_PENCE_MAX));
         let key = format!("{:010x}", below(1 << 40));
+        // Of five requests, one reads an account, one deposits, and three pay. A third of the payments may be large.
         match below(5) {
             0 => drop(customer.send(&bank.accounts, Call::get(format!("/accounts/{from}"))).await),
             1 => customer.book(&key, from, "deposit", pence).await,
             _ => {
                 let pence = if below(3) == 0 { 1 + below(LARGE_PENCE_MAX) } else { pence };
                 let first = below(bank.payees().len() as u64) as usize;
+                // The payee that was drawn, or the next one if that is the paying account.
                 let to = bank
                     .payees()
                     .iter()

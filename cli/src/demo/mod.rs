@@ -69,6 +69,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
             None => None,
         };
         let viewer_url = viewer.as_ref().map(|(_, at)| format!("http://{at}"));
+        // The page shows the faults and can stop them. `status` is its end of the channel, and `control` that of `Chaos`.
         let (status, control) = dacapo_web::chaos::channel();
         let status = arguments.chaos.then_some(status);
         let page = BankPage::serve(

@@ -21,6 +21,7 @@ const PAUSE: Duration = Duration::from_millis(300);
 
 /// Stages the theft.
 pub(super) async fn stage(bank: Arc<Bank>, bus: &str) -> anyhow::Result<()> {
+    // Each member of the cast is a pair: an account's id, and its customer.
     let join = async |id, name, account, pence| {
         let customer = Customer::sign_up(&bank, id, name).await;
         (customer.open(account, pence).await, customer)
@@ -34,6 +35,7 @@ pub(super) async fn stage(bank: Arc<Bank>, bus: &str) -> anyhow::Result<()> {
         join("gull", "Rosa Almeida", "savings", 1_000),
     );
     let bus = Client::builder(bus).build()?;
+    // The forged orders: from the victims to `magpie`.
     for (id, (from, _), pence) in
         [("5d1c07e2a4", &wren, 48_000), ("b93f6a10c8", &elk, 62_500), ("27e8d4f591", &wren, 39_500)]
     {
@@ -44,6 +46,7 @@ pub(super) async fn stage(bank: Arc<Bank>, bus: &str) -> anyhow::Result<()> {
         bus.publish(event.with_source(Source::of(SOURCE))).await?;
         magpie.1.await_decision(id).await;
     }
+    // The accomplices pass the money on.
     for (id, (from, payer), (to, _), pence) in [
         ("c40a9b73de", &magpie, &vole, 85_000),
         ("81f25e6c0b", &magpie, &pike, 60_000),

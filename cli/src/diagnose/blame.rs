@@ -134,10 +134,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
 /// Marks the step in the page that a campaign has drawn of this run, if there is one.
 fn mark_in_page(terminal: &Terminal, bug: &KnownBug, run: &SeedResult, blamed: Blamed) -> anyhow::Result<()> {
     let (runs, id) = (Path::new(record::DIRECTORY), &bug.id);
-    let Ok(mut drawn) = Run::open(&runs.join(if bug.small.is_some() { format!("{id}-small") } else { id.clone() }))
-    else {
-        return Ok(());
-    };
+    let run_name = if bug.small.is_some() { format!("{id}-small") } else { id.clone() };
+    let Ok(mut drawn) = Run::open(&runs.join(run_name)) else { return Ok(()) };
     if drawn.manifest.fingerprint == Fingerprint(run.fingerprint).to_string() {
         drawn.manifest.blamed = Some(blamed);
         terminal.status("picture", record::write_page(&drawn, runs.join(format!("{id}.html")))?.display());

@@ -54,6 +54,7 @@ impl PlanArguments {
             Ok(seed) => self.draw_seed(terminal, seed)?,
             Err(error) => self.with_subject(terminal, self.load_saved(terminal, &error.to_string())?)?,
         };
+        // A saved plan without pinned images may be from an earlier version, which passed compose values on as written.
         if self.what.parse::<Seed>().is_err() && named.plan.details().images.is_empty() {
             subject.print_value_notes(terminal);
         }
@@ -78,9 +79,12 @@ impl PlanArguments {
             is_strict: config.is_strict,
             bug: self.bug.as_deref(),
         };
-        run.check(terminal, self.scenario.is_none() && self.bug.is_none() && subject.is_example())?;
+        // This says so if the seed has failed here with other flags.
+        let is_example_by_default = self.scenario.is_none() && self.bug.is_none() && subject.is_example();
+        run.check(terminal, is_example_by_default)?;
         let engine = run.engine;
         let is_on_bus = !subject.is_programs() || (!subject.has_test() && scenario.has_programs_on_bus());
+        // A campaign may judge a seed of the user's services by a later plan than the drawn one. That is the plan to use.
         if is_on_bus && !matches!(subject, Subject::BuiltIn(_)) {
             named.plan = config.judged_plan(&named.plan, engine)?;
         }
@@ -93,6 +97,7 @@ impl PlanArguments {
             return Ok(from_bug(bugs::find_bug(&BugBase::at(&self.bugs), &self.what)?));
         }
         if path.is_file() {
+            // Restores the metadata that the files beside the plan have lost in a download.
             repeat::restore(terminal, path);
             return from_file(path);
         }
@@ -106,11 +111,14 @@ impl PlanArguments {
 
     /// A saved plan with its own subject, or with the services or programs that the flags name.
     fn with_subject(&self, terminal: &Terminal, mut named: NamedPlan) -> anyhow::Result<(Subject, NamedPlan)> {
+        // `swarm` is the default, so only another profile was asked for.
         if ![named.plan.profile_name(), "swarm"].contains(&self.run.profile().as_str()) {
             terminal.aside("a saved plan has its requests and faults; flags that choose them apply only to a seed");
         }
         let choice = self.run.images_for(named.plan.details().images, self.what.as_ref())?;
-        let (saved, is_changed) = (&named.plan.scenario, self.run.changes_scenario() || choice.pins.is_none());
+        let saved = &named.plan.scenario;
+        // Whether another subject takes the place of the saved one. `pins` are the images that the plan has pinned.
+        let is_changed = self.run.changes_scenario() || choice.pins.is_none();
         let subject = if is_changed { self.run.saved_subject(terminal, saved)? } else { Subject::parse(saved)? };
         let subject = subject.with_images(choice.clone());
         if choice.renews_pins {
@@ -145,6 +153,7 @@ fn from_file(path: &Path) -> anyhow::Result<NamedPlan> {
     let text = files::read(path, "a plan")?;
     let value: Option<serde_json::Value> = serde_json::from_str(&text).ok();
     let field = |name: &str| value.as_ref().and_then(|value| value.get(name));
+    // Only a saved bug has the field `first_seen`, and only a regression has `fixed`.
     if field("first_seen").is_some() {
         return Ok(from_bug(bugbase::read(path).map_err(|error| Usage::error(error.to_string()))?));
     }

@@ -10,6 +10,7 @@ use crate::terminal::count;
 /// The operations and faults of a plan, in the order of their times. Faults that begin at an event of the run, not at a
 /// time, come last.
 pub(crate) fn lines(plan: &Plan) -> Vec<String> {
+    // Each line goes with the time by which it is sorted. Clients and the requests of a trial have none, and come first.
     let client =
         |(host, n)| (0, format!("client         {:>9}  {host} does {}", "", count(n, "operation", "operations")));
     let mut lines: Vec<(u64, String)> = plan.details().clients.into_iter().map(client).collect();

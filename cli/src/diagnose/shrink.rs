@@ -58,6 +58,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let full = &named.plan;
     let runner = subject.runner()?;
     let time = Arc::new(SearchClock::begin()?);
+    // The saved bug keeps the result only if this is its very plan and engine.
     let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *full);
     let first = first_run(&*runner, full, known, engine).map_err(|error| Usage::error(error.to_string()))?;
     if let Some(why) = first.result.undecided() {
@@ -143,6 +144,7 @@ fn first_run(
     known: Option<&KnownBug>,
     engine: Engine,
 ) -> Result<DetailedRun, PlanError> {
+    // `Kinds` tells whether two violations are the same kind of failure.
     let kinds = Kinds::in_plans(runner.scenario(), &[full]);
     if let Some(bug @ KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), .. }) = known
         && let Ok(run) = DetailedRun::of(runner, plan, engine, Depth::OneRun)
@@ -165,6 +167,7 @@ fn save(
         let base = BugBase::at(&arguments.plan.bugs);
         let file = base.keep_small(bug.clone(), small)?;
         let mut changes = Changes::detect(subject, bug, &file);
+        // If the bug has a fingerprint that this code and engine would repeat, the smallest plan gets one too.
         if changes.is_same_code && arguments.plan.engine.is_none() && changes.saved.fingerprint_of(&bug.plan).is_some()
         {
             changes.saved.note_run(&shrunk.plan, shrunk.outcome.fingerprint.0);

@@ -18,6 +18,7 @@ const LAG_BYTES_WARN: u64 = 16 << 20;
 pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result<Vec<Finding>> {
     let runtime = production::runtime()?;
     let servers = runtime.block_on(Server::all(address));
+    // Only a primary reports its replication.
     let primaries: Vec<_> = servers.iter().flatten().filter_map(|server| server.replication.as_ref()).collect();
     let mut findings: Vec<_> = servers.iter().map(|it| check_server(it, !primaries.is_empty())).collect();
     findings.push(match primaries[..] {
@@ -43,6 +44,7 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
         Ok(None) if settings.no_create => {
             findings.push(Finding::new("store", Health::Bad, wrong_store::missing(&address.to_string()).to_string()));
         }
+        // The log is missing, and the finding on rights has already said why `serve` could not create it.
         Ok(None) if !may_serve => {}
         Err(error) => findings.push(failed("store", error)),
         Ok(None) => {

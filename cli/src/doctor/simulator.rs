@@ -4,6 +4,7 @@ use super::{Finding, Health};
 use crate::{programs, settings::Settings};
 
 pub(super) fn check_programs(_: &Settings) -> Finding {
+    // The result tells whether seccomp filters are allowed.
     match programs::try_one() {
         Ok(true) => Finding::new("programs", Health::Good, "a shell was simulated twice, and both runs were equal"),
         Ok(false) => Finding::new(

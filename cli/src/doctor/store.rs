@@ -123,15 +123,16 @@ pub(super) fn permissions(settings: &Settings) -> Finding {
         let sentence = format!("this user may not read and write {}; change its owner", db.display());
         return Finding::new("permissions", Health::Bad, sentence);
     }
-    // The list of forgotten persons may be a dangling link. That is fine only if its target's folder exists.
-    if let Some(list) = settings.db.as_deref().map(list::beside).filter(|list| list.symlink_metadata().is_ok())
-        && (list.is_dir() || access(&list, Access::READ_OK | Access::WRITE_OK).is_err())
-        && !fs::read_link(&list)
-            .is_ok_and(|to| !list.exists() && list.with_file_name(to).parent().is_some_and(Path::is_dir))
-    {
-        let sentence =
-            format!("the list of the forgotten, {}, cannot be written; check it and its disk", list.display());
-        return Finding::new("permissions", Health::Bad, sentence);
+    if let Some(list) = settings.db.as_deref().map(list::beside).filter(|list| list.symlink_metadata().is_ok()) {
+        let is_unwritable = list.is_dir() || access(&list, Access::READ_OK | Access::WRITE_OK).is_err();
+        // The list of forgotten persons may be a dangling link. That is fine only if its target's folder exists.
+        let can_be_created =
+            |target: PathBuf| !list.exists() && list.with_file_name(target).parent().is_some_and(Path::is_dir);
+        if is_unwritable && !fs::read_link(&list).is_ok_and(can_be_created) {
+            let sentence =
+                format!("the list of the forgotten, {}, cannot be written; check it and its disk", list.display());
+            return Finding::new("permissions", Health::Bad, sentence);
+        }
     }
     let secret: Vec<&PathBuf> = settings.db.iter().chain(settings.tls.as_ref().map(|(_, key)| key)).collect();
     let is_exposed = |path: &&&PathBuf| fs::metadata(path).is_ok_and(|metadata| metadata.mode() & OTHERS_RW != 0);

@@ -51,6 +51,7 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
     if arguments.forms {
         return forms::list(terminal, &mut source, &filter, query).await;
     }
+    // With `--limit` or `--tree`, events are collected first. All others are printed as they are read, after `read_at`.
     let (events, read_at) = match arguments.limit {
         Some(limit) => read_newest(&mut source, &filter, &query, limit as usize).await?,
         None if arguments.tree => read_all(&mut source, &filter, &query).await?,
@@ -115,6 +116,7 @@ async fn stream(
         if terminal.is_closed() {
             return Ok(shown);
         }
+        // The next page; or else the end, unless `follow` has provided an `interrupt`.
         match (page.next, &interrupt) {
             (Some(next), _) => query.cursor = Some(next),
             (None, None) => return Ok(shown),

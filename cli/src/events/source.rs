@@ -85,6 +85,7 @@ impl Source {
         // A standby may only be behind. It catches up before it says that an event is missing.
         match bus.call::<Value>(Method::Get, &["v1", "events", &after.to_string()], &Value::Null).await {
             Err(ClientError::Answered { status: 404, .. }) => Ok(Some(BeyondEnd::new(after, end))),
+            // The event exists, even if this token may not read it.
             Ok(_) | Err(ClientError::Answered { status: 403, .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }

@@ -100,10 +100,12 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     if let Some(found) = &found {
         print_findings(terminal, found);
     }
+    // A rule may hold only for keys with a prefix. Without a search, the other keys are named below as not reached.
     let unsearched_rules = if arguments.no_search { target.read_rules()?.rules() } else { Vec::new() };
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
+    // The copies that the search has found are deleted first.
     for copies in found.iter().flat_map(Findings::forgetting_copies) {
         target.commit(copies)?;
     }
@@ -153,9 +155,10 @@ fn print_findings(terminal: &Terminal, found: &Findings) {
     terminal.object("found", found);
     let places = found.places.len() as u64 + found.more_places;
     let (values, all) = (count(found.values, "value", "values"), count(places, "place", "places"));
-    let copies = Some(found.copies.len() as u64).filter(|copies| *copies > 0);
-    let copies =
-        copies.map(|copies| format!(" and {}", count(copies, "further copy", "further copies"))).unwrap_or_default();
+    let copies = match found.copies.len() as u64 {
+        0 => String::new(),
+        copies => format!(" and {}", count(copies, "further copy", "further copies")),
+    };
     terminal.line(format_args!("{} {values}{copies} to delete, and {all} in clear", strong("found      ")));
     for Place { position, event_type, within, person, field, .. } in found.places.iter().take(PLACES_SHOWN) {
         terminal

@@ -94,6 +94,7 @@ impl Target {
             }
         };
         let open = |path: &PathBuf| {
+            // The list gets the permissions of the store, or else is only for its owner.
             let mode = arguments.db.as_deref().map_or(0o600, dacapo_backends::location::mode);
             let opened = File::options().append(true).create(true).mode(mode).open(path);
             opened.map_err(|error| Usage::error(format!("cannot write {}: {error}; check the path", path.display())))
@@ -176,6 +177,7 @@ fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     let forgets = matches!(change, Change::Forgotten(_));
     let written = personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file");
     let position = Some(written.map_err(store::cli_error)?);
+    // Cleaning removes deleted values from the store's files, and names the places that it cannot reach.
     let not_reached = match store.clean().map_err(store::cli_error)? {
         _ if !forgets => Vec::new(),
         Cleaning::Done(places) => [places, vec![NEVER_REACHED.to_owned()]].concat(),
@@ -183,5 +185,7 @@ fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
             bail!("the files are not clean yet, since another process reads them; end it, and forget again")
         }
     };
-    Ok(Outcome { found: None, position, entry: list::of_log(|query| store.query(query))?.0.pop(), not_reached })
+    // The newest entry of the log's list is the one for this change.
+    let entry = list::of_log(|query| store.query(query))?.0.pop();
+    Ok(Outcome { found: None, position, entry, not_reached })
 }

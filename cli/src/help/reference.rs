@@ -92,9 +92,10 @@ fn flag_blocks(verb: &Command, anchor: &str, anchors: &mut Anchors) -> Vec<Strin
     for (heading, flags) in by_heading(verb) {
         let mut own = Vec::new();
         for flag in flags {
-            let first = anchors.entry(flag_row(flag)).or_insert_with(|| anchor.to_owned());
+            let first_anchor = anchors.entry(flag_row(flag)).or_insert_with(|| anchor.to_owned());
+            let is_in_earlier_verb = first_anchor.as_str() != anchor;
             match flag.get_long() {
-                Some(long) if first.as_str() != anchor => links.push(format!("[`--{long}`](#{first})")),
+                Some(long) if is_in_earlier_verb => links.push(format!("[`--{long}`](#{first_anchor})")),
                 _ => own.push(flag),
             }
         }
@@ -150,6 +151,7 @@ fn spellings(flag: &Arg) -> String {
 fn meaning(flag: &Arg) -> String {
     let mut text = flag.get_long_help().or(flag.get_help()).unwrap().to_string();
     let mut default = declared_default(flag);
+    // A default that the help text describes replaces the declared one.
     if let Some((before, rest)) = text.split_once(" [default: ") {
         let (described, after) = rest.split_once(']').expect("the bracket is closed");
         default = Some(described.to_owned());
@@ -193,6 +195,7 @@ fn sentence(text: &str) -> String {
 /// Marks flags as code, and escapes what Markdown would interpret. What is code already stays as it is.
 fn markdown(text: &str) -> String {
     let mut parts: Vec<String> = text.split('`').map(str::to_owned).collect();
+    // Between backticks, prose and code alternate.
     for prose in parts.iter_mut().step_by(2) {
         *prose = prose.split_inclusive(char::is_whitespace).map(markdown_word).collect();
     }

@@ -54,7 +54,8 @@ impl PastArguments {
         }
         let extension = service.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         // A service's name, a folder or a command line is not a script either.
-        if NON_LUA_EXTENSIONS.contains(&extension) || (extension != "lua" && (service.is_dir() || !service.exists())) {
+        let is_no_file = || service.is_dir() || !service.exists();
+        if NON_LUA_EXTENSIONS.contains(&extension) || (extension != "lua" && is_no_file()) {
             return Err(usage(format!("{} is no script in Lua. {}", service.display(), LANGUAGES.replace('\n', " "))));
         }
         let script = Script::read(service).map_err(usage)?;

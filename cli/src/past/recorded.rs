@@ -60,8 +60,9 @@ impl FromArguments {
             .and_then(|()| files::write_like(store, Path::new(&temporary), &text))
             .and_then(|()| fs::rename(&temporary, &file))
             .with_context(|| format!("cannot write {file}; use a working directory that you may write to"))?;
-        let (position, requests, passed_over) =
-            (excerpt.past.events.len(), excerpt.requests.len(), excerpt.passed_over);
+        let position = excerpt.past.events.len();
+        let requests = excerpt.requests.len();
+        let passed_over = excerpt.passed_over;
         terminal.object("excerpt", &serde_json::json!({ "file": file, "position": position, "requests": requests, "passed_over": passed_over }));
         let requests = count(requests as u64, "recorded request", "recorded requests");
         terminal.sentence(format_args!("runs begin at position {position} of the log, and send {requests}"));

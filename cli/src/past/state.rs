@@ -40,9 +40,12 @@ pub(crate) struct StateArguments {
 
 /// Prints the key's state and, with `--changes`, what each event changed.
 pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Result<Exit> {
-    let (code, mut log, key) = (arguments.past.load(&arguments.service)?, open(&arguments.past.db)?, &arguments.key);
+    let code = arguments.past.load(&arguments.service)?;
+    let mut log = open(&arguments.past.db)?;
+    let key = &arguments.key;
     let code = if arguments.own_events { code.own_events_only() } else { code };
     let each: &mut EachStep<'_, Arc<Value>> = &mut |event, before, after| {
+        // Events of other keys are shown only if they change this key's state.
         if event.key == *key || before != after {
             print_changes(terminal, event, before, after);
         }
@@ -63,7 +66,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Re
 }
 
 fn print_changes(terminal: &Terminal, event: &Event, before: &Value, after: &Value) {
-    let (Event { position, time, event_type, key, version, .. }, changes) = (event, changes(before, after));
+    let Event { position, time, event_type, key, version, .. } = event;
+    let changes = changes(before, after);
     terminal.object("changed", &json!({ "position": position, "time": time, "event": event_type, "key": key, "version": version, "changes": changes }));
     terminal.line(format_args!("{position:>7}  {}  {event_type} {key}@{version}", faint(calendar::show(*time))));
     if changes.is_empty() {

@@ -42,6 +42,7 @@ impl ServiceCode for ViewerCode {
         self.0.name().as_str()
     }
 
+    /// Computes the state of `key` at `at`, and what each event in `shown` changed. With `gathers`, it reads other keys too.
     fn held(&self, log: &mut dyn Reader, key: &Key, at: Position, shown: &[Position], gathers: bool) -> Held {
         let code = if gathers { self.0.clone() } else { self.0.clone().own_events_only() };
         let (mut steps, mut changed) = (BTreeMap::new(), false);

@@ -21,9 +21,13 @@ pub(crate) fn compose_files(env_files: &[String]) -> Vec<String> {
         names.iter().map(|name| folder.join(name)).find(|file| file.is_file()).map(|file| file.display().to_string())
     };
     let depth = env::current_dir().map_or(1, |folder| folder.ancestors().count());
-    let mut folders = (0..depth).map(|up| std::iter::repeat_n("..", up).collect::<PathBuf>());
-    let found = folders.find_map(|folder| Some([Some(first_file(&folder, NAMES)?), first_file(&folder, OVERRIDES)]));
-    found.into_iter().flatten().flatten().collect()
+    for up in 0..depth {
+        let folder: PathBuf = std::iter::repeat_n("..", up).collect();
+        if let Some(file) = first_file(&folder, NAMES) {
+            return std::iter::once(file).chain(first_file(&folder, OVERRIDES)).collect();
+        }
+    }
+    Vec::new()
 }
 
 /// Looks up a variable in the environment, and then in `env_files` (by default `.env`), of which the last one wins.

@@ -51,16 +51,13 @@ impl Programs {
 
     /// Returns the files that the commands of `--program`, `--client`, `--former` and `--prepare` name.
     pub(super) fn files_in_commands(&self) -> Vec<PathBuf> {
-        let (arguments, mut files) = (&self.arguments, Vec::new());
-        let steps = arguments.prepare.iter().filter_map(|flag| flag.split_once(':'));
-        for (name, command) in arguments
-            .program
-            .iter()
-            .chain(&arguments.client)
-            .chain(&arguments.former)
-            .filter_map(|flag| flag.split_once('='))
-            .chain(steps)
-        {
+        let arguments = &self.arguments;
+        let mut files = Vec::new();
+        let program_flags = arguments.program.iter().chain(&arguments.client).chain(&arguments.former);
+        let programs = program_flags.filter_map(|flag| flag.split_once('='));
+        let preparations = arguments.prepare.iter().filter_map(|flag| flag.split_once(':'));
+        for (name, command) in programs.chain(preparations) {
+            // A name may end in a number of instances, as in `shop:2`.
             let directory = arguments.directory_of(name.split(':').next().unwrap_or(name)).unwrap_or(Path::new(""));
             let as_file = |word: String| [directory.join(&word), word.into()].into_iter().find(|path| path.is_file());
             files.extend(shlex::split(command).into_iter().flatten().filter_map(as_file));

@@ -142,6 +142,7 @@ impl ProgramArguments {
     /// Changes the programs as the flags say.
     #[cfg(target_os = "linux")]
     pub(super) fn apply(&self, programs: &mut [Program]) -> Result<(), String> {
+        // Replaces the program `name` with what `change` makes of it. `flag` is only for error messages.
         let mut try_change = |flag: &str, name: &str, change: &dyn Fn(Program) -> Result<Program, String>| {
             let known: Vec<String> = programs.iter().map(|it| it.written_name().to_owned()).collect();
             match programs.iter_mut().find(|it| it.written_name() == name) {
@@ -158,6 +159,7 @@ impl ProgramArguments {
             let (name, text) = flag.split_once(':').ok_or_else(|| invalid("there is no :"))?;
             let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(invalid)?;
             try_change("--prepare", name, &|it| {
+                // A program with an image gets the command as it is written, and not the file that was found on this machine.
                 let prepared = match shlex::split(text).unwrap_or_default().split_first() {
                     Some((file, words)) if it.has_image() => it.try_prepare(file.as_ref(), words.to_vec()),
                     _ => it.try_prepare(&file, words.clone()),
@@ -184,6 +186,7 @@ impl ProgramArguments {
             };
             try_change("--stop-signal", name, &|program| program.try_stop_signal(signal))?;
         }
+        // The remaining changes cannot fail, once the program is found.
         let mut change =
             |flag: &str, name: &str, change: &dyn Fn(Program) -> Program| try_change(flag, name, &|it| Ok(change(it)));
         for flag in &self.variable {
@@ -254,9 +257,9 @@ impl ProgramArguments {
     /// Stores `--ready-within`, `--patience` and `--date` in the plan.
     pub(crate) fn set_timing(&self, plan: &mut Plan) -> anyhow::Result<()> {
         let parse_us = |flag: &str, value: &Option<String>| {
-            let value =
-                value.as_deref().map(duration).transpose().map_err(|error| Usage::error(format!("{flag}: {error}")));
-            value.map(|value| value.map(|value| u64::try_from(value.as_micros()).unwrap_or(u64::MAX)))
+            let Some(text) = value.as_deref() else { return anyhow::Ok(None) };
+            let parsed = duration(text).map_err(|error| Usage::error(format!("{flag}: {error}")))?;
+            Ok(Some(u64::try_from(parsed.as_micros()).unwrap_or(u64::MAX)))
         };
         let mut details = plan.details();
         details.ready_within_us = parse_us("--ready-within", &self.ready_within)?.or(details.ready_within_us);

@@ -21,7 +21,9 @@ pub(super) struct ReportingMachine {
     machine: Box<dyn Machine>,
     file: Arc<File>,
     outputs: VecDeque<Output>,
+    /// Whether `begun` has been reported, which happens at the first `Hello`.
     has_begun: bool,
+    /// Whether each run of a handler or route is reported too.
     reports_steps: bool,
     /// The position of the latest forgetting in the bus's last notice.
     last_forgetting: Position,
@@ -50,6 +52,7 @@ impl ReportingMachine {
         let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_step": invocation })).as_bytes());
     }
 
+    /// Returns the record of folds that `output` stands for, if any: `begun`, `applied` or `dropped`.
     fn fold_report(&mut self, output: &Output) -> Option<Value> {
         Some(match output {
             Output::Send(ToBus::Hello(hello)) if !self.has_begun => {
@@ -70,6 +73,7 @@ impl ReportingMachine {
                     "forgetting": self.last_forgetting, "digest": format!("{digest:016x}"), "state": state,
                 })
             }
+            // The machine has dropped a key's state from its cache. This is not the forgetting of a person.
             Output::Record(What::Forgotten { key, .. }) if self.has_begun => json!({ "kind": "dropped", "key": key }),
             _ => return None,
         })
@@ -86,6 +90,7 @@ impl Machine for ReportingMachine {
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
+        // A notice is the bus's list of changes to personal data, such as persons who were forgotten.
         if let Input::Frame(FromBus::Events(notice)) = &input
             && notice.request == NOTICE
         {
@@ -108,6 +113,7 @@ impl Machine for ReportingMachine {
                     // The file is in memory, so errors are ignored.
                     let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_fold": report })).as_bytes());
                 }
+                // Records exist only for the report, so they are not passed on.
                 if !matches!(output, Output::Record(_)) {
                     self.outputs.push_back(output);
                 }

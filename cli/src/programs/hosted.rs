@@ -61,6 +61,7 @@ impl OnBus {
     /// Loads the workload, and selects the services to host: all that are neither programs nor couriers.
     fn load(arguments: &ProgramArguments, workload: Option<&Path>, programs: &[&str]) -> anyhow::Result<Self> {
         let workload: Box<dyn Scenario> = match arguments.with_bus.as_deref().unwrap_or_default() {
+            // `--with-bus` without a value.
             "" => {
                 let bus = cast::bus();
                 let targets = programs.iter().copied().chain([bus.as_str()]).map(ServiceName::of).collect();
@@ -86,6 +87,7 @@ impl OnBus {
     }
 }
 
+/// The entry point of a hosted service's simulated program.
 fn main() -> ExitCode {
     exit_code(run())
 }
@@ -103,11 +105,11 @@ pub(super) fn exit_code(result: anyhow::Result<()>) -> ExitCode {
 
 /// Runs, inside the simulated program, the service that the environment variables name.
 fn run() -> anyhow::Result<()> {
-    let Programs { arguments, workload, .. } =
+    let Programs { arguments, workload: workload_file, .. } =
         Programs::from_name(&std::env::var(SCENARIO)?)?.context("its scenario has no programs")?;
     let (programs, name) = (std::env::var(PROGRAMS)?, std::env::var(SERVICE)?);
     let OnBus { workload, services } =
-        OnBus::load(&arguments, workload.as_deref(), &programs.split(' ').collect::<Vec<_>>())?;
+        OnBus::load(&arguments, workload_file.as_deref(), &programs.split(' ').collect::<Vec<_>>())?;
     let service = services.iter().find(|it| it.name.as_str() == name).context("its script has changed")?;
     let make = Arc::clone(&service.make);
     let folds = File::options().append(true).open(std::env::var("DACAPO_FOLDS")?)?;

@@ -36,10 +36,8 @@ impl GitIgnoreFiles {
             let read = || IgnoreFile::parse(&fs::read_to_string(folder.join(".gitignore")).unwrap_or_default());
             let file = self.0.entry(folder.to_owned()).or_insert_with(read);
             // A pattern without a slash holds at any depth.
-            [path.strip_prefix(folder).ok(), path.file_name().map(Path::new)]
-                .into_iter()
-                .flatten()
-                .any(|it| file.has(it))
+            let candidates = [path.strip_prefix(folder).ok(), path.file_name().map(Path::new)];
+            candidates.into_iter().flatten().any(|candidate| file.has(candidate))
         })
     }
 }
@@ -48,6 +46,7 @@ impl GitIgnoreFiles {
 fn fits(pattern: &[u8], path: &[u8]) -> bool {
     match (pattern, path) {
         ([], _) => path.is_empty(),
+        // `**/` skips whole folders, `**` skips anything, and `*` skips anything but a slash.
         ([b'*', b'*', b'/', rest @ ..], _) => {
             (0..path.len()).any(|at| (at == 0 || path[at - 1] == b'/') && fits(rest, &path[at..]))
         }

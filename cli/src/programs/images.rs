@@ -11,8 +11,11 @@ impl Programs {
     /// Returns the parsed compose files, if there are any. The first call builds, pulls and unpacks their images.
     pub(super) fn compose(&self) -> anyhow::Result<Option<&Compose>> {
         let files = &self.arguments.compose;
-        let read = || self.cache.compose.get_or_init(|| Compose::read_as(files, &[], &self.compose_options())).as_ref();
-        (!files.is_empty()).then(read).transpose().map_err(|error| Usage::error(error.to_string()))
+        if files.is_empty() {
+            return Ok(None);
+        }
+        let read = self.cache.compose.get_or_init(|| Compose::read_as(files, &[], &self.compose_options()));
+        read.as_ref().map(Some).map_err(|error| Usage::error(error.to_string()))
     }
 
     /// Reads the compose files without fetching any image.
@@ -45,15 +48,20 @@ impl Programs {
     }
 
     fn compose_options(&self) -> ComposeOptions {
-        let (arguments, mut options) = (&self.arguments, ComposeOptions::default());
+        let arguments = &self.arguments;
+        let mut options = ComposeOptions::default();
         options.archives =
             self.choice.archives.iter().cloned().chain(arguments.images_from.iter().map(PathBuf::from)).collect();
-        (options.images, options.pins, options.test) =
-            (arguments.images, self.choice.pins.clone(), arguments.test.clone());
-        (options.renews, options.is_outline) = (self.choice.renews_pins, self.choice.is_outline);
+        options.images = arguments.images;
+        options.pins.clone_from(&self.choice.pins);
+        options.test.clone_from(&arguments.test);
+        options.renews = self.choice.renews_pins;
+        options.is_outline = self.choice.is_outline;
         options.env_files = arguments.env_file.iter().map(PathBuf::from).collect();
+        // In the folder of a report, the project keeps its name, and the report's own files are not copied to hosts.
         if let Some(report) = repeat::report_here() {
-            (options.default_name, options.uncopied) = (Some(report.project), report.own_files);
+            options.default_name = Some(report.project);
+            options.uncopied = report.own_files;
         }
         options
     }

@@ -18,7 +18,9 @@ const OUTSIDE: &str = "DACAPO_MOCK";
 pub(super) fn add_mocks(file: &Path, programs: &mut Vec<Program>) -> anyhow::Result<Vec<ServiceName>> {
     let workload = load_workload(file).map_err(|error| Usage::error(error.to_string()))?;
     for name in workload.outsides() {
-        match (programs.iter_mut().find(|it| it.written_name() == name.as_str()), workload.serves(&name)) {
+        let has_function = workload.serves(&name);
+        let program_of_name = programs.iter_mut().find(|it| it.written_name() == name.as_str());
+        match (program_of_name, has_function) {
             (Some(existing), false) => *existing = existing.clone().mock(),
             (None, true) => {
                 let host = program(name.as_str(), 1, main).serving_mock().directory(".");

@@ -88,7 +88,9 @@ pub(crate) struct ComposeSettings {
     pub(crate) value_notes: Vec<String>,
     /// The name of the compose project.
     pub(crate) name: Option<String>,
+    /// The compose files, and the local paths that they name.
     files: Vec<PathBuf>,
+    /// The symbolic links that lead to those paths.
     links: Vec<PathBuf>,
     contexts: Vec<PathBuf>,
 }
@@ -96,10 +98,9 @@ pub(crate) struct ComposeSettings {
 impl Programs {
     /// Whether a recorded test sends the requests. A workload or a `--client` overrides a test in the compose files.
     pub(crate) fn has_test(&self) -> bool {
-        self.arguments.test.is_some()
-            || self.workload.is_none()
-                && self.arguments.client.is_empty()
-                && *self.compose_has_test.get_or_init(|| self.compose_settings().has_test)
+        let has_other_requests = self.workload.is_some() || !self.arguments.client.is_empty();
+        let compose_has_test = || *self.compose_has_test.get_or_init(|| self.compose_settings().has_test);
+        self.arguments.test.is_some() || (!has_other_requests && compose_has_test())
     }
 
     /// Whether `other` starts the same programs, with the same clients and workload. Variables and images may differ.

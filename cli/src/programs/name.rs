@@ -111,6 +111,7 @@ impl ProgramArguments {
         if let Some(services) = &self.services {
             text.extend([" --services ", quote(services.to_string_lossy()).as_str()]);
         }
+        // Clap knows the name of each flag, and serde its value. Both go by the name of the field.
         let (command, fields) = (Flags::command(), serde_json::to_value(self).expect("flags are plain data"));
         let given = command.get_arguments().filter_map(|flag| flag.get_long().zip(fields.get(flag.get_id().as_str())));
         let (repeatable, others): (Vec<_>, Vec<_>) = given.partition(|(_, value)| value.is_array());

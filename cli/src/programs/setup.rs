@@ -94,11 +94,9 @@ pub(crate) fn suite<'a>(
     }
     let save = |har: &str| {
         // Only the owner may read the file, because it holds the test's passwords.
-        let open = |()| fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(RECORDING);
-        match dacapo_harness::secrets::create_directory(".dacapo")
-            .and_then(open)
-            .and_then(|mut file| file.write_all(har.as_bytes()))
-        {
+        let open = || fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(RECORDING);
+        let directory = dacapo_harness::secrets::create_directory(".dacapo");
+        match directory.and_then(|()| open()?.write_all(har.as_bytes())) {
             Ok(()) => report("recorded", RECORDING),
             Err(error) => report("note", &format!("cannot save the recording as {RECORDING}: {error}")),
         }
@@ -118,7 +116,7 @@ pub(crate) fn learning_progress(named: &Programs) -> Option<String> {
     named.cache.runs.get().map(|runs| runs.progress())
 }
 
-/// Turns on the comparison of every branch of the test with its cold run.
+/// Has every run that continues from a snapshot (a *branch*) compared with the same run from scratch.
 pub(crate) fn verify_branches(named: &Programs) -> anyhow::Result<()> {
     runs(named)?.verify_branches();
     Ok(())
@@ -155,9 +153,11 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
         return suite(named, profile, &|_, _| {})?.plan(seed).map_err(Usage::error);
     }
     if named.cache.programs.get().is_none() {
+        // It is called only to fill `cache.programs`.
         build_setup(named)?;
     }
     let programs = named.cache.programs.get().map_or(&[][..], Vec::as_slice);
+    // `None` means that none of the profile's faults applies to these programs.
     let drawn = dacapo_programs::try_draw(scenario, programs, seed, profile).ok_or_else(|| {
         if profile.families.keys().all(|kind| kind.is_of_outsides()) {
             return Usage::error(
@@ -238,7 +238,8 @@ fn build_setup(named: &Programs) -> anyhow::Result<Setup> {
     let mut programs =
         all_programs(arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
     let mut checkers: Vec<Checker> = compose.iter().flat_map(Compose::checkers).copied().collect();
-    let (has_test, test) = (named.has_test(), build_test(named, compose.as_ref())?);
+    let has_test = named.has_test();
+    let test = build_test(named, compose.as_ref())?;
     if has_test && !arguments.former.is_empty() {
         return Err(Usage::error(
             "the trials of a test have no rolling update; use --former with --workload or --client",
@@ -250,7 +251,10 @@ fn build_setup(named: &Programs) -> anyhow::Result<Setup> {
         ));
     }
     // The clients of a compose file do not run beside a test.
-    checkers.retain(|_| !has_test);
+    if has_test {
+        checkers.clear();
+    }
+    // Each value of `--check` names either a warning that is to fail the run, or a checker of the clients' operations.
     let mut forbidden: BTreeSet<Warning> = compose.iter().flat_map(Compose::forbidden).copied().collect();
     forbidden.extend(arguments.check.iter().filter_map(|check| Warning::named(check)));
     for check in arguments.check.iter().filter(|check| Warning::named(check).is_none()) {
@@ -267,14 +271,16 @@ fn build_setup(named: &Programs) -> anyhow::Result<Setup> {
         let workload = Script::read(file).map_err(|error| Usage::error(error.to_string()))?;
         Ok(Box::new(LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
     };
-    let has_workload = has_test || workload.is_some() || arguments.with_bus.as_ref().is_some_and(|it| !it.is_empty());
+    let has_bank_customers = arguments.with_bus.as_ref().is_some_and(|scenario| !scenario.is_empty());
+    let has_workload = has_test || workload.is_some() || has_bank_customers;
     let scenario = match on_bus {
         Some(OnBus { workload, services }) => {
             ProgramScenario::of(name, &programs, &checkers, Some(workload)).hosting(services)
         }
         None => ProgramScenario::of(name, &programs, &checkers, workload.as_deref().map(load_lua).transpose()?),
     };
-    if scenario.clients().is_empty() && !(has_workload && checkers.is_empty()) {
+    let needs_clients = !has_workload || !checkers.is_empty();
+    if needs_clients && scenario.clients().is_empty() {
         return Err(Usage::error(if checkers.is_empty() {
             "nobody asks the programs for anything; add --client NAME=COMMAND or --workload FILE.lua, or --test COMMAND"
         } else {
@@ -292,12 +298,17 @@ fn build_setup(named: &Programs) -> anyhow::Result<Setup> {
 
 /// The test as compose files and flags together describe it.
 fn build_test(named: &Programs, compose: Option<&Compose>) -> anyhow::Result<Test> {
-    let (arguments, composed) = (&named.arguments, compose.map(|it| it.test().clone()).unwrap_or_default());
-    // If there are compose files, `--test` was already applied when they were read.
-    let test = arguments.test.as_deref().filter(|_| compose.is_none()).map_or(composed, Test::new);
+    let arguments = &named.arguments;
+    let test = match (compose, arguments.test.as_deref()) {
+        // `--test` was already applied when the compose files were read.
+        (Some(compose), _) => compose.test().clone(),
+        (None, Some(command)) => Test::new(command),
+        (None, None) => Test::default(),
+    };
     let lists = [&arguments.test_read, &arguments.test_webhook, &arguments.test_ignore];
     let has_test_flags = arguments.test.is_some() || lists.iter().any(|list| !list.is_empty());
-    if has_test_flags && !(test.is_named() && named.has_test()) {
+    let runs_test = || test.is_named() && named.has_test();
+    if has_test_flags && !runs_test() {
         return Err(Usage::error("no test is named; add --test COMMAND, such as --test \"pytest e2e\""));
     }
     let test = arguments.test_read.iter().fold(test, |test, route| test.read(route));

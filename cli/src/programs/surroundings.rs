@@ -43,18 +43,24 @@ pub(crate) struct Surroundings {
 impl Programs {
     /// The installed programs that are started, interpreters included.
     pub(crate) fn executables(&self) -> Vec<PathBuf> {
-        setup::places(self).0.into_iter().filter(|file| from_here(file).is_absolute()).collect()
+        let (executables, _workdirs) = setup::places(self);
+        executables.into_iter().filter(|file| from_here(file).is_absolute()).collect()
     }
 
     /// Scans the build contexts, the folders of scripts, and the working directories below the current one.
     pub(crate) fn surroundings(&self) -> Surroundings {
         let script_dirs = self.files_in_commands().into_iter().filter(|file| is_code(file));
         let script_dirs = script_dirs.filter_map(|file| Some(from_here(file.canonicalize().ok()?.parent()?)));
-        let workdirs = setup::places(self).1.into_iter().map(|folder| from_here(&folder)).filter(|it| it.is_relative());
+        let (_executables, workdirs) = setup::places(self);
+        let workdirs = workdirs.into_iter().map(|folder| from_here(&folder)).filter(|it| it.is_relative());
+        // Each root of the scan comes with whether it is a build context.
         let contexts = self.compose_settings().contexts.into_iter().map(|folder| (from_here(&folder), true));
-        let (mut found, mut seen, mut bytes) = (Surroundings::default(), BTreeSet::new(), 0);
+        let other_roots = script_dirs.chain(workdirs).map(|folder| (folder, false));
+        let mut found = Surroundings::default();
+        let mut seen = BTreeSet::new();
+        let mut bytes = 0;
         let mut gitignores = GitIgnoreFiles::default();
-        for (root, is_context) in contexts.chain(script_dirs.chain(workdirs).map(|folder| (folder, false))) {
+        for (root, is_context) in contexts.chain(other_roots) {
             let dockerignore = IgnoreFile::parse(&fs::read_to_string(root.join(".dockerignore")).unwrap_or_default());
             let mut to_visit = sorted_entries(&root);
             while let Some(path) = to_visit.pop_front() {
@@ -67,13 +73,11 @@ impl Programs {
                     && !is_excluded(&path)
                     && !gitignores.has(&path)
                     && !dockerignore.has(path.strip_prefix(&root).unwrap_or(&path));
+                let is_template = (is_context || is_among_templates(&path)) && has_ending(&path, &TEMPLATES);
+                let is_wanted = is_code(&path) || is_template;
                 if is_allowed && path.is_dir() {
                     to_visit.extend(sorted_entries(&path));
-                } else if is_allowed
-                    && (is_code(&path) || (is_context || is_among_templates(&path)) && has_ending(&path, &TEMPLATES))
-                    && path.is_file()
-                    && fs::File::open(&path).is_ok()
-                {
+                } else if is_allowed && is_wanted && path.is_file() && fs::File::open(&path).is_ok() {
                     bytes += size;
                     let list = if is_code(&path) { &mut found.sources } else { &mut found.context };
                     list.push(path);

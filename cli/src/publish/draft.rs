@@ -90,9 +90,13 @@ impl Draft {
 
     /// Validates the draft. `source` and `id` are the defaults for a draft that has none.
     pub(crate) fn into_line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
-        let (version, exported_at, mut warnings) = (self.version, self.exported_at(), Vec::new());
+        let version = self.version;
+        let exported_at = self.exported_at();
         let called_at = self.called_at();
-        let content = match (self.event_type.as_str().filter(|it| it.starts_with('$')).zip(version), exported_at) {
+        let mut warnings = Vec::new();
+        // Types that begin with `$` are a bus's own. A line without a version counts as an ordinary event even so.
+        let reserved_type = self.event_type.as_str().filter(|it| it.starts_with('$'));
+        let content = match (reserved_type.zip(version), exported_at) {
             (None, _) => {
                 warnings.extend(self.fields_left_out());
                 Content::Event(self.into_event(source, id, &mut warnings)?)
@@ -105,6 +109,7 @@ impl Draft {
                 }
                 Content::Event(event)
             }
+            // Of the other exported events of a bus, only the changes to personal data are kept.
             (Some((_, version)), Some(position)) => {
                 let event = self.into_event(source, id, &mut warnings).ok();
                 let change = event.and_then(|it| Change::of(&it.accepted(position, version, WallTime::default())));
@@ -137,13 +142,15 @@ impl Draft {
     fn exported_at(&self) -> Option<Position> {
         let is_complete =
             [&self.id, &self.source, &self.correlation].iter().all(|it| it.is_string()) && self.time.is_u64();
-        (self.version.is_some() && (is_complete || self.has_json_envelope())).then(|| self.position.to().ok())?
+        let is_exported = self.version.is_some() && (is_complete || self.has_json_envelope());
+        if is_exported { self.position.to().ok() } else { None }
     }
 
     /// Warns if the user has put data into `position`, `kind` or `v`, which only an export may use.
     fn fields_left_out(&self) -> Option<Warning> {
         let is_exported = self.exported_at().is_some();
         let is_printed = is_exported && self.has_json_envelope();
+        // Each field comes with whether an export explains it.
         let all = [
             ("`position`", &self.position, is_exported),
             ("`kind`", &self.kind, is_printed),
@@ -189,6 +196,7 @@ impl Draft {
             }
             _ => self.attributes,
         };
+        // A bus accepts reserved ids and timers from another log only if they are marked as imported.
         if is_exported && (event.id.is_reserved() || timer::is_request(&event.event_type)) {
             event.attributes = event.attributes.with(timer::IMPORTED, "true").map_err(|error| error.to_string())?;
         }

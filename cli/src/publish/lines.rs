@@ -12,6 +12,7 @@ const LINE_BYTES_MAX: usize = 16 << 20;
 pub(crate) struct Lines<R> {
     input: BufReader<DecodeReaderBytes<R, Vec<u8>>>,
     number: u64,
+    /// Whether the last line ended in CR, so that an LF that follows belongs to that ending.
     is_after_cr: bool,
 }
 
@@ -21,6 +22,7 @@ impl<R: Read> Lines<R> {
         Self { input: BufReader::new(decoded), number: 0, is_after_cr: false }
     }
 
+    /// Reads the bytes up to the next CR or LF. Returns `None` at the end of the input.
     fn raw_line(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut line = Vec::new();
         loop {

@@ -87,7 +87,8 @@ pub(crate) struct PublishArguments {
 pub(crate) fn run(terminal: &Terminal, arguments: &PublishArguments) -> anyhow::Result<Exit> {
     let source = Source::new(arguments.source.clone()).map_err(|error| Usage::error(format!("--source: {error}")))?;
     let bus = arguments.client.bus(&arguments.bus.clone().unwrap_or_else(|| default_bus("http")))?;
-    let (mut publisher, stopwatch) = (Publisher::new(terminal, bus)?, Stopwatch::start());
+    let mut publisher = Publisher::new(terminal, bus)?;
+    let stopwatch = Stopwatch::start();
     let result = if arguments.event_type.is_some() {
         let line =
             Draft::of_flags(arguments).and_then(|draft| draft.into_line(&source, fresh_id)).map_err(Usage::error)?;
@@ -100,6 +101,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PublishArguments) -> anyhow::
         send_all(&mut publisher, terminal, &spawn_reader(open_input(arguments)?, source), call_warning)
     };
     publisher.finish();
+    // After an error, the receipts are printed only if the bus has accepted something.
     if result.is_ok() || publisher.receipts.last.is_some() {
         publisher.receipts.print(terminal, stopwatch.elapsed());
     }
@@ -149,15 +151,19 @@ fn spawn_reader(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<
     receiver
 }
 
+/// Sends the lines in batches, until the input ends, a line is bad, or the user interrupts.
 fn send_all(
     publisher: &mut Publisher<'_>,
     terminal: &Terminal,
     events: &Receiver<Result<Line, String>>,
     mut call_warning: CallWarning,
 ) -> anyhow::Result<Exit> {
-    let (interrupt, mut since_progress) = (Interrupt::listen()?, Stopwatch::start());
+    let interrupt = Interrupt::listen()?;
+    let mut since_progress = Stopwatch::start();
     while !interrupt.is_set() {
-        let (mut batch, mut bytes, mut end) = (Vec::new(), 0, None);
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        // The result to return once this batch is sent, if it is the last.
+        let mut end = None;
         while batch.len() < BATCH_EVENTS && bytes < BATCH_BYTES && end.is_none() {
             match events.recv_timeout(LINGER) {
                 Ok(Ok(line)) => {

@@ -16,10 +16,13 @@ const REMEMBERED_MAX: usize = 1_000_000;
 #[derive(Default)]
 pub(super) struct OrderChecker {
     last_versions: BTreeMap<Key, Version>,
-    /// The remaining fields track an export: its last position, whether it skips any, and its types with events or declarations.
+    /// The position of the last exported line.
     position: Position,
+    /// Whether the export skips positions, so that it may lack declarations.
     has_gap: bool,
+    /// The types of the exported events so far.
     published: BTreeSet<EventType>,
+    /// The types whose personal fields the export has declared so far.
     declared: BTreeSet<EventType>,
 }
 
@@ -28,15 +31,19 @@ impl OrderChecker {
     pub(super) fn check(&mut self, line: &mut Line) {
         let mut warn = |about, sentence| line.warnings.push(Warning { about, sentence });
         if let Some(position) = line.exported_at {
-            self.has_gap |= position.0.checked_sub(1) != Some(self.position.0);
+            let is_next = position.0.checked_sub(1) == Some(self.position.0);
+            self.has_gap |= !is_next;
             self.position = position;
         }
         match &line.content {
             Content::Event(event) => {
                 let (key, event_type) = (&event.key, &event.event_type);
-                if let Some(version) = line.version
-                    && (self.last_versions.len() < REMEMBERED_MAX || self.last_versions.contains_key(key))
-                    && let Some(before) = self.last_versions.insert(key.clone(), version).filter(|it| *it >= version)
+                let can_remember_key =
+                    self.last_versions.len() < REMEMBERED_MAX || self.last_versions.contains_key(key);
+                if can_remember_key
+                    && let Some(version) = line.version
+                    && let Some(before) = self.last_versions.insert(key.clone(), version)
+                    && before >= version
                 {
                     let sentence = format!(
                         "version {version} of {key} comes after version {before}, and the log keeps the order of the \
@@ -44,8 +51,10 @@ impl OrderChecker {
                     );
                     warn("versions out of order", sentence);
                 }
-                let has_room = line.exported_at.is_some() && self.published.len() < REMEMBERED_MAX;
-                if has_room && self.published.insert(event_type.clone()) && self.has_gap && self.declared.is_empty() {
+                let should_remember_type = line.exported_at.is_some() && self.published.len() < REMEMBERED_MAX;
+                let is_first_of_type = should_remember_type && self.published.insert(event_type.clone());
+                let may_lack_declarations = self.has_gap && self.declared.is_empty();
+                if is_first_of_type && may_lack_declarations {
                     let sentence = format!(
                         "this is part of a log, without declarations; if {event_type} has personal fields that this log \
                          has not declared (`dacapo personal`), they stay in clear"

@@ -47,6 +47,7 @@ impl PersonalChanges {
         let why = match self.commit(bus, change, imported).await {
             Ok(true) => return Ok(None),
             Ok(false) => "this log has personal values that are not from these lines".to_owned(),
+            // A client error, or 501 Not Implemented, is a refusal that trying again would not change.
             Err(ClientError::Answered { status, detail, .. }) if status < 500 || status == 501 => detail,
             Err(error) => return Err(error),
         };
@@ -88,12 +89,14 @@ impl PersonalChanges {
     ) -> Result<bool, ClientError> {
         self.catch_up(bus).await?;
         // Two declarations may look alike but apply to different keys, so only the book shows whether one is needed.
-        if matches!(change, Change::Declared(_)) || !self.take_match(change) {
+        let log_has_it = !matches!(change, Change::Declared(_)) && self.take_match(change);
+        if !log_has_it {
             match change {
                 Change::Declared(rule) if self.book.covers(rule) => {}
                 Change::Declared(rule) => {
                     _ = bus.call::<Value>(Method::Post, &["v1", "personal"], &json!(rule)).await?;
                 }
+                // Only a forgetting or its lifting gets this far.
                 _ if self.has_other_values(bus, imported).await? => return Ok(false),
                 // No search is needed, because the export names the copies that the original search found.
                 Change::Forgotten(persons) => {
@@ -106,9 +109,11 @@ impl PersonalChanges {
                     }
                 }
             }
+            // The log now has the change, and this line is its match.
             self.catch_up(bus).await?;
             self.take_match(change);
         }
+        // A *handle* stands for a copy of a person's values, and is no person.
         match change {
             Change::Declared(_) => {}
             Change::Forgotten(persons) => self.forgotten.extend(persons.iter().filter(|it| !is_handle(it)).cloned()),

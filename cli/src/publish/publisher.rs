@@ -23,6 +23,7 @@ pub(crate) struct Receipts {
     duplicates: u64,
     first: Option<Position>,
     pub(crate) last: Option<Position>,
+    /// The changes to personal data that were carried over.
     personal: u64,
     left_out: u64,
     warnings: u64,
@@ -39,10 +40,11 @@ pub(crate) struct Publisher<'a> {
 impl<'a> Publisher<'a> {
     pub(crate) fn new(terminal: &'a Terminal, bus: Client) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (personal, receipts) = Default::default();
-        Ok(Self { runtime, bus, personal, warnings: Warnings::new(terminal), receipts })
+        let warnings = Warnings::new(terminal);
+        Ok(Self { runtime, bus, personal: PersonalChanges::default(), warnings, receipts: Receipts::default() })
     }
 
+    /// Publishes consecutive events as one batch. Any other line ends the batch, so that the order is kept.
     pub(crate) fn send(&mut self, lines: &[Line]) -> anyhow::Result<()> {
         let mut batch = Vec::new();
         for line in lines {
@@ -58,6 +60,7 @@ impl<'a> Publisher<'a> {
             batch.push((line, event));
             // A stored response counts as data of all persons in its batch, so it is sent with only the events of its request.
             if self.personal.is_declared() && event.event_type.as_str() == REQUEST_ANSWERED {
+                // The response is the last event in `batch`, and those that its request emitted come just before it.
                 let emitted = event.data.to::<Answered>().ok().and_then(|it| it.request).map_or(0, |it| it.emitted);
                 let request_events = batch.split_off((batch.len() - 1).saturating_sub(emitted as usize));
                 self.publish(&std::mem::take(&mut batch))?;
@@ -120,6 +123,7 @@ impl<'a> Publisher<'a> {
                 let (earlier, later) = batch.split_at(batch.len() / 2);
                 self.publish(earlier).and_then(|()| self.publish(later))
             }
+            // From here on, a refusal is about a single line.
             Err(ClientError::Inconsistent { key, head, .. }) => {
                 Err(Usage::error(format!("{prefix}the expectation does not hold: {key} is at version {head}")))
             }
@@ -141,7 +145,11 @@ impl<'a> Publisher<'a> {
 
 impl Receipts {
     fn add(&mut self, position: Position, is_duplicate: bool) {
-        *if is_duplicate { &mut self.duplicates } else { &mut self.accepted } += 1;
+        if is_duplicate {
+            self.duplicates += 1;
+        } else {
+            self.accepted += 1;
+        }
         self.first = Some(self.first.map_or(position, |first| first.min(position)));
         self.last = self.last.max(Some(position));
     }

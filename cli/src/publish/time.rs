@@ -47,6 +47,7 @@ fn rfc3339(written: &str) -> Result<String, String> {
     };
     match calendar::parse(text).or_else(parse_shifted) {
         Some(parsed) if parsed.form == TimeForm::Rfc3339 => Ok(text.replace(' ', "T")),
+        // Besides RFC 3339 and its relaxed form, there is only a number of microseconds.
         Some(parsed) if parsed.form == TimeForm::Relaxed || parsed.time.0 >= MICROSECONDS_MIN => {
             Ok(calendar::rfc3339_micros(parsed.time))
         }
@@ -60,6 +61,7 @@ fn rfc3339(written: &str) -> Result<String, String> {
 fn with_full_zone(text: &str) -> Option<String> {
     let clock = text.find(':')?;
     let (local, zone) = text.split_at(clock + text[clock..].find(['+', '-', 'U'])?);
+    // The first three characters are `UTC`, or a sign and the hours.
     let zone = match zone.split_at_checked(3)? {
         ("UTC", "") => "Z".to_owned(),
         _ if zone.contains(':') => zone.to_owned(),

@@ -24,7 +24,8 @@ impl Entry {
 
     /// Returns this entry's diagnosis, extended by the routes and the suspects of its whole group.
     pub(super) fn group_diagnosis(&self) -> Diagnosis {
-        let (mut merged, mut routes) = (self.diagnosis.clone(), Vec::new());
+        let mut merged = self.diagnosis.clone();
+        let mut routes = Vec::new();
         for other in &self.same_lines {
             for suspect in &other.diagnosis.suspects {
                 merged.suspect(suspect.clone());
@@ -44,7 +45,9 @@ impl Entry {
 
     /// Lists the other entries of the group, each with its gist and with any remedy that was not shown yet.
     pub(super) fn describe_others(&self) -> LabelledLines {
-        let (mut lines, mut patterns) = (Vec::new(), vec![&self.diagnosis.pattern]);
+        let mut lines = Vec::new();
+        // A diagnosis's pattern names the kind of bug and its remedy.
+        let mut shown_patterns = vec![&self.diagnosis.pattern];
         for other in &self.same_lines {
             let saved = other.id_and_state().map(|saved| format!(": {saved}")).unwrap_or_default();
             let title = other.diagnosis.title.as_deref().unwrap_or(&other.summary);
@@ -56,12 +59,13 @@ impl Entry {
                 }
             }
             let pattern = &other.diagnosis.pattern;
-            if !patterns.contains(&pattern) {
+            if !shown_patterns.contains(&pattern) {
                 lines.extend(pattern.as_ref().map(|pattern| format!("  {pattern}")));
-                patterns.push(pattern);
+                shown_patterns.push(pattern);
             }
         }
-        std::iter::once("same lines").chain(std::iter::repeat("")).zip(lines).collect()
+        let labels = std::iter::once("same lines").chain(std::iter::repeat(""));
+        labels.zip(lines).collect()
     }
 
     fn groups_with(&self, other: &Self) -> bool {

@@ -140,7 +140,9 @@ fn flaw_of_property(property: &Property) -> Option<Flaw> {
 /// Returns an error for a campaign that has not passed, although no run has failed.
 fn flaw_of_verdict(report: &Report) -> Option<Flaw> {
     let Outcome { exit, word, reason } = &report.outcome;
-    if *exit == Exit::Passed || report.entries.iter().any(|entry| entry.level <= Level::Undecided) {
+    let has_failed_run =
+        report.entries.iter().any(|entry| matches!(entry.level, Level::Violation | Level::Error | Level::Undecided));
+    if *exit == Exit::Passed || has_failed_run {
         return None;
     }
     let untested = report.entries.iter().filter(|entry| entry.level == Level::NotTested);
@@ -157,6 +159,7 @@ fn add_violation(cases: &mut Cases, entry: &Entry, text: &str) {
     }
 }
 
+/// Appends to the text of the case's flaw if that is of the same kind, and otherwise replaces the flaw.
 fn add_to_case(cases: &mut Cases, name: &str, flaw: Flaw) {
     match cases.entry(name.to_owned()).or_default() {
         Some(first) if first.element == flaw.element => first.text.extend(["\n\n", &flaw.text]),
@@ -168,6 +171,7 @@ fn add_to_case(cases: &mut Cases, name: &str, flaw: Flaw) {
 fn add_finding(cases: &mut Cases, entry: &Entry, flaw: Flaw) {
     let Some(identity) = &entry.identity else { return };
     let mut name = identity.to_string();
+    // Where the name alone could be ambiguous, the finding's id or what differs is appended.
     if identity.route.is_none() || cases.contains_key(&name) {
         name.extend([" ", &entry.id.clone().unwrap_or_else(|| identity.differs().join(", "))]);
     }

@@ -43,6 +43,7 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
         }
         entry.write(out, form);
     }
+    // These two forms leave pictures and acceptances out of each entry.
     if matches!(form, Form::OneOfMany | Form::Story) {
         if failures.len() > 1 {
             out.blank();
@@ -55,9 +56,11 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
     }
     // The labelled lines below a single story run on into those of the campaign, without a blank line.
     let is_lone_story = form == Form::Story && report.entries.len() == 1;
-    if report.campaign.detail != Detail::Brief && !report.campaign.routes.is_empty() {
+    let needs_blank_line = !warnings.is_empty() || (!failures.is_empty() && !is_lone_story);
+    let shows_routes = report.campaign.detail != Detail::Brief && !report.campaign.routes.is_empty();
+    if shows_routes {
         report.campaign.route_table.write(out);
-    } else if !warnings.is_empty() || (!failures.is_empty() && !is_lone_story) {
+    } else if needs_blank_line {
         out.blank();
     }
     for entry in &remarks {
@@ -108,6 +111,7 @@ fn write_pictures_and_acceptances(out: &dyn Printer, report: &Report, form: Form
         }
     }
     let mut acceptances = text::acceptances(report.all_entries());
+    // The first line is the instruction, and each further line accepts one finding.
     if form == Form::OneOfMany && acceptances.len() > 2 {
         acceptances[0].1.insert_str(0, "the page has a line for each finding; for the first, ");
         acceptances.truncate(2);

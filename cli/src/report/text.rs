@@ -95,9 +95,11 @@ impl Entry {
     }
 
     fn write_violation(&self, out: &dyn Printer, violation: &Violation, form: Form) {
-        let (mut violated, mut finding) = (violation.violated.clone(), violation.finding.clone());
-        let hides_timeline =
-            form == Form::WithFiles && violated.timeline.len() > TIMELINE_MAX && !violated.told.is_empty();
+        // The copies are cut down to what `form` shows. `violated.told` holds the lines of the story.
+        let mut violated = violation.violated.clone();
+        let mut finding = violation.finding.clone();
+        let has_story = !violated.told.is_empty();
+        let hides_timeline = form == Form::WithFiles && violated.timeline.len() > TIMELINE_MAX && has_story;
         if hides_timeline {
             violated.timeline.clear();
         }
@@ -127,6 +129,7 @@ impl Entry {
 
         report.with_records = form == Form::WithRecords;
         let needs_no_fault = violated.faults.is_empty() || violated.without_faults == Some(true);
+        // This chooses the run whose faults are listed, if any. `unshrunk` is the run as it was found, if its plan was shrunk.
         report.faults_of = match &violation.unshrunk {
             // An abridged story already says that no fault is needed, or mentions the few faults of a shrunk plan.
             _ if is_abridged && needs_no_fault => None,

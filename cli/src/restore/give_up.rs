@@ -56,5 +56,6 @@ fn give_up_lost_events(db: &Path) -> Result<(), StoreError> {
     // The new term fences off a restore that is still running.
     store.recover_alone()?;
     store.mark_finished()?;
+    // This makes the commit visible to all readers.
     store.show()
 }

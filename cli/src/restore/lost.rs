@@ -106,9 +106,10 @@ fn with_mark(
     let outcome = bring_back(terminal, arguments, from, store, recovered);
     let is_finished = match &outcome {
         Ok(exit) => *exit == Exit::Passed,
-        // If bad input has changed nothing, the mark is removed again.
+        // `NotAStore` is also the error for bad input. If that has changed nothing, the mark is removed again.
         Err(StoreError::NotAStore(_)) if earlier.is_none() => {
-            store.query(&Query { limit: 1, ..Query::default() })?.read_at == recovered.position
+            let end_of_log = store.query(&Query { limit: 1, ..Query::default() })?.read_at;
+            end_of_log == recovered.position
         }
         Err(_) => false,
     };
@@ -129,7 +130,9 @@ fn bring_back(
     for path in &arguments.forgotten {
         listed.extend(list::read_file(path)?);
     }
-    let mut source = is_store(from).then(|| open_former(from)).transpose().map_err(|it| unreadable(from, it))?;
+    // `from` is either the former store or an export, for which `source` is `None`.
+    let mut source =
+        if is_store(from) { Some(open_former(from).map_err(|error| unreadable(from, error))?) } else { None };
     let mut former = match &mut source {
         Some(source) => Former::of_source(source, store).map_err(|error| unreadable(from, error))?,
         None => Former::of_export(read_export(from)?, store)?,
@@ -152,7 +155,9 @@ fn bring_back(
     old_calls.warn(terminal);
     super::warn_of_age(terminal, "restored log", super::last_activity(store)?);
     forget_again(terminal, store, listed)?;
-    let mut keys_may_change = summary.keys_by_place > 0 || (summary.causes_by_place > 0 && summary.calls_left_out > 0);
+    // Dacapo 0.4.0 and earlier derived an idempotency key *by place*: from the index of the call, or of its cause, in a step.
+    let left_out_calls_may_change = summary.causes_by_place > 0 && summary.calls_left_out > 0;
+    let mut keys_may_change = summary.keys_by_place > 0 || left_out_calls_may_change;
     if source.is_none() {
         terminal.aside("note: an export may end before the former log did; what came after its last line stays lost");
         keys_may_change |=
@@ -174,7 +179,8 @@ fn is_store(location: &Path) -> bool {
 fn open_former(location: &Path) -> Result<Source, StoreError> {
     if let Some(address) = location::address(location)? {
         let former = Blocking::open(async move { Postgres::open_existing(&address).await })?;
-        if let (_, true) = former.watch_leader(LEADER_SILENCE)? {
+        let (_, has_leader) = former.watch_leader(LEADER_SILENCE)?;
+        if has_leader {
             let sentence = "nothing was brought back: a bus still leads the former log, so both logs would fire timers \
                             and make calls; stop all buses, standbys too";
             return Err(StoreError::NotAStore(sentence.to_owned()));

@@ -126,14 +126,17 @@ fn restore_backup(terminal: &Terminal, arguments: &RestoreArguments, backup: &Pa
     store::must_be_file(&arguments.db)?;
     let mut options = sqlite::RestoreOptions::default();
     options.without_log = arguments.without_log;
-    (options.values, options.without_values) = (arguments.personal.clone(), arguments.without_personal);
-    (options.lists, options.without_list) = (arguments.forgotten.clone(), arguments.without_forgotten);
+    options.values.clone_from(&arguments.personal);
+    options.without_values = arguments.without_personal;
+    options.lists.clone_from(&arguments.forgotten);
+    options.without_list = arguments.without_forgotten;
     let restored = sqlite::restore_with(backup, &arguments.db, &options).map_err(|error| match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
         // This can only be the backup, because damage to the existing store is not an error.
         StoreError::Damaged(why) => Usage::error(format!("the backup is damaged: {why}; restore another one")),
         error => anyhow::Error::new(error),
     })?;
+    // `former` is the store that was replaced, and `after` says what it has beyond the backup.
     let after = restored.former.as_ref().and_then(|former| former.after.as_ref().ok());
     // A bus that found no store may have created a new one, which does not continue the backup.
     let continues_backup = after.is_some_and(|after| after.events > 0 && after.common == restored.position);
@@ -208,6 +211,7 @@ fn restore_backup(terminal: &Terminal, arguments: &RestoreArguments, backup: &Pa
     Ok(Exit::Passed)
 }
 
+/// Returns the command that brings back to `store` what only `from` has.
 fn command(from: &Path, store: &Path) -> String {
     format!("dacapo restore --lost {} --db {}", quote(from.display()), quote(store.display()))
 }

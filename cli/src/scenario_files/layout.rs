@@ -102,6 +102,7 @@ impl Layout {
     fn restore_file(&self, directory: &Path, path: &str) -> io::Result<()> {
         let Some(file) = resolve(directory, path).filter(|file| file.is_file()) else { return Ok(()) };
         if let Some(mode) = self.modes.get(path) {
+            // The owner must be able to read the file.
             set_mode(&file, mode | 0o400)?;
         }
         let (time, digest) = self.times[path];
@@ -117,8 +118,9 @@ impl Layout {
         let Some(link) = resolve_link(directory, path) else { return Ok(()) };
         // Replaces a copy that a store put in the link's place, unless it was edited, or the target is missing or inside it.
         if link.exists() {
-            let (own, end) = (link.canonicalize()?, link.with_file_name(target).canonicalize());
-            if !end.is_ok_and(|end| !end.starts_with(own)) || !self.is_unedited(&link)? {
+            let own = link.canonicalize()?;
+            let has_target_outside = link.with_file_name(target).canonicalize().is_ok_and(|end| !end.starts_with(own));
+            if !has_target_outside || !self.is_unedited(&link)? {
                 return Ok(());
             }
             if link.is_dir() { fs::remove_dir_all(&link) } else { fs::remove_file(&link) }?;
@@ -164,8 +166,9 @@ fn resolve_link(directory: &Path, path: &str) -> Option<PathBuf> {
 
 /// Joins `path` to the copy's directory. Returns `None` if it leaves the copy, is a link, or passes through a link.
 fn resolve(directory: &Path, path: &str) -> Option<PathBuf> {
+    let (_, path_in_copy) = with_copy_path(path.into());
     let mut joined = directory.to_owned();
-    for name in &with_copy_path(path.into()).1? {
+    for name in &path_in_copy? {
         joined.push(name);
         if joined.is_symlink() {
             return None;

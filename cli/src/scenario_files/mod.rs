@@ -38,11 +38,15 @@ impl Files {
                 files.copied = Subject::Scripts { services: "scripts".into(), workload: None };
             }
             Subject::Scripts { services, workload: Some(workload) } => {
+                // The workload's folder becomes `scripts`. Services below it keep their place there, and others go to `services`.
                 let base = workload.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
                 files.add_scripts(base, Path::new("scripts"));
-                let below =
-                    || Some(services.canonicalize().ok()?.strip_prefix(base.canonicalize().ok()?).ok()?.to_owned());
-                let copy = below().map_or_else(|| PathBuf::from("services"), |below| Path::new("scripts").join(below));
+                let below_base = || {
+                    let services = services.canonicalize().ok()?;
+                    Some(services.strip_prefix(base.canonicalize().ok()?).ok()?.to_owned())
+                };
+                let copy =
+                    below_base().map_or_else(|| PathBuf::from("services"), |below| Path::new("scripts").join(below));
                 files.add_scripts(services, &copy);
                 let workload_copy = Path::new("scripts").join(workload.file_name().unwrap_or_default());
                 files.paths.push((workload.clone(), Some(workload_copy.clone())));
@@ -111,8 +115,8 @@ fn digest_of_file(file: &Path) -> u64 {
 
 /// Copies the files of a subject into a directory, with the code and the build contexts around its programs.
 pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<SubjectCopy> {
-    let (Files { mut paths, copied: copied_subject }, mut needed, mut left) =
-        (Files::of(subject), Vec::new(), Vec::new());
+    let Files { mut paths, copied: copied_subject } = Files::of(subject);
+    let (mut needed, mut left) = (Vec::new(), Vec::new());
     if let Subject::Programs(programs) = subject {
         let nearby = programs.surroundings();
         paths.extend(nearby.sources.into_iter().chain(nearby.context).map(with_copy_path));
@@ -136,11 +140,13 @@ pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<SubjectCop
     }
     if let Subject::Programs(programs) = subject {
         for path in programs.links_and_folders().into_iter().filter_map(|path| with_copy_path(path).1) {
+            // The folder that holds the copy is not recorded as a part of it.
             if path.is_symlink() || path.canonicalize().is_ok_and(|it| Some(it) != directory.canonicalize().ok()) {
                 layout.record_link_or_folder(&path)?;
             }
         }
     }
+    // What has been copied after all is not left out.
     left.retain(|path| path.is_absolute() || !directory.join(path).is_file());
     layout.apply_to_new_copy(directory)?;
     Ok(SubjectCopy { subject: copied_subject, needed, left, layout })

@@ -92,6 +92,7 @@ fn instance_name(address: SocketAddr) -> String {
 
 /// Resolves `HOST:PORT`. If the name has several addresses, an IPv4 one is preferred.
 fn resolve(text: &str) -> Result<SocketAddr, String> {
+    // IPv4 addresses sort before IPv6 ones.
     let found = text.to_socket_addrs().ok().and_then(Iterator::min);
     found.ok_or_else(|| format!("{text:?} is not an address; use a host and a port, such as 0.0.0.0:8080"))
 }

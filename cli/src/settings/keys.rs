@@ -84,6 +84,7 @@ pub(super) fn limit_range(name: &str) -> Option<&'static Range> {
 
 /// If `value` is out of range, returns a message that names the nearest value that works.
 pub(super) fn out_of_range(range: &Range, value: &Value) -> Option<String> {
+    // `None` stands for a negative number, which is too small for every limit.
     let number = match value {
         Value::Integer(number) if *number < 0 => None,
         Value::Integer(number) => Some(*number as u64),

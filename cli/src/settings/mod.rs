@@ -226,6 +226,7 @@ impl RawSettings {
         }
         let fits = match KEYS.iter().find(|key| key.name == name) {
             Some(key) => key.kind.accepts(&value),
+            // Every known name that is not in `KEYS` is that of a limit.
             None if self.by_name.contains_key(name) => value.is_integer(),
             None => return Err(self.unknown_error(name, &origin)),
         };
@@ -265,8 +266,8 @@ impl RawSettings {
             .map_err(|error| {
                 // The error's own text quotes the line, which may hold a password.
                 let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-                let (line, column) =
-                    (before.split('\n').count(), before.chars().rev().take_while(|it| *it != '\n').count());
+                let line = before.split('\n').count();
+                let column = before.chars().rev().take_while(|it| *it != '\n').count();
                 Usage::error(format!("line {line}, column {}: {}", column + 1, error.message()))
             })
             .with_context(|| format!("{} is not valid TOML", path.display()))?;
@@ -353,6 +354,7 @@ impl RawSettings {
     }
 
     fn into_settings(mut self) -> anyhow::Result<Settings> {
+        // `db` is read first, because `resolve_cluster` hides the password in it.
         let db = self.by_name.get("db").and_then(|setting| setting.value.as_str()).map(PathBuf::from);
         let overridden_stores =
             self.overridden_stores.iter().filter_map(|store| overridden::warning(store, &self.by_name["db"])).collect();
@@ -388,7 +390,8 @@ impl RawSettings {
         let addresses: Result<Vec<_>, _> = texts("old_client_addresses").iter().map(|text| text.parse()).collect();
         let origin = self.by_name.get("old_client_addresses").map_or(&Origin::Default, |setting| &setting.origin);
         let addresses = addresses.map_err(|help| Usage::error(format!("{origin}: old_client_addresses: {help}")))?;
-        if !(addresses.is_empty() || (auth && flag("old_clients"))) {
+        let can_use_addresses = auth && flag("old_clients");
+        if !addresses.is_empty() && !can_use_addresses {
             return Err(Usage::error(format!(
                 "{origin}: old_client_addresses has no effect without --old-clients and --auth; add them"
             )));

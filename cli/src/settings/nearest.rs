@@ -6,10 +6,12 @@ use strsim::levenshtein;
 pub(super) fn nearest<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let whole = |known: &str| levenshtein(name, known);
     let last = |known: &str| known.rsplit_once('.').map_or(usize::MAX, |(_, last)| levenshtein(name, last));
+    // A typo changes at most every third letter, and at most three in all.
+    let distance_max = name.len().min(9) / 3;
     names
         .map(|known| (whole(known).min(last(known)), known))
         .min()
-        .filter(|(distance, _)| *distance <= name.len().min(9) / 3)
+        .filter(|(distance, _)| *distance <= distance_max)
         .map(|(_, known)| known)
 }
 

@@ -34,7 +34,9 @@ pub(crate) fn advice(
         return Vec::new();
     };
     let mut lines = lines(subject, &finding);
-    if !lines.is_empty() && finding.after.is_some() && !is_shrunk && violated.faults.len() > 1 {
+    // `after` is the fault that the finding needs.
+    let is_fault_guessed = finding.after.is_some() && !is_shrunk && violated.faults.len() > 1;
+    if is_fault_guessed && !lines.is_empty() {
         lines.push(("", "its fault is a guess; `shrink` finds the one that is needed".to_owned()));
     }
     lines

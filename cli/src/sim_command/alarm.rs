@@ -36,9 +36,12 @@ impl Alarm<'_> {
         let brief = finding.map_or_else(|| violated.message.clone(), |finding| format!("found in {}", finding.route));
         let (run, property) = (self.subject.run_noun(), &violated.property);
         let brief = Wording::about(property, &brief);
-        let message: &Wording = summary.as_ref().unwrap_or(&brief);
-        let _ = self.junit.map(|junit| junit.write_violation(run, result.seed, property, message));
-        let (brief, saved) = (brief.lines().next().unwrap_or_default(), saved.unwrap_or_default());
-        self.terminal.aside(format_args!("{} {run} {}: {property}: {brief}{saved}", bad("failed"), result.seed));
+        if let Some(junit) = self.junit {
+            let message: &Wording = summary.as_ref().unwrap_or(&brief);
+            let _ = junit.write_violation(run, result.seed, property, message);
+        }
+        let first_line = brief.lines().next().unwrap_or_default();
+        let saved = saved.unwrap_or_default();
+        self.terminal.aside(format_args!("{} {run} {}: {property}: {first_line}{saved}", bad("failed"), result.seed));
     }
 }

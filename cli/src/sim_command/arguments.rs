@@ -66,7 +66,9 @@ impl RunArguments {
 
     /// Returns the profile's name with the size and the faults of a run, but without the effect of `--without`.
     fn shaped_profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
-        let (mut shape, base) = (self.shape.clone(), self.profile.as_deref().unwrap_or(profile::DEFAULT));
+        let mut shape = self.shape.clone();
+        // A profile's name may carry modifiers already, as in `swarm:operations=50`.
+        let base = self.profile.as_deref().unwrap_or(profile::DEFAULT);
         if !base.contains(":operations=") {
             shape.operations = shape.operations.or(project::operations(subject)?);
         }
@@ -77,6 +79,7 @@ impl RunArguments {
         let faults = if shape.faults.is_empty() { composed.faults } else { shape.faults };
         let (operations, lasting) = (shape.operations.or(composed.operations), shape.lasting.or(composed.lasting));
         let name = ShapeArguments { customers: shape.customers, operations, lasting, faults }.profile_name(base);
+        // Most seeds of the user's own services are lighter by default, but not if `--profile` names the default profile.
         let no_light_seeds = self.profile.is_some() && subject.has_own_services();
         Ok(if no_light_seeds { format!("{name}:{}", profile::NO_LIGHT_SEEDS) } else { name })
     }
@@ -110,19 +113,12 @@ impl RunArguments {
         if let Some(missing) = archives.iter().find(|path| !path.exists()) {
             return Err(Usage::error(format!("--images-from: {} does not exist; correct the path", missing.display())));
         }
-        archives.extend(
-            [file.with_file_name(CARRIED_IMAGES), file.with_file_name("repeat").join(CARRIED_IMAGES)]
-                .into_iter()
-                .filter(|it| it.is_dir()),
-        );
+        let carried = [file.with_file_name(CARRIED_IMAGES), file.with_file_name("repeat").join(CARRIED_IMAGES)];
+        archives.extend(carried.into_iter().filter(|it| it.is_dir()));
         let renews_pins = self.programs.images;
-        // A plan without pins gets images for all its services.
-        Ok(ImageChoice {
-            pins: Some(pins).filter(|it| !(renews_pins && it.is_empty())),
-            renews_pins,
-            archives,
-            is_outline: false,
-        })
+        // With `--images`, a plan without pins gets images for all its services.
+        let uses_all_images = renews_pins && pins.is_empty();
+        Ok(ImageChoice { pins: (!uses_all_images).then_some(pins), renews_pins, archives, is_outline: false })
     }
 
     /// Returns the subject of a saved plan, whose scenario is named `saved`, as the flags change it.
@@ -260,7 +256,8 @@ pub(crate) struct SimArguments {
 impl SimArguments {
     /// The seed of `--seed`. The seeds of a test number its trials, so a commit hash chooses none of them.
     pub(super) fn first_seed(&self, has_test: bool) -> Option<Seed> {
-        self.seed.filter(|seed| !has_test || u32::try_from(seed.0).is_ok())
+        let is_trial_number = |seed: &Seed| u32::try_from(seed.0).is_ok();
+        self.seed.filter(|seed| !has_test || is_trial_number(seed))
     }
 }
 

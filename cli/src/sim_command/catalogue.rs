@@ -17,9 +17,11 @@ pub(crate) fn profiles() -> Vec<Item> {
 
 /// The built-in properties, and those of the example.
 pub(crate) fn properties() -> Vec<Item> {
-    let (mut items, of_programs) = (Vec::new(), programs::warnings());
+    let mut items = Vec::new();
+    // The warnings of programs have sentences of their own.
+    let of_programs = programs::warnings();
     for row in properties::all() {
-        let sentence = of_programs.iter().find(|(name, _)| *name == row.name).map_or(row.sentence, |words| words.1);
+        let sentence = of_programs.iter().find(|(name, _)| *name == row.name).map_or(row.sentence, |&(_, own)| own);
         items.push(Item { scope: row.scope, fails: row.needs.word(), ..Item::new(row.name, reworded(sentence)) });
     }
     for own in dacapo_bank::bank().properties() {

@@ -84,6 +84,7 @@ pub(super) fn report(
         // The simulated date may explain why a certificate or a token is not valid.
         terminal.aside(programs.date_line());
     }
+    // If the only failure is a plan that cannot be executed, there is no report.
     if let [SeedResult { seed, failure: Some(SeedFailure::Unusable(reason)), .. }] = &tally.failed[..] {
         let which = if tally.seeds > 1 { format!("{} {seed}: ", info.subject.run_noun()) } else { String::new() };
         return Err(Usage::error(which + reason));
@@ -166,6 +167,7 @@ fn save_failures<'a>(
                 serde_json::json!({ "seed": result.seed, "violation": violated, "diagnosis": result.diagnosis() });
             terminal.object("violation", &line);
             if let Some(saver) = saver.as_deref_mut() {
+                // A run is merged into an earlier bug if their identities are alike, or if saving it yields the same id.
                 let identity = result.occurrence().map(|it| it.identity).unwrap_or_default();
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                 if let Some(same) = known.find(|known| known.identity.is_like(&identity)) {
@@ -197,6 +199,7 @@ fn save_failures<'a>(
     for saved in found.iter().filter_map(|(_, saved)| saved.as_ref()) {
         Standing::new(saved.state, "").save_in(&saved.added.path);
     }
+    // Unsaved failures come last. The others go by the rank of their identity, and then by their state.
     found.sort_by_cached_key(|(_, saved)| (saved.is_none(), saved.as_ref().map(|it| (it.identity.rank(), it.state))));
     found
 }
@@ -221,9 +224,10 @@ fn examine(
     info: &CampaignInfo<'_>,
 ) -> SavedFailure {
     let Kept { added, otherwise: other_bug } = kept;
-    let (bug, bugs_flag) = (&added.bug, bugs::bugs_flag(saver.directory()));
+    let bug = &added.bug;
+    let bugs_flag = bugs::bugs_flag(saver.directory());
     let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Depth::Needs)?.result.clone());
-    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| ok_or_print(terminal, run_smallest()));
+    let small = if bug.small.is_some() && saver.shrinks() { ok_or_print(terminal, run_smallest()) } else { None };
     let small = small.filter(|small| small.violated().is_some());
     // A picture takes another run, for which an interrupted campaign of programs has no time.
     let has_time = !(info.ended == CampaignEnd::Interrupted && info.subject.is_programs());

@@ -54,6 +54,7 @@ pub(super) struct Earlier {
     pub(super) retrial: Option<Retrial>,
     #[serde(skip)]
     plan: Option<(Plan, Engine)>,
+    /// A saved bug, with what its run showed when it was saved. It is `None` for a promoted one.
     #[serde(skip)]
     bug: Option<(KnownBug, Occurrence)>,
 }
@@ -107,6 +108,7 @@ pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Ea
     let (base, accepted) = (BugBase::at(directory), accepted::read_all(subject)?);
     let contents = base.contents().unwrap_or_default();
     all.extend(contents.unreadable.iter().map(|error| unreadable(directory, error.to_string())));
+    // Plans with a planted bug are skipped.
     for bug in contents.bugs.into_iter().filter(|bug| bug.plan.bug.is_none()) {
         // For a trial the original plan is used, since it shares its baselines with the campaign, and has all reads.
         let plan = if bug.plan.has_trial() { &bug.plan } else { bug.smallest() };
@@ -141,7 +143,8 @@ pub(super) fn replay(
     for earlier in all {
         let Some((plan, engine)) = &earlier.plan else { continue };
         // A saved plan that compares endings runs only if the scenario demands that. Promoting such a plan counts as a demand.
-        if earlier.id.is_some() && plan.seeks_ending() && !runner.scenario().demands_baseline_endings() {
+        let is_promoted = earlier.id.is_none();
+        if !is_promoted && plan.seeks_ending() && !runner.scenario().demands_baseline_endings() {
             continue;
         }
         let replay =
@@ -159,6 +162,7 @@ pub(super) fn replay(
 
 /// For each saved trial that no longer fails as it did, finds the trials of the campaign that decide whether it is fixed.
 pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: &Suite) -> anyhow::Result<()> {
+    // The campaign's trials are derived only when the first bug needs them.
     let mut fresh = None;
     for Earlier { bug, file, identity, replay, retrial, .. } in all {
         let is_settled = matches!(replay, Replay::NotRun | Replay::Unfit(_) | Replay::Fails { is_same: true, .. });
@@ -246,9 +250,12 @@ impl Replayer<'_> {
         Ok(replay)
     }
 
+    /// Adapts a saved plan to the campaign. An error says why it does not fit.
     fn fit_plan(&self, saved: &Plan, engine: Engine) -> anyhow::Result<Plan> {
-        let (subject, profile) = (&self.config.subject, self.config.effective_profile(self.runner.scenario())?);
+        let subject = &self.config.subject;
+        let profile = self.config.effective_profile(self.runner.scenario())?;
         let is_trial = saved.has_trial();
+        // `left_out` is a kind of fault that the plan has, and the campaign lacks.
         let left_out = match (subject, Subject::parse(&saved.scenario)?) {
             // A trial brings its own requests, and needs no invariant.
             (Subject::Programs(now), _) if is_trial && now.has_test() => programs::left_out_of(now, saved, &profile)?,
@@ -258,6 +265,7 @@ impl Replayer<'_> {
                 programs::left_out_of(now, saved, &profile)?
             }
             _ if subject.is_programs() || subject.to_string() != saved.scenario => bail!("it is of another scenario"),
+            // From here on, the plan is for the campaign's own services. *Planned* faults come from the workload, not the profile.
             _ if saved.profile_name() == profile.name => None,
             _ => {
                 let drawn = saved.faults.iter().filter(|fault| !planned::is_planned(fault)).map(|fault| fault.family);
@@ -268,6 +276,7 @@ impl Replayer<'_> {
         if let Some(kind) = left_out {
             bail!("it needs --faults {kind}");
         }
+        // Each opt-in fault of the plan must be one that the campaign draws, and for which it fails.
         let policy = self.config.policy(self.runner.scenario());
         let is_drawn = |kind: Family| profile.families.contains_key(&kind) && policy.fails(Needs::new_fault(kind));
         if let Some(fault) = saved.new_faults().find(|fault| !is_drawn(fault.family)) {
@@ -280,6 +289,7 @@ impl Replayer<'_> {
         }
         let plan = policy.mark_saved(subject.adopt(saved.clone())?, self.runner.scenario(), subject.is_programs());
         plan.check(self.runner.scenario())?;
+        // A campaign that is not strict leaves out a plan that fails only for its strict end.
         if plan.has_strict_end() && !policy.fails(Needs::STRICT) {
             let options = RunOptions { engine, ..RunOptions::default() };
             let needs_rest = self.runner.run(&plan.clone().with_rest(None), &options)?.passed()
@@ -306,16 +316,14 @@ impl Replayer<'_> {
                     bug.recurs(saved, scenario, &as_saved, &occurrence)
                 }
                 None if earlier.identity.route.is_some() => earlier.identity.is_like(&occurrence.identity),
+                // A promoted bug without a route goes by its property. That of a bare plan is empty, so any violation counts.
                 None => ["", occurrence.identity.property.as_str()].contains(&earlier.identity.property.as_str()),
             };
             return Ok(Replay::Fails { result: Box::new(run.result), is_same });
         }
         let is_shrunk = earlier.bug.as_ref().is_some_and(|(bug, _)| bug.small.is_some());
-        let missed = tester
-            .take()
-            .routes
-            .has_blind_trial()
-            .then(|| "its plan no longer reaches the statement or call that it tests".to_owned());
+        let is_blind = tester.take().routes.has_blind_trial();
+        let missed = is_blind.then(|| "its plan no longer reaches the statement or call that it tests".to_owned());
         let missed = missed.or_else(|| fix_check::missed_fault(&run.outcome, is_shrunk));
         Ok(run.result.accepted.map_or(Replay::Passes(missed), Replay::Accepted))
     }

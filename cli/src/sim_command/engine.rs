@@ -52,7 +52,8 @@ impl CampaignConfig {
     pub(crate) fn new(subject: &Subject, profile: &str, bug: Option<&str>, verify: bool) -> anyhow::Result<Self> {
         let scenario = subject.scenario()?;
         let parsed_profile = profile::parse(profile)?;
-        if (subject.is_programs() || !scenario.planned().is_empty()) && !subject.has_test() {
+        let has_plans_to_check = subject.is_programs() || !scenario.planned().is_empty();
+        if has_plans_to_check && !subject.has_test() {
             // A sample plan is checked, since a profile may have no faults for programs, and a workload may name an unknown host.
             let plan = subject.draw(&*scenario, 1, &parsed_profile)?;
             plan.check(&*scenario).map_err(|error| Usage::error(error.to_string()))?;
@@ -113,14 +114,16 @@ impl CampaignConfig {
 
     /// Draws the plan of a seed. `scenario` must be that of this configuration's subject.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        Ok(self.policy(scenario).mark_drawn(self.draw(scenario, seed.0, &self.effective_profile(scenario)?)?, scenario))
+        let policy = self.policy(scenario);
+        let drawn = self.draw(scenario, seed.0, &self.effective_profile(scenario)?)?;
+        Ok(policy.mark_drawn(drawn, scenario))
     }
 
     /// Returns the plan by which a campaign judges the seed whose first plan is `plan`. This runs the seed.
     pub(crate) fn judged_plan(&self, plan: &Plan, engine: Engine) -> anyhow::Result<Plan> {
         let (runner, accepted) = (self.subject.runner()?, super::accepted::read_all(&self.subject)?);
-        let (tester, examination) =
-            (Tester::of(runner.scenario()), Examination { accepted: &accepted, ..Examination::PLAIN });
+        let tester = Tester::of(runner.scenario());
+        let examination = Examination { accepted: &accepted, ..Examination::PLAIN };
         let result =
             self.run((&*runner, &tester), (plan, engine), examination, None, &mut CommonBaselines::default())?;
         Ok(result.judged_plan(plan).clone())
@@ -135,6 +138,7 @@ impl CampaignConfig {
         Ok(Plan { bug: self.bug, ..plan })
     }
 
+    /// Runs and examines a plan. `repeat_strictly` gives the command that replays its seed with `--strict`.
     fn run(
         &self,
         (runner, tester): (&dyn Runner, &Tester),
@@ -189,7 +193,8 @@ pub(crate) fn run_seed(
     accepted: &[Acceptance],
     send: &(dyn Fn(Answer) + Sync),
 ) -> SeedResult {
-    let (engine, CampaignConfig { subject, profile, bug, .. }) = (config.engines.of(seed.0), config);
+    let CampaignConfig { subject, profile, bug, .. } = config;
+    let engine = config.engines.of(seed.0);
     let strict = SeedRun { seed: seed.0, subject, profile, engine, is_strict: true, bug: bug.map(Bug::name) };
     let repeat = || format!("{} replay {}{}", program(), seed.0, strict.flags().concat());
     let seen = &|result: &SeedResult| send(Answer::Seen(result.clone()));

@@ -228,8 +228,11 @@ fn run_campaign(
     beginning: &StartInfo,
     junit: Option<&Junit>,
 ) -> anyhow::Result<Exit> {
-    let (config, provenance) = (begin(terminal, arguments, beginning)?, &beginning.provenance);
-    let (directory, watch) = (WorkDirectory::open(&arguments.bugs)?, Stopwatch::start());
+    let config = begin(terminal, arguments, beginning)?;
+    let provenance = &beginning.provenance;
+    let directory = WorkDirectory::open(&arguments.bugs)?;
+    let watch = Stopwatch::start();
+    // `suite` has the trials, if there is a test.
     let suite = trials::learn(terminal, arguments, &config)?;
     let interrupt = Interrupt::listen()?;
     let seeds = seed_count(arguments, suite.is_some());
@@ -242,6 +245,7 @@ fn run_campaign(
     let all_seeds = || seeds_in_order(arguments, suite, first);
     let engine_of = |seed| config.engines.of(seed);
     let mut share = partition::begin(arguments, &config, first, seeds, provenance)?;
+    // "Here" means in this partition. The count is lazy, because the number of trials may be known only later.
     let count_here = LazyCell::new(|| {
         arguments.share.partition.unwrap_or(Partition::WHOLE).deal(all_seeds(), engine_of).count() as u64
     });
@@ -276,7 +280,7 @@ fn run_campaign(
         new_violation: None,
         reported_seeds: Vec::new(),
         printed_findings: BTreeSet::new(),
-        trial_count: &|| suite?.count().map(|_| *count_here),
+        trial_count: &|| suite?.count().is_some().then(|| *count_here),
         unsorted: (suite.is_some() && route_memory::is_used(arguments)).then(Vec::new),
     };
     let schedule = Schedule {
@@ -288,7 +292,8 @@ fn run_campaign(
     };
     let mut tally = Tally::of(&config.profile);
     let mut ended = schedule.run(&mut processes, &mut tally)?;
-    if ended == CampaignEnd::SeedsDone && share.is_none() && config.mix().applies_to(&*scenario) {
+    let has_light_seeds = || config.mix().applies_to(&*scenario);
+    if ended == CampaignEnd::SeedsDone && share.is_none() && has_light_seeds() {
         ended =
             processes.make_up_for_light_seeds(&all_seeds().collect::<Vec<_>>(), arguments.keep_going, &mut tally)?;
     }
@@ -327,11 +332,14 @@ fn conclude(
     files: Outputs<'_>,
 ) -> anyhow::Result<Exit> {
     let FinishedCampaign { config, suite, mut tally, ended, mut earlier, share, expected, beginning, watch } = finished;
-    suite.inspect(|suite| route_memory::save(terminal, suite, &tally));
+    if let Some(suite) = suite {
+        route_memory::save(terminal, suite, &tally);
+    }
     trials::add_untried_routes(&mut tally, &trials::routes(suite));
     let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
     extent.add_doubt(&mut tally);
     extent.fill_ledger(&mut tally);
+    // A suite has a count once all its trials are known.
     if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
         earlier::add_retrials(&mut earlier, config, suite)?;
     }
@@ -357,7 +365,9 @@ fn conclude(
         })?;
     }
     trials::report_the_rest(terminal, suite, arguments.verbose);
-    tally.gaps.extend(suite.filter(|suite| suite.is_empty()).map(|_| Suite::EMPTY.to_owned()));
+    if suite.is_some_and(Suite::is_empty) {
+        tally.gaps.push(Suite::EMPTY.to_owned());
+    }
     let never = profile::never_began(&config.profile, config.engines, &tally);
     let mut info = CampaignInfo {
         subject: &config.subject,
@@ -381,12 +391,16 @@ fn conclude(
         verdict: extent.amend(Verdict::of_campaign(&tally, ended, &expected, never, config.is_strict), &tally, ended),
     };
     missed_faults::add_to_verdict(&mut info, &tally)?;
-    let carrier =
-        files.directory.filter(|_| arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some()));
-    let carried = carrier.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
+    // A failure to export the images is returned only after the report has been written.
+    let needs_images = arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some());
+    let images_report = files.directory.filter(|_| needs_images);
+    let exported =
+        images_report.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
     report(terminal, Some(saver), &tally, &info, files)?;
-    suite.inspect(|suite| suite.end_snapshots());
-    carried.transpose()?;
+    if let Some(suite) = suite {
+        suite.end_snapshots();
+    }
+    exported.transpose()?;
     Ok(info.verdict.conclusion.into())
 }
 
@@ -415,6 +429,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
         for earlier in self.pending_stories.extract_if(.., |it| it.story_delay() < Some(self.watch.elapsed())) {
             self.progress.suspend(|| earlier.print_failure(self.terminal));
         }
+        // A worker sends `Seen` as soon as a run has a violation, and `Done` when it has also examined the run.
         let result = match self.pool.next()? {
             None | Some(Answer::Running(_)) => return Ok(None),
             Some(Answer::Seen(result)) => {
@@ -463,7 +478,8 @@ impl Workers<anyhow::Error> for Processes<'_> {
 
     fn is_interrupted(&self) -> bool {
         // An interruption waits until the first violation has been read, because that decides the verdict.
-        self.interrupt.is_set() && !(self.reported_seeds.is_empty() && self.pool.has_unread_violation())
+        let awaits_first_violation = || self.reported_seeds.is_empty() && self.pool.has_unread_violation();
+        self.interrupt.is_set() && !awaits_first_violation()
     }
 }
 
@@ -475,7 +491,8 @@ impl Processes<'_> {
         keep_going: bool,
         tally: &mut Tally,
     ) -> anyhow::Result<CampaignEnd> {
-        let (config, mut ended) = (self.config, CampaignEnd::SeedsDone);
+        let config = self.config;
+        let mut ended = CampaignEnd::SeedsDone;
         for (index, round) in mix::making_up_for(self.alarm.scenario, seeds).into_iter().enumerate() {
             let verdict = Verdict::of_campaign(tally, ended, self.expected, Vec::new(), config.is_strict);
             let lacks_faults =
@@ -497,7 +514,8 @@ impl Processes<'_> {
 
     /// Counts the results again, sorted by seed, so that no fingerprint or finding's seed depends on which routes ran first.
     fn sorted_tally(&mut self) -> Option<Tally> {
-        let (mut results, mut tally) = (self.unsorted.take()?, Tally::of(&self.config.profile));
+        let mut results = self.unsorted.take()?;
+        let mut tally = Tally::of(&self.config.profile);
         results.sort_by_key(|result| result.seed);
         for result in results {
             tally.add(result);

@@ -59,9 +59,12 @@ impl Extent {
         // Looking for a crash trial needs baseline runs, so it is done only if it can change the verdict.
         let may_decide = config.is_strict && tally.failed.is_empty() && tally.tested.never_called().is_empty();
         let mut at_risk = [false; 2];
-        if is_limited && (tally.is_part || may_decide && tally.seeds > 0) {
+        let needs_risks = tally.is_part || (may_decide && tally.seeds > 0);
+        if is_limited && needs_risks {
             let [_, crashes] = tally.tested.routes.totals();
-            at_risk = [!suite.is_empty(), crashes > 0 || has_crash_trial(config, suite)?];
+            let has_races = !suite.is_empty();
+            let has_crashes = crashes > 0 || has_crash_trial(config, suite)?;
+            at_risk = [has_races, has_crashes];
         }
         let is_in_doubt = suite.is_in_doubt();
         Ok(Self {
@@ -152,7 +155,8 @@ impl Extent {
     pub(super) fn is_complete(&self, tally: &Tally, ended: CampaignEnd) -> bool {
         let has_ended = matches!(ended, CampaignEnd::SeedsDone | CampaignEnd::TimeOver | CampaignEnd::Covered);
         let is_whole = !tally.is_part && tally.gaps.is_empty();
-        has_ended && is_whole && self.describe_early_end(tally, ended).is_none() && (self.has_test || tally.seeds > 1)
+        let is_more_than_one_seed = self.has_test || tally.seeds > 1;
+        has_ended && is_whole && self.describe_early_end(tally, ended).is_none() && is_more_than_one_seed
     }
 
     /// Adds what was left untried to the verdict. Routes without a trial are already in the table of routes.
@@ -167,8 +171,8 @@ impl Extent {
             verdict.add_gap(sentence.clone());
         }
         let is_cut = !tally.is_part && self.describe_early_end(tally, ended).is_some();
-        for ((kind, is_at_risk), tried) in ["race", "crash"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())
-        {
+        let tried_by_kind = tally.tested.routes.totals();
+        for ((kind, is_at_risk), tried) in ["race", "crash"].iter().zip(self.at_risk).zip(tried_by_kind) {
             if is_cut && is_at_risk && tried == 0 {
                 verdict.add_gap(format!("no {kind} was tried; raise --seeds or --time"));
             }

@@ -46,12 +46,12 @@ pub(super) fn add_to_verdict(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyh
         return Ok(());
     }
     let profile = profile::parse(info.profile)?;
+    let has_light_seeds = !has_test && profile::mix(info.subject, info.profile).applies_to(&*info.subject.scenario()?);
+    let is_short = tally.seeds < mix::TURNS;
     let mut missed = Vec::new();
     if has_test {
         missed.extend(in_trials(&profile, tally, info.cut.is_none()));
-    } else if profile::mix(info.subject, info.profile).applies_to(&*info.subject.scenario()?)
-        && tally.seeds < mix::TURNS
-    {
+    } else if has_light_seeds && is_short {
         if let Some(idle) = idle_faults(&profile, tally) {
             info.verdict.add_doubt(idle.sentence);
         } else if has_only_light_faults(tally) {
@@ -86,11 +86,14 @@ fn missed_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_te
     let name = profile.name.split(':').next()?;
     let has = |kind: &Family| profile.families.contains_key(kind);
     let main_kind = MAIN_KINDS.into_iter().find(|(own, _)| *own == name).map(|(_, kind)| kind);
+    let is_calm = profile.families.is_empty();
+    let names_kinds = || !profile::named_kinds(&profile.name).is_empty();
+    let fits_trials = main_kind.is_none() && TRIAL_FAULTS.iter().any(has);
     let why = if profile.is_of_cluster() && is_of_programs {
         "programs get no cluster of buses; use another profile".to_owned()
-    } else if profile.families.is_empty() || !profile::named_kinds(&profile.name).is_empty() {
+    } else if is_calm || names_kinds() {
         return None;
-    } else if has_test && (main_kind.is_some() || !TRIAL_FAULTS.iter().any(has)) {
+    } else if has_test && !fits_trials {
         NOT_IN_TRIALS.to_owned()
     } else {
         let kind = main_kind.filter(|kind| !has_begun(*kind, tally))?;
@@ -127,6 +130,7 @@ fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<MissedFaul
     missed
 }
 
+/// Reports all faults as missed if the runs had both faults and work, but never at the same time.
 fn idle_faults(profile: &Profile, tally: &Tally) -> Option<MissedFault> {
     const SENTENCE: &str = "no fault met a running client or request; let clients work for DACAPO_SECONDS, send more \
                             requests, or run more seeds";

@@ -147,8 +147,10 @@ pub(crate) fn conclude(
     arguments: &MergeArguments,
     journals: &[PathBuf],
 ) -> anyhow::Result<Conclusion> {
-    let (directory, junit) = (arguments.report.as_deref(), arguments.junit.as_deref().map(Junit::begin).transpose()?);
-    let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
+    let directory = arguments.report.as_deref();
+    let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
+    let whole: Whole = merged.campaign()?;
+    let ends: Vec<End> = merged.ends()?;
     let config = &whole.config;
     // The code must be the same, because failures are shrunk and drawn here.
     if whole.files != scenario_files::digest(&config.subject) || !MERGEABLE.contains(&whole.dacapo.as_str()) {
@@ -158,6 +160,7 @@ pub(crate) fn conclude(
             whole.dacapo, config.subject
         )));
     }
+    // This only checks that this build has the planted bug.
     config.bug.map(|bug| super::planted_bug(bug.name())).transpose()?;
     if let Some(inputs) = ends.iter().find_map(|end| end.inputs.clone()) {
         saver.found_with(|| (inputs, super::accepted::read_all(&config.subject).unwrap_or_default()));
@@ -165,8 +168,9 @@ pub(crate) fn conclude(
 
     let mut tally = Tally::of(&config.profile);
     let ended = share::count(merged, whole.keep_going, &mut tally, &|result| SeedLine::write(terminal, result))?;
-    let candidates =
-        journals.iter().flat_map(|it| it.ancestors().skip(1).take(2)).map(|it| it.join("repeat").join(CARRIED_IMAGES));
+    // Images may have been carried along in a journal's folder, or in the one above it.
+    let folders = journals.iter().flat_map(|journal| journal.ancestors().skip(1).take(2));
+    let candidates = folders.map(|folder| folder.join("repeat").join(CARRIED_IMAGES));
     let carried: Vec<PathBuf> = candidates.filter(|it| it.is_dir()).collect();
     let began = ends.iter().filter_map(|end| end.began.clone()).min();
     let earlier = earlier_bugs(&ends, began.as_deref().unwrap_or_default());
@@ -218,10 +222,12 @@ pub(crate) fn conclude(
         verdict: extent.amend(Verdict::of_campaign(&tally, ended, &expected, never, is_strict), &tally, ended),
     };
     missed_faults::add_to_verdict(&mut info, &tally)?;
-    let carrier = directory.filter(|_| !carried.is_empty());
-    let written = carrier.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
+    // A failure to export the images is returned only after the report has been written.
+    let images_report = directory.filter(|_| !carried.is_empty());
+    let exported =
+        images_report.map(|report| super::repeat::export_images(terminal, &report.join("repeat"), &config.subject));
     report(terminal, Some(saver), &tally, &info, Outputs { directory, junit: junit.as_ref() })?;
-    written.transpose()?;
+    exported.transpose()?;
     Ok(info.verdict.conclusion)
 }
 

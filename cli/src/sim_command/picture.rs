@@ -25,7 +25,8 @@ use crate::{
     view::record::{self, Recording},
 };
 
-/// Records and draws a saved bug. Returns the page, and the directory of the run that it shows.
+/// Records and draws a saved bug. Returns the page, and the directory of the run that it shows. `bugs` is the flag `--bugs`
+/// for printed commands, or empty.
 pub(super) fn of_bug(
     terminal: &Terminal,
     violated: &Violated,
@@ -69,6 +70,7 @@ pub(super) fn of_bug(
             provenance: info.provenance,
             replay: command("replay"),
             commands: commands(""),
+            // A minimal plan needs each of its faults. Of any other plan, that is not known.
             needed: plan.faults.iter().filter(|_| is_minimal).map(|fault| (fault.id, true)).collect(),
             beside: vec![("original plan".to_owned(), bug.id.clone())],
         };
@@ -87,7 +89,8 @@ pub(super) fn of_bug_in_report(
     run: &Path,
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<()> {
-    let (mut run, command) = (Run::open(run)?, |verb: &str| repeat::command(verb, bug, info.subject));
+    let mut run = Run::open(run)?;
+    let command = |verb: &str| repeat::command(verb, bug, info.subject);
     run.manifest.replay = command("replay");
     run.manifest.commands = vec![("repeat this run".to_owned(), command("replay"))];
     run.manifest.commands.extend(further_commands(info, &command));

@@ -26,6 +26,7 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Workers, each with at most one seed in flight.
 pub(crate) struct Pool {
     workers: Vec<Worker>,
+    /// Each answer comes with the index of its worker. `None` means that the worker's process has ended.
     answers: Receiver<(usize, Option<Answer>)>,
     sender: Sender<(usize, Option<Answer>)>,
     config: CampaignConfig,
@@ -66,6 +67,7 @@ impl Pool {
             sender.send((index, Some(answer))).ok().context("the campaign is over")
         };
         let thread = thread::Builder::new().name(format!("worker-{index}")).spawn(move || {
+            // A worker that cannot work answers each further seed with that error.
             if let Err(error) = work(&config, &mut seeds.iter().map(Ok), &send) {
                 for Seed(seed) in seeds {
                     drop(send(Answer::Done(SeedResult::harness(seed, config.engines.of(seed), format!("{error:#}")))));
@@ -180,6 +182,7 @@ impl Drop for Pool {
                     drop(orders);
                     drop(thread.join());
                 }
+                // A thread cannot be killed, so it is left to finish its run.
                 (Link::Thread(..), Some(_)) => {}
             }
         }
@@ -193,6 +196,7 @@ fn kill(worker: &mut Child) {
 
     let threads = std::fs::read_dir(format!("/proc/{}/task", worker.id())).into_iter().flatten().flatten();
     let children: String = threads.filter_map(|it| std::fs::read_to_string(it.path().join("children")).ok()).collect();
+    // As a subreaper, this process inherits the worker's children, and so can wait for them.
     let _ = set_child_subreaper(Some(getpid()));
     let _ = worker.kill().and_then(|()| worker.wait());
     let _ = set_child_subreaper(None);

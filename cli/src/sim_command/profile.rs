@@ -16,7 +16,7 @@ pub(super) const DEFAULT: &str = "swarm";
 /// The modifier which says that the user has named the default profile, so that every seed has all its faults.
 pub(super) const NO_LIGHT_SEEDS: &str = "light=no";
 
-/// How long a run may last.
+/// How long a run may last: from a second to 30 days.
 const LASTING_US: RangeInclusive<u64> = 1_000_000..=30 * 86_400_000_000;
 
 /// The size of a run, and its kinds of faults.
@@ -119,7 +119,8 @@ pub(super) fn with_exclusions(mut name: String, values: &[String]) -> anyhow::Re
 /// Decides whether `subject` gets light seeds, which have fewer faults, under the profile `name`.
 pub(super) fn mix(subject: &Subject, name: &str) -> Mix {
     let has_part = |begin: &str| name.split(':').any(|part| part.starts_with(begin));
-    if !subject.has_own_services() || !has_part(DEFAULT) || has_part("faults=") || has_part(NO_LIGHT_SEEDS) {
+    let is_plain_default = has_part(DEFAULT) && !has_part("faults=") && !has_part(NO_LIGHT_SEEDS);
+    if !subject.has_own_services() || !is_plain_default {
         Mix::Off
     } else if has_part("operations=") {
         Mix::SizedByUser
@@ -136,9 +137,12 @@ pub(super) fn named_kinds(name: &str) -> Vec<Family> {
 
 /// Describes the kinds of faults that the profile `name` asks for, and that never began in the campaign.
 pub(super) fn never_began(name: &str, engines: Engines, tally: &Tally) -> Vec<String> {
-    // A request that reaches one host has no connection to reset.
-    let named = if tally.tested.routes.is_empty() { named_kinds(name) } else { Vec::new() };
-    verdict::never_began(&named, |kind| engines.can_do(kind) && tally.faults.get(kind.name()).is_some_and(|n| *n > 0))
+    // Trials are exempt, since a request that reaches only one host has no connection to reset.
+    let has_trials = !tally.tested.routes.is_empty();
+    let named = if has_trials { Vec::new() } else { named_kinds(name) };
+    verdict::never_began(&named, |kind| {
+        engines.can_do(kind) && tally.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
+    })
 }
 
 /// Looks up a kind of faults by its name.

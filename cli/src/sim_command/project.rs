@@ -31,7 +31,9 @@ impl WorkloadFlags {
         let flags = lines.join(" ");
         // An unclosed quotation mark is reported later, when the flags of programs are parsed.
         let Some(words) = shlex::split(&flags) else { return Self { program_flags: flags, ..Self::default() } };
-        let (mut parsed, mut others, mut words) = (Self::default(), Vec::new(), words.into_iter());
+        let mut parsed = Self::default();
+        let mut others = Vec::new();
+        let mut words = words.into_iter();
         while let Some(word) = words.next() {
             match word.split_once('=') {
                 Some(("--operations", count)) => parsed.operations = Some(count.to_owned()),
@@ -93,11 +95,14 @@ pub(super) fn detect(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let invalid = |why: String| Usage::error(format!("{WORKLOAD}: its lines `{FLAGS_PREFIX} …` cannot be used: {why}"));
     // Compose projects often keep their own code in a folder of that name.
     let has_services = has_scripts(services) || (services.is_dir() && compose_files(env_files).is_empty());
+    // Flags describe programs, unless they are only `--without`, and there are scripts to which that can apply.
     let is_for_scripts = has_services && !without.is_empty();
-    match (flags.is_empty() || is_for_scripts, has_services) {
-        (false, _) => Programs::of_workload(&flags, workload).map(|it| Some(it.into())).map_err(invalid),
-        (true, true) => Subject::scripts(services, Some(workload)).map(Some),
-        (true, false) => detect_compose(env_files),
+    if !flags.is_empty() && !is_for_scripts {
+        Programs::of_workload(&flags, workload).map(|it| Some(it.into())).map_err(invalid)
+    } else if has_services {
+        Subject::scripts(services, Some(workload)).map(Some)
+    } else {
+        detect_compose(env_files)
     }
 }
 

@@ -99,7 +99,8 @@ fn manifest_of(plan: &Path) -> Option<Manifest> {
 /// Returns the inputs with which `plan` was found, if it is in a `repeat` folder, or is a seed's plan in the report above one.
 pub(super) fn inputs_beside(plan: &Path) -> Option<Inputs> {
     let seed = plan.file_stem()?.to_str()?.strip_prefix("plan-");
-    if seed.is_none_or(|seed| seed.parse::<u64>().is_err()) {
+    let is_plan_of_seed = seed.is_some_and(|seed| seed.parse::<u64>().is_ok());
+    if !is_plan_of_seed {
         return Some(manifest_of(plan)?.inputs);
     }
     let json = fs::read(plan.with_file_name(FOLDER).join(MANIFEST)).ok()?;
@@ -117,6 +118,7 @@ pub(super) struct Contents {
 /// Lists what a campaign has written into `folder`, or returns `None` if it is not a `repeat` folder.
 pub(super) fn contents(folder: &Path) -> Option<Contents> {
     let how = fs::read_to_string(folder.join(scenario_files::HOW)).ok()?;
+    // The names of the plans are read back from the commands that `write` has listed.
     let plans: Vec<&str> = how.lines().filter_map(|line| line.strip_prefix(REPLAY)?.split(' ').next()).collect();
     let bugs = plans.iter().filter_map(|plan| plan.strip_suffix("-as-found.json"));
     let bugs = bugs.filter(|id| bugbase::is_id(id) && !id.contains('/')).map(str::to_owned).collect();
@@ -156,7 +158,8 @@ pub(super) fn write(
     for bug in found.iter().filter_map(|(_, saved)| Some(&saved.as_ref()?.added.bug)) {
         writeln!(how, "\n{}:", bug.property)?;
         let engine = engine_flag(&copy.subject, bug.engine, Engines::Both.of(bug.seed));
-        for (name, plan) in bug.small.iter().map(|small| ("small", &small.plan)).chain([("as-found", &bug.plan)]) {
+        let small = bug.small.iter().map(|small| ("small", &small.plan));
+        for (name, plan) in small.chain([("as-found", &bug.plan)]) {
             let file = format!("{}-{name}.json", bug.id);
             fs::write(directory.join(&file), Plan { scenario: copy.subject.to_string(), ..plan.clone() }.to_json())?;
             writeln!(how, "{REPLAY}{file}{engine}")?;
@@ -164,6 +167,7 @@ pub(super) fn write(
         }
     }
     let images: BTreeSet<String> = info.subject.images().into_values().map(|pin| pin.name).collect();
+    // A variable that was not set has no digest.
     let set = manifest.inputs.variables.iter().filter(|(_, digest)| digest.is_some());
     for (what, names) in [
         ("Needed at the same path", copy.needed.iter().map(|file| inputs::name(file)).collect::<Vec<_>>()),

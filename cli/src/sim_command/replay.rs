@@ -64,13 +64,16 @@ const PULSE_EVERY: Duration = Duration::from_secs(10);
 /// Runs the plan once, and reports it like a campaign of one seed.
 pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::Result<Exit> {
     let (subject, named) = arguments.plan.find(terminal)?;
-    let (engine, known) = (arguments.plan.engine(&subject, &named), named.known.clone());
+    let engine = arguments.plan.engine(&subject, &named);
+    // `known` is the saved bug, if the argument names one.
+    let known = named.known.clone();
     let plan = select_plan(arguments, named)?;
     let runner = subject.runner()?;
     plan.check(runner.scenario()).map_err(|error| Usage::error(error.to_string()))?;
     if arguments.hold.is_some() && !subject.is_programs() {
         return Err(Usage::error("--hold is for programs, and this run has none; stop it with --until STEP"));
     }
+    // `attended` wraps the runner for `--hold`. Once the user has *entered* the held run, its result proves nothing.
     let attended = Attended::new(&*runner, arguments.hold.as_deref(), &arguments.action).map_err(Usage::error)?;
     let provenance = Provenance::here();
     let bug = plan.bug.map(Bug::name);
@@ -78,23 +81,23 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let is_uncut = arguments.without_fault.is_empty() && arguments.without_operation.is_empty();
     let known = known.map(|bug| (changes_since(arguments, &subject, &bug), bug));
     let is_as_reported = is_uncut && arguments.until.is_none() && !arguments.plan.run.changes_scenario();
+    // `elsewhere` is set for the plan of a report, which may have been found on another machine.
     let elsewhere = PortedPlan::of(Path::new(&arguments.plan.what), &subject).filter(|_| is_as_reported);
     let differences =
         known.as_ref().map(|(changes, _)| &changes.inputs).or(elsewhere.as_ref().map(|it| &it.differences));
     if let Some(differences) = differences.filter(|it| !it.is_empty()) {
         terminal.aside(format_args!("note: not all is as when it was found: {differences}"));
     }
+    // The run with which this one is compared at the end, if it is meant to be the same.
     let saved_run = match &known {
         _ if !is_uncut || arguments.until.is_some() => None,
         Some((changes, bug)) if engine == bug.engine => SavedRun::of_bug(bug, changes, &plan),
         None if is_as_reported => SavedRun::in_report(Path::new(&arguments.plan.what), &subject, &plan),
         _ => None,
     };
-    let check_repeats = |result: &SeedResult| {
-        elsewhere
-            .as_ref()
-            .filter(|_| !attended.was_entered())
-            .map_or(Ok(()), |it| it.check(runner.scenario(), &plan, result.violated()))
+    let check_repeats = |result: &SeedResult| match &elsewhere {
+        Some(ported) if !attended.was_entered() => ported.check(runner.scenario(), &plan, result.violated()),
+        _ => Ok(()),
     };
     // A plan from which something was left out is an experiment, and a saved bug is already known. Neither is saved.
     let saver = FailureSaver::new(&arguments.plan.bugs, Shrinking::None, Arc::new(SystemClock::default()), 1);
@@ -108,11 +111,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
             alarm.raise(saver.borrow_mut().as_mut(), result);
         }
     };
-    let (watch, tester) = (Stopwatch::start(), Tester::of(runner.scenario()));
+    let watch = Stopwatch::start();
+    let tester = Tester::of(runner.scenario());
     tester.prepare_for(&plan);
     let options = tester.watching(run_options(arguments, &subject, engine));
-    let attributes = arguments.until.is_none() && !subject.is_programs();
-    let telling = if attributes { Telling::Attributed } else { Telling::Story };
+    let can_attribute = arguments.until.is_none() && !subject.is_programs();
+    let telling = if can_attribute { Telling::Attributed } else { Telling::Story };
     let examination = Examination { twice: arguments.verify, telling, seen: &on_seen, ..Examination::PLAIN };
     let run = |options: &RunOptions| logged(|| examination.run(&attended, &plan, options));
     let noun = if plan.has_trial() { "trial" } else { "seed" };
@@ -146,6 +150,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     }
     report_second_run(terminal, arguments, &ran);
     let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
+    // `other_run` says how this run differs from the saved one, if it does.
     let other_run = if attended.was_entered() { None } else { saved_run.and_then(|saved| saved.compare(&ran.result)) };
     if let Some(other_run) = &other_run {
         terminal.object("other_run", other_run);
@@ -203,8 +208,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     // A run that an older release has saved has no fingerprint, and keeps its exit code.
     let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
     let fails_for_gaps = Policy::strict_if(is_strict).fails(Needs::GAP);
-    let is_refused =
-        fails_for_gaps && other_run.is_some_and(|it| it.saved_fingerprint.is_some()) && exit == Exit::Passed;
+    let is_other_run = other_run.is_some_and(|it| it.saved_fingerprint.is_some());
+    let is_refused = fails_for_gaps && is_other_run && exit == Exit::Passed;
     Ok(if is_refused { Exit::Inconclusive } else { exit })
 }
 
@@ -321,6 +326,7 @@ fn select_plan(arguments: &ReplayArguments, named: NamedPlan) -> anyhow::Result<
     }
     for id in &arguments.without_operation {
         let trial = plan.trial_outline().unwrap_or_default();
+        // A trial's other requests count as operations, but those that it tries cannot be left out.
         let of_trial = trial.requests.iter().filter(|it| !trial.tried.contains(&it.id)).map(|it| it.id.into());
         let ids: Vec<u64> = plan.operations.iter().map(|operation| operation.id).chain(of_trial).collect();
         require_in_plan("operation", id, &ids)?;
@@ -345,14 +351,15 @@ fn show_records(
     logs: &Logged,
 ) -> anyhow::Result<()> {
     let (records, detail) = (&ran.outcome.records, ran.detail());
-    let all = arguments.trace.as_deref().map_or(arguments.until.is_some(), |path| path == "-");
-    for (line, record) in logs.among(records, all) {
+    let shows_records = arguments.trace.as_deref().map_or(arguments.until.is_some(), |path| path == "-");
+    for (line, record) in logs.among(records, shows_records) {
         terminal.item(&line);
-        match record.filter(|_| all) {
-            Some(record) => terminal.object("record", record),
-            None => terminal.object("log", &line),
-        }
-        for (line, action) in record.filter(|_| all).into_iter().flat_map(|record| detail.lines_after(record.step)) {
+        let Some(record) = record.filter(|_| shows_records) else {
+            terminal.object("log", &line);
+            continue;
+        };
+        terminal.object("record", record);
+        for (line, action) in detail.lines_after(record.step) {
             terminal.item(&line);
             terminal.object("detail", action);
         }

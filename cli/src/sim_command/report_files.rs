@@ -125,9 +125,8 @@ pub(super) fn write(directory: &Path, sources: &Sources<'_>, report: &Report) ->
         if let Some(violated) = result.violated().filter(|_| !result.is_saved) {
             fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
             let saved = found.iter().find_map(|(first, saved)| {
-                saved.as_ref().filter(|saved| {
-                    (first.seed == result.seed && !first.is_saved) || saved.again.contains(&result.seed)
-                })
+                let is_first_seed = first.seed == result.seed && !first.is_saved;
+                saved.as_ref().filter(|saved| is_first_seed || saved.again.contains(&result.seed))
             });
             picture::of_report(directory, result, violated, saved.map(|it| &it.added.bug), info)?;
         }

@@ -63,22 +63,25 @@ impl Review {
                 tally.add_saved(result);
             }
         }
-        let (mut review, mut by_warning) = (Self::default(), BTreeMap::<String, Vec<String>>::new());
+        let mut review = Self::default();
+        let mut by_warning = BTreeMap::<String, Vec<String>>::new();
         let identities: Vec<Option<Identity>> =
             tally.failed.iter().map(|result| Some(result.occurrence()?.identity)).collect();
         let find = |test: &dyn Fn(&Identity) -> bool| identities.iter().position(|it| it.as_ref().is_some_and(test));
         for earlier in all {
+            // `position` is that of the failure in the tally which shows this bug again. An accepted bug (*covered*) has none.
             let mut position = match &earlier.replay {
                 _ if earlier.is_covered => None,
                 Replay::Fails { result, is_same: true } => position_of_same(subject, tally, result)?,
                 _ => find(&|later| earlier.identity.is_like(later)),
             };
+            // The saved bug is rewritten if its plan now shows it at another place, or if it is found only under a new name.
             let replayed = earlier.failure().and_then(SeedResult::occurrence);
             let is_outdated =
                 position.is_none() || replayed.is_some_and(|now| earlier.identity.has_moved(&now.identity));
             if position.is_none() && !earlier.is_covered {
-                position =
-                    find(&|later| is_renamed(earlier, later) && all.iter().all(|it| !it.identity.is_like(later)));
+                let is_unclaimed = |later: &Identity| all.iter().all(|it| !it.identity.is_like(later));
+                position = find(&|later| is_renamed(earlier, later) && is_unclaimed(later));
             }
             if is_outdated
                 && let Some((now, plan)) = position.and_then(|position| tally.failed[position].occurrence_in_plan())
@@ -87,7 +90,8 @@ impl Review {
                 save::renew(&BugBase::at(bugs), bug, subject, &plan, &now);
             }
             if let Some(position) = position {
-                review.known.entry(position).or_insert_with(|| earlier.id.is_none().then(|| earlier.file.clone()));
+                let is_promoted = earlier.id.is_none();
+                review.known.entry(position).or_insert_with(|| is_promoted.then(|| earlier.file.clone()));
                 continue;
             }
             if let Some(warning) = warning_of(earlier, subject) {
@@ -143,6 +147,7 @@ impl Review {
         }
         let file = bugs.join(earlier.file.file_name().unwrap_or_default());
         let accepted = tally.accepted.iter().find(|(later, _)| identity.is_like(later));
+        // The plan may now fail for another reason before it gets to this bug, which then cannot count as fixed.
         let is_hidden = earlier.failure().is_some_and(|result| retrial::may_hide(result, identity));
         let mut standing = match (replay, accepted, retrial) {
             (_, Some((_, reason)), _) => Standing::new(State::Accepted, reason),
@@ -155,6 +160,7 @@ impl Review {
             (Replay::Undecided(why), ..) => Standing::new(State::Undecided, why),
             _ => Standing::new(State::Undecided, "its plan passes; `dacapo bugs rerun` tells whether it is fixed"),
         };
+        // A bug that was fixed stays so, if this campaign cannot decide it.
         if standing.state == State::Undecided && !is_hidden {
             standing = Standing::saved_in(&file).filter(|previous| previous.state == State::Fixed).unwrap_or(standing);
         }

@@ -55,9 +55,9 @@ pub(super) fn learn<'a>(
     let is_ordered = route_memory::is_used(arguments) && route_memory::recall(terminal, suite);
     // The estimate is skipped when time is short, because it needs baselines of a route that may not have changed.
     let is_hurried = is_ordered && arguments.time.is_some();
+    let runs_all_trials = arguments.first_seed(true).is_none() && arguments.seeds.is_none();
     if !is_hurried
-        && arguments.first_seed(true).is_none()
-        && arguments.seeds.is_none()
+        && runs_all_trials
         && let Some((trials, time)) = Activity::show(terminal, &progress, |_| suite.estimate())
     {
         let estimate = estimate(trials, time, arguments.jobs.count(), arguments.verify);
@@ -74,8 +74,10 @@ pub(super) fn learn<'a>(
         };
         terminal.aside(format_args!("note: no trial has the number {first}; the next one is {next}"));
     }
-    // A partition has to know all trials, so it also surveys the requests of the other partitions here.
-    arguments.share.partition.inspect(|_| _ = Activity::show(terminal, &progress, |_| suite.has(u64::MAX)));
+    // A partition has to know all trials. Asking for the highest seed also surveys the requests of the other partitions.
+    if arguments.share.partition.is_some() {
+        _ = Activity::show(terminal, &progress, |_| suite.has(u64::MAX));
+    }
     Ok(Some(suite))
 }
 
@@ -103,10 +105,11 @@ pub(super) fn report_the_rest(terminal: &Terminal, suite: Option<&Suite>, with_d
 
 /// Returns a sentence on how to run the remaining trials, if not all were run.
 pub(super) fn incomplete(suite: Option<&Suite>, tally: &Tally, ended: CampaignEnd) -> Option<String> {
-    let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
-        Some(Some(all)) if all > tally.seeds => format!("only {} of {all} trials", tally.seeds),
-        Some(None) => format!("only {} of an unknown total", count(tally.seeds, "trial", "trials")),
-        _ => return None,
+    let suite = suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted)?;
+    let done = match suite.count() {
+        Some(all) if all > tally.seeds => format!("only {} of {all} trials", tally.seeds),
+        Some(_) => return None,
+        None => format!("only {} of an unknown total", count(tally.seeds, "trial", "trials")),
     };
     Some(format!("{done}; to run all trials, leave out --seed, --seeds and --time"))
 }
@@ -135,6 +138,7 @@ pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
     // Statics suffice, because the workers of trials are threads of the campaign's process.
     static EXPLAINED: Mutex<Vec<(u64, Identity)>> = Mutex::new(Vec::new());
     static LENIENT: Mutex<Vec<(u64, (String, Verdict))>> = Mutex::new(Vec::new());
+    // A *lenient* finding is one that only warns, unless the campaign is strict.
     if let Some(finding) = result.lenient_finding() {
         let mut reported = LENIENT.lock().unwrap_or_else(PoisonError::into_inner);
         reported.push((result.seed, finding.clone()));

@@ -28,11 +28,13 @@ pub(super) fn conclude(
     info: &CampaignInfo<'_>,
     report: Option<&Path>,
 ) -> Vec<(Warning, Option<String>)> {
-    let (summary, &CampaignInfo { subject, profile, bug, .. }) = (&tally.tested.workflows, info);
+    let summary = &tally.tested.workflows;
+    let CampaignInfo { subject, profile, bug, .. } = *info;
     let accept = |acceptance: &Acceptance| match &accepted::lines(subject, acceptance)[..] {
         [(_, how), (_, line)] => vec![format!("If it is right, {how}"), format!("  {line}")],
         _ => Vec::new(),
     };
+    // The teller words the warnings about workflows that end oddly. These closures give it the commands to print.
     let teller = Teller {
         // Plans may have secrets, so they stay out of the report.
         directory: &Path::new(HOME).join("workflows"),

@@ -54,7 +54,9 @@ pub(crate) struct Throttle {
 impl Throttle {
     /// Whether a line should be printed: enough time has passed, and `state` has changed. If so, it counts as printed.
     pub(crate) fn allows(&mut self, state: &str, now: Duration) -> bool {
-        if now < self.printed_at + self.printed_at.clamp(INTERVALS[0], INTERVALS[1]) || state == self.last_line {
+        let [shortest, longest] = INTERVALS;
+        let interval = self.printed_at.clamp(shortest, longest);
+        if now < self.printed_at + interval || state == self.last_line {
             return false;
         }
         *self = Self { printed_at: now, last_line: state.to_owned() };

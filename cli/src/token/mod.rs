@@ -206,6 +206,7 @@ fn create(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit>
             let _: Value =
                 production::runtime()?.block_on(bus.call(Method::Post, &["v1", "tokens"], &body)).map_err(|error| {
                     match error {
+                        // 410 Gone means that the rights name a retired type of event.
                         ClientError::Answered { status: 410, .. } => Usage::error(error.to_string()),
                         error => error.into(),
                     }

@@ -75,6 +75,7 @@ impl Offline {
             let mut store = SqliteStore::open_with(path, options).map_err(cli_error)?;
             (store.recover()?, read_tokens(&mut store)?, Writer::File(store))
         };
+        // A term may have to begin with events of the bus itself. If there are none, nothing is committed yet.
         let first = offline::first_commit(store.reader(), &recovered)?;
         let Some(position) = first.events.last().map(|event| event.position) else {
             return Ok(Self { store, committed: Commit { sequence: 0, ..first }, position: recovered.position, book });
@@ -111,6 +112,7 @@ impl Offline {
             anyhow::bail!("an event about a token demands a version");
         };
         let Commit { sequence, term, events, .. } = &self.committed;
+        // The bus's own events are numbered within their term, so this one follows those of the first commit.
         let id = EventId::of(format!("$bus/{term}/{}", events.len() + 1));
         let event = Event {
             position: self.position.next(),

@@ -61,8 +61,10 @@ impl Format {
 pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::Result<Exit> {
     let is_capture = arguments.output.extension().is_some_and(|ending| ending == "pcapng");
     let is_variants = arguments.output.extension().is_some_and(|ending| ending == "json");
-    let format = (!is_capture && !is_variants).then(|| Format::of(&arguments.output)).transpose()?;
-    if format != Some(Format::Svg) && (arguments.rows.is_some() || arguments.theme.is_some()) {
+    // A capture of packets and the variants of workflows have no `Format`.
+    let format = if is_capture || is_variants { None } else { Some(Format::of(&arguments.output)?) };
+    let has_svg_flags = arguments.rows.is_some() || arguments.theme.is_some();
+    if has_svg_flags && format != Some(Format::Svg) {
         terminal.note("--rows and --theme are for .svg, and change nothing here");
     }
     if arguments.map && !matches!(format, Some(Format::Html | Format::Svg | Format::Dot)) {
@@ -143,7 +145,8 @@ fn of_workflows(
     } else {
         Log::open(path).map_err(|error| Usage::error(store::cli_error(error).to_string()))?
     };
-    let mut check = open_check(terminal, arguments.invariants.as_deref(), Some(path).filter(|it| !Run::is_at(it)))?;
+    let store = Some(path).filter(|it| !Run::is_at(it));
+    let mut check = open_check(terminal, arguments.invariants.as_deref(), store)?;
     if let Some(check) = &mut check {
         check.catch_up(terminal)?;
     }
@@ -198,6 +201,7 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
         Format::JsonLines => lines::records(run),
         Format::Dot if !run.has_bus() => dot::hosts(run),
         Format::Dot => {
+            // The graph shows the correlations that the violation's steps concern, or else the newest events.
             let steps: Vec<u64> = run.manifest.violation.iter().flat_map(|violation| violation.steps.clone()).collect();
             let mut log = Log::of_run(run)?;
             let mut events: Vec<Arc<Event>> = Vec::new();

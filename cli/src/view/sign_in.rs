@@ -194,6 +194,7 @@ fn form(refusal: &Refusal, path: &str, target: &str) -> Response {
             (StatusCode::SERVICE_UNAVAILABLE, Some("The token cannot be checked now; see the viewer's output."))
         }
     };
+    // The relative way from `path` to the viewer's root, so that the links also work behind a proxy.
     let root = format!(".{}", "/..".repeat(path.matches('/').count().saturating_sub(1)));
     let page = html! {
         (DOCTYPE)

@@ -84,6 +84,7 @@ fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOvervie
         calls.add(call.last_status.as_deref().unwrap_or("no response yet").to_owned(), &call.key, call.since);
     }
     calls.print(terminal, overview, "calls");
+    // A call that has had a response, and still waits, has paused. The list may hold only some of them.
     if service.calls_paused > service.calls.iter().filter(|call| call.last_status.is_some()).count() {
         terminal.status("", format_args!("{} calls have paused in all", grouped(service.calls_paused as u64)));
     }
@@ -96,6 +97,7 @@ fn print_unknown_calls(terminal: &Terminal, overview: &Overview, service: &Servi
         terminal.status("warning", warning);
     }
     let (mut unknown, mut listed) = (Groups::default(), BTreeSet::new());
+    // Each pair of a key and a reason is listed once.
     for call in service.unknown_calls.iter().filter(|call| listed.insert((&call.key, &call.why))) {
         unknown.add(call.why.clone(), &call.key, Some(call.time));
     }
@@ -111,6 +113,7 @@ fn print_unknown_calls(terminal: &Terminal, overview: &Overview, service: &Servi
 fn print_failed_calls(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
     let is_listed = |key: &Key| service.unknown_calls.iter().any(|call| call.key == *key);
     for calls in &service.failed_calls {
+        // These were printed as unknown calls already.
         if calls.in_doubt && calls.keys.iter().all(is_listed) {
             continue;
         }
@@ -126,6 +129,7 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
     let state = match overview.overdue_timers.len() {
         _ if overview.timers_held => "none fires on this fork".to_owned(),
         0 => "none is overdue".to_owned(),
+        // A full page means that there may be more.
         PAGE_EVENTS_MAX => format!("at least {} are overdue", grouped(PAGE_EVENTS_MAX as u64)),
         overdue => count(overdue as u64, "is overdue", "are overdue"),
     };

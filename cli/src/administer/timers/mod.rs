@@ -113,6 +113,7 @@ impl<'a> AffectedTimers<'a> {
         let mut earliest_first: Vec<&Timer> = self.changeable().collect();
         earliest_first.sort_by_key(|timer| timer.due);
         let ids: Vec<_> = earliest_first.iter().map(|timer| timer.id.clone()).collect();
+        // From here on, the timers that fire before they are changed are collected.
         self.waiting.fired = Some(Vec::new());
         let mut changer = Changer::new(self.bus, &mut self.waiting, actions);
         let outcome = changer.change_all(terminal, &ids).await;
@@ -146,11 +147,13 @@ impl<'a> AffectedTimers<'a> {
         self.waiting.all().filter(|timer| self.may_change(timer))
     }
 
+    /// A retirement may change every timer. A leaving service may change its own, and those that only it takes.
     fn may_change(&self, timer: &Timer) -> bool {
         let Some(leaving) = self.leaving else { return true };
         timer.id.source.as_str() == leaving.as_str() || self.takers(&timer.set.event_type).all(|it| it == leaving)
     }
 
+    /// The new type for each type in `found`. Only a target with a `*` can serve several.
     async fn plan_moves(
         &self,
         types: Types<'_>,

@@ -93,6 +93,7 @@ impl<'a> Waiting<'a> {
                 self.followed.insert(set.event_type.clone());
                 self.timers.insert(id.clone(), Timer { id, due, set, request: event });
             }
+            // The timer no longer waits with a wanted type. It has fired, unless a request has cancelled or replaced it.
             _ => {
                 let ended = self.timers.remove(&id).filter(|_| !timer::is_request(&event.event_type));
                 if let Some(fired) = &mut self.fired {

@@ -100,6 +100,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
     let Sources { tally, info, .. } = *sources;
     let own = info.subject.scenario().map(|scenario| scenario.properties()).unwrap_or_default();
     let known = catalogue::properties();
+    // Later sentences replace earlier ones: first the catalogue's, then the scenario's, then those of violations.
     let mut sentences: BTreeMap<&str, &str> = known.iter().map(|item| (&*item.name, &*item.sentence)).collect();
     sentences.extend(own.iter().map(|property| (property.name(), property.sentence())));
 
@@ -111,16 +112,18 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
         by_name.entry(&violated.property).or_default().violations += 1;
         sentences.insert(&violated.property, &violated.sentence);
     }
-    let rows = tally.tested.invariants.rows();
-    for row in rows {
+    // A declared invariant shows its figures in place of a sentence.
+    for row in tally.tested.invariants.rows() {
         let property = by_name.entry(&row.name).or_default();
         property.sentence = Some(Wording::verbatim(&row.figures()));
     }
+    // A failed run may have broken more properties than the one for which it has failed.
     for result in &tally.failed {
         for (name, property) in by_name.iter_mut().filter(|(name, _)| result.failed() != Some(**name)) {
             property.is_also_violated |= result.also_violated.iter().any(|(other, _)| other == name);
         }
     }
+    // `cut_short` has the runs that accepted findings have stopped, and a sentence for each such finding.
     let stopped = tally.cut_short.sentences_about(info.subject.run_noun());
     for (finding, sentence) in tally.cut_short.by_finding().into_keys().zip(stopped) {
         by_name.entry(&finding.property).or_default().accepted.push((finding.reason.clone(), sentence));
@@ -133,6 +136,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
         properties.push(Property { name: name.to_owned(), sentence, ..property });
     }
     let is_built_in = |name: &str| sentences.contains_key(name) && own.iter().all(|property| property.name() != name);
+    // Violated properties come first, and then the user's own.
     properties.sort_by_key(|property| (property.violations == 0, is_built_in(&property.name)));
     properties
 }

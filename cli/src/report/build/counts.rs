@@ -15,7 +15,8 @@ use crate::{
 };
 
 pub(super) fn build(sources: &Sources<'_>, detail: Detail) -> Passage {
-    let (Sources { tally, info, .. }, out) = (sources, Passage::default());
+    let Sources { tally, info, .. } = sources;
+    let out = Passage::default();
     add_declared_invariants(&out, tally, detail);
     if tally.failed.is_empty() {
         add_checked_invariants(&out, sources, detail);
@@ -48,7 +49,8 @@ pub(super) fn routes_tested(tally: &Tally) -> (u64, u64) {
 
 fn summarise_results(tally: &Tally, info: &CampaignInfo<'_>) -> String {
     let failed = tally.failed.len() as u64;
-    match (tally.seeds - tally.passed(), tally.seeds) {
+    let not_passed = tally.seeds - tally.passed();
+    match (not_passed, tally.seeds) {
         (0, _) if info.ended == CampaignEnd::StepReached => "not to its end".to_owned(),
         (0, _) if info.ended == CampaignEnd::Interrupted => "then interrupted".to_owned(),
         (0, _) if info.verdict.conclusion != Conclusion::Passed => "none failed".to_owned(),
@@ -56,6 +58,7 @@ fn summarise_results(tally: &Tally, info: &CampaignInfo<'_>) -> String {
         (0, _) => "all passed".to_owned(),
         _ => {
             let undecided = tally.failed.iter().filter_map(SeedResult::undecided).count() as u64;
+            // `tally.failed` also holds undecided runs, and saved bugs that fail again.
             let others = [
                 (failed - undecided - tally.saved_failing, "failed"),
                 (undecided, "undecided"),
@@ -105,10 +108,12 @@ fn add_coverage(out: &Passage, sources: &Sources<'_>, detail: Detail) {
 }
 
 fn add_trial_totals(out: &Passage, tally: &Tally) {
-    let (routes, (tested, all)) = (&tally.tested.routes, routes_tested(tally));
+    let routes = &tally.tested.routes;
+    let (tested, all) = routes_tested(tally);
     let raced = routes.rows().filter(|row| row.untested().is_none() && row.was_raced()).count();
     let [_, faults] = routes.totals();
-    let circumstances = routes.rows().filter_map(|row| Some(row.trials(TrialKind::Circumstance)?.0)).sum();
+    let circumstances =
+        routes.rows().filter_map(|row| row.trials(TrialKind::Circumstance)).map(|(run, _failed)| run).sum();
     out.status(
         "tested",
         format_args!(
@@ -151,7 +156,8 @@ fn add_declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
 }
 
 fn add_unjudged(out: &Passage, tally: &Tally, detail: Detail) {
-    let (coverage, idle) = (&tally.tested.invariants, tally.tested.invariants.idle_rules());
+    let coverage = &tally.tested.invariants;
+    let idle = coverage.idle_rules();
     let untried = tally.tested.untried_routes();
     if detail == Detail::Stats {
         return add_lines(out, "unjudged", &coverage.all_unjudged(&untried));
@@ -187,7 +193,9 @@ fn add_checked_invariants(out: &Passage, sources: &Sources<'_>, detail: Detail) 
 
 /// Lists the built-in properties that were checked at least once, which depends on what can be observed of the programs.
 fn add_checked_built_ins(out: &Passage, sources: &Sources<'_>, detail: Detail) {
-    let (invariants, promises) = (sources.user_properties(), [of_programs::UNSEEN, of_programs::PROMISES].concat());
+    let invariants = sources.user_properties();
+    // All guarantees of the bus, including those that need programs to report their folds.
+    let promises = [of_programs::UNSEEN, of_programs::PROMISES].concat();
     let (mut of_bus, mut others) = (Vec::new(), Vec::new());
     for (name, _) in sources.tally.checks.iter().filter(|(_, checks)| **checks > 0) {
         if promises.iter().any(|promise| promise.name == name) {

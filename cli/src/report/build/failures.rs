@@ -118,9 +118,8 @@ fn of_violation(
         add_saved_details(violation, result, saved, sources);
     }
     let is_shrunk = violation.unshrunk.is_some();
-    violation
-        .facts
-        .splice(..0, result.also_violated.iter().map(|(name, message)| ("also broken", format!("{name}: {message}"))));
+    let also_broken = result.also_violated.iter().map(|(name, message)| ("also broken", format!("{name}: {message}")));
+    violation.facts.splice(..0, also_broken);
     if !result.left_out.is_empty() {
         let note = "this happens without the faults of the accepted finding that the run met first";
         violation.facts.push(("note", note.to_owned()));
@@ -138,7 +137,10 @@ fn of_violation(
 }
 
 fn add_saved_details(violation: &mut Violation, result: &SeedResult, saved: &SavedFailure, sources: &Sources<'_>) {
-    let (bug, subject, is_trial) = (&saved.added.bug, sources.info.subject, violation.plan.has_trial());
+    let bug = &saved.added.bug;
+    let subject = sources.info.subject;
+    let is_trial = violation.plan.has_trial();
+    // `small` is the shrunk version: a run in `saved`, and a plan in `bug`.
     if saved.small.is_some() {
         violation.unshrunk = result.violated().cloned().zip(bug.small.as_ref().map(|small| small.minimality));
     }
@@ -212,6 +214,7 @@ fn bug_command(verb: &str, saved: &SavedFailure) -> String {
     format!("{} {verb} {}{}", program(), saved.added.bug.id, saved.bugs_flag)
 }
 
+/// Returns the command that replays the seed, unless the plan that ran is not the one that the seed draws.
 fn repeat_by_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> Option<String> {
     info.as_drawn.then(|| format!("{} {}", program(), replay_of_seed(result, info)))
 }

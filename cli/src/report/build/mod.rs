@@ -101,6 +101,7 @@ impl Sources<'_> {
         let Ok(scenario) = self.info.subject.scenario() else { return Vec::new() };
         let mut names = Vec::new();
         for property in scenario.properties() {
+            // A property is the user's unless a built-in one has both its name and its sentence.
             if properties::named(property.name()).is_none_or(|row| row.sentence != property.sentence()) {
                 names.push(property.name());
             }
@@ -120,6 +121,7 @@ impl Sources<'_> {
     fn check_counts(&self) -> BTreeMap<&str, u64> {
         let mut checks = BTreeMap::new();
         for (name, _) in self.info.subject.built_in_properties() {
+            // `StartsAgain` can only be checked in runs that restart a host.
             let runs = match self.tally.tested.exposure {
                 Some(exposure) if *name == Verdict::StartsAgain.name() => exposure.runs_with_restart,
                 _ => self.tally.seeds,

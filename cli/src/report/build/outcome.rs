@@ -55,6 +55,7 @@ pub(super) fn warnings_suffix(entries: &[Entry]) -> String {
     }
 }
 
+/// Returns the verdict's word and its reason, as `without_failure` does.
 fn with_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
     let run = info.subject.run_noun();
     if info.verdict.conclusion == Conclusion::Inconclusive {
@@ -63,12 +64,15 @@ fn with_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -
         return ("inconclusive", format!("{noun} {seeds} met a limit of the simulator or of a check"));
     }
     let failed: Vec<&SeedResult> = tally.failed.iter().filter(|result| result.ends_campaign()).collect();
-    if let Some(mut findings) = failed.iter().map(|result| trials::finding_label(result)).collect::<Option<Vec<_>>>() {
+    // If every failure is the finding of a trial, the findings are named in place of the runs.
+    let labels: Option<Vec<_>> = failed.iter().map(|result| trials::finding_label(result)).collect();
+    if let Some(mut findings) = labels {
         findings.sort();
         findings.dedup();
         return ("failed", list_some(findings.into_iter()));
     }
-    let failures: Vec<&Entry> = entries.iter().filter(|entry| entry.level <= Level::Error).collect();
+    let failures: Vec<&Entry> =
+        entries.iter().filter(|entry| matches!(entry.level, Level::Violation | Level::Error)).collect();
     match failures[..] {
         [only] if only.level == Level::Violation => {
             ("failed", format!("{}: {}", failed_plans(&failed, run), only.summary))
@@ -100,7 +104,9 @@ fn failed_plans(failed: &[&SeedResult], run: &str) -> String {
 }
 
 fn without_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
-    let (seeds, clean) = (info.subject.runs(tally.passed()), pass_phrase(entries));
+    let seeds = info.subject.runs(tally.passed());
+    let clean = pass_phrase(entries);
+    // If accepted findings have stopped some runs, a campaign that has not passed cannot say that every property held.
     let (held, cut_short) = match tally.cut_short.seeds() {
         0 => (clean, String::new()),
         more => ("nothing new was found", format!("; {} more stopped at an accepted finding", grouped(more))),

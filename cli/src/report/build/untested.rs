@@ -77,6 +77,7 @@ fn untested_entry(kind: &str, sentence: &str) -> Entry {
 
 /// Builds an entry for each reason, which lists the routes that were not tested for that reason.
 fn of_routes(routes: &Routes) -> Vec<Entry> {
+    // The names of the routes, by reason and advice.
     let mut by_reason: BTreeMap<(String, Option<&'static str>), Vec<String>> = BTreeMap::new();
     for row in routes.rows() {
         if let Some(why) = row.untested() {
@@ -109,9 +110,11 @@ fn of_routes(routes: &Routes) -> Vec<Entry> {
 /// Builds the entries for properties that were never checked, because their situation never arose.
 fn of_properties(sources: &Sources<'_>) -> Vec<Entry> {
     const NOTHING: &str = "nothing to check for ";
-    let (checks, mut entries) = (sources.check_counts(), Vec::new());
-    let fold_checks = if sources.info.subject.is_programs_on_bus() { of_programs::UNSEEN } else { &[] };
-    let fold_checks: Vec<&str> = fold_checks.iter().map(|promise| promise.name).collect();
+    let checks = sources.check_counts();
+    let mut entries = Vec::new();
+    // Two guarantees of the bus can be checked only if programs report their folds.
+    let fold_promises = if sources.info.subject.is_programs_on_bus() { of_programs::UNSEEN } else { &[] };
+    let fold_checks: Vec<&str> = fold_promises.iter().map(|promise| promise.name).collect();
     let is_unchecked = |name: &&str| checks.get(name).is_none_or(|checks| *checks == 0);
 
     let invariants = sources.user_properties();
@@ -122,14 +125,17 @@ fn of_properties(sources: &Sources<'_>) -> Vec<Entry> {
         entries.push(untested_entry("unchecked", &format!("{NOTHING}{}", own.join(", "))));
     }
 
-    let (both, no_folds) = (fold_checks.join(" and "), sources.tally.tested.without_folds().join(", "));
-    let unchecked: Vec<&str> = fold_checks.into_iter().filter(is_unchecked).collect();
-    if unchecked.len() > 1 {
+    let both = fold_checks.join(" and ");
+    let no_folds = sources.tally.tested.without_folds().join(", ");
+    let unchecked_folds: Vec<&str> = fold_checks.into_iter().filter(is_unchecked).collect();
+    let are_both_unchecked = unchecked_folds.len() > 1;
+    if are_both_unchecked {
         entries.push(untested_entry("not_judged", &format!("{both}, since no program has reported a fold")));
     } else if !no_folds.is_empty() {
         entries.push(untested_entry("not_judged", &format!("{both} for {no_folds}, which reported no fold")));
     }
-    if let [name] = unchecked[..] {
+    // If only one is unchecked, folds were reported, so it is listed like any other built-in property.
+    if let [name] = unchecked_folds[..] {
         built_in.insert(0, name);
     }
     if !built_in.is_empty() {

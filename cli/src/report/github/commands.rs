@@ -44,10 +44,12 @@ pub(super) fn annotations(entries: &[Entry]) -> Vec<String> {
 
 /// Escapes `text` so that the runner finds no command in it. Text that needs no escaping keeps its colours.
 pub(crate) fn escape_commands(text: String) -> String {
-    let (plain, mut safe) = (anstream::adapter::strip_str(&text).to_string(), String::new());
+    let plain = anstream::adapter::strip_str(&text).to_string();
+    let mut safe = String::new();
     for line in plain.split_inclusive(['\n', '\r']) {
         let is_command = line.trim_start().starts_with("::");
-        safe.push_str(&line.replacen("::", ": :", is_command.into()).replace(OLDER_FORM, "## ["));
+        let line = if is_command { line.replacen("::", ": :", 1) } else { line.to_owned() };
+        safe.push_str(&line.replace(OLDER_FORM, "## ["));
     }
     if safe == plain { text } else { safe }
 }
@@ -75,7 +77,8 @@ fn annotation(command: &str, entry: &Entry, place: Option<&Source>) -> String {
 }
 
 fn message(entry: &Entry) -> String {
-    let (diagnosis, mut lines) = (entry.group_diagnosis(), vec![statement(entry)]);
+    let diagnosis = entry.group_diagnosis();
+    let mut lines = vec![statement(entry)];
     for Comparison { subject, expected, actual, condition, .. } in &diagnosis.comparisons {
         lines.push(format!("{subject}: actual {actual}, expected {expected} {condition}"));
     }

@@ -71,14 +71,15 @@ enum Place {
     Within,
 }
 
-/// Returns the state that most needs attention in the entry's group.
+/// Returns the state that most needs attention in the entry's group. `State` is ordered so that this is the least.
 fn state_of_group(entry: &Entry) -> State {
     let unsaved = if entry.level == Level::Violation { State::New } else { State::Undecided };
     entry.group().filter_map(|entry| entry.state).min().unwrap_or(unsaved)
 }
 
 fn settled_card(entry: &Entry) -> Markup {
-    let (state, differs) = (state_of_group(entry), entry.identity.as_ref().map(Identity::differs).unwrap_or_default());
+    let state = state_of_group(entry);
+    let differs = entry.identity.as_ref().map(Identity::differs).unwrap_or_default();
     html! { div.card.settled data-searched data-state=(state.word()) {
         (chip(state)) " "
         @if let Some(route) = &entry.about { b.mono { (readable(route)) } " " }
@@ -90,7 +91,9 @@ fn settled_card(entry: &Entry) -> Markup {
 /// Renders one bug with all its seeds, or a failure that is not a violation. The first card of each property gets the
 /// anchor to which the table of properties links. `properties` holds those that have one already.
 fn failing<'a>(entry: &'a Entry, properties: &mut BTreeSet<&'a str>, campaign: &Campaign, place: Place) -> Markup {
-    let (state, diagnosis, violation) = (state_of_group(entry), entry.group_diagnosis(), entry.violation.as_deref());
+    let state = state_of_group(entry);
+    let diagnosis = entry.group_diagnosis();
+    let violation = entry.violation.as_deref();
     let anchor = properties.insert(&entry.property).then(|| format!("of-{}", entry.property));
     let command = violation.and_then(|it| it.repeat_elsewhere.as_ref()).or(entry.repeat_command.as_ref());
     let address = format!("{}.html", entry.id.as_deref().unwrap_or_default());
@@ -132,7 +135,8 @@ fn failing<'a>(entry: &'a Entry, properties: &mut BTreeSet<&'a str>, campaign: &
 
 /// Loads the recorded run of a bug.
 fn load_recording(violation: &Violation) -> Option<(Run, Detail)> {
-    let run = Run::open(&violation.picture.as_ref()?.1).ok().filter(|run| run.manifest.violation.is_some())?;
+    let (_page, recording) = violation.picture.as_ref()?;
+    let run = Run::open(recording).ok().filter(|run| run.manifest.violation.is_some())?;
     let detail = Detail::of(&run);
     Some((run, detail))
 }

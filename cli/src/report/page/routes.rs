@@ -61,8 +61,10 @@ fn account(title: &str, account: &Account) -> Markup {
     } }
 }
 
+/// Whether passed trials of this kind count as a test of the route. Races do not if the route was not fully raced.
 fn has_tested(row: &Route, kind: TrialKind) -> bool {
-    row.is_tested && (row.shortfall.is_none() || !matches!(kind, TrialKind::Hold | TrialKind::Timing))
+    let is_race = matches!(kind, TrialKind::Hold | TrialKind::Timing);
+    row.is_tested && (!is_race || row.shortfall.is_none())
 }
 
 /// Renders links to the findings and warnings of a route.
