@@ -22,8 +22,12 @@ fn limits() -> LuaLimits {
 
 /// What this code returns inside of a handler.
 fn evaluated(code: &str) -> Result<Value, String> {
-    let script =
-        Script::of("test.lua", &format!("function run() {code} end")).with_module("lib.one", "return { one = 1 }");
+    evaluated_beside("return { one = 1 }", code)
+}
+
+/// Evaluates `code` in a script whose module `lib.one` has the text `module`.
+fn evaluated_beside(module: &str, code: &str) -> Result<Value, String> {
+    let script = Script::of("test.lua", &format!("function run() {code} end")).with_module("lib.one", module);
     let vm = Vm::load(&script, &limits()).map_err(|error| error.to_string())?;
     let run = Run::new(CallKind::Listening, 7, WallTime(1_700_000_000_000_000));
     let called = vm.call(run, &mut |_| Ok(None), |lua| {
@@ -55,6 +59,16 @@ fn nothing_of_the_machine_is_within_reach() {
     refused("return dofile('/etc/passwd')", "use require");
     refused("return require 'os'", "there is no module os beside the script; there are: lib.one");
     assert_eq!(evaluated("return require('lib.one').one"), Ok(json!(1)));
+}
+
+#[test]
+fn only_a_cycle_of_modules_is_called_one() {
+    let twice = "pcall(require, 'lib.one') return require('lib.one')";
+    assert_eq!(evaluated_beside("return false", twice), Ok(json!(false)));
+    for (module, words) in [("error('no settings')", "no settings"), ("require 'lib.one'", "requires itself")] {
+        let sentence = evaluated_beside(module, twice).expect_err("the module fails");
+        assert!(sentence.contains(words), "{module}\nsays: {sentence}");
+    }
 }
 
 #[test]

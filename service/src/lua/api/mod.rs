@@ -159,7 +159,10 @@ impl<'a> Arguments<'a> {
         match self.value() {
             LuaValue::String(text) => match text.to_str() {
                 Ok(text) => Ok(text.to_owned()),
-                Err(_) => self.type_error("a text in UTF-8", &LuaValue::Nil),
+                Err(_) => fail(
+                    self.lua,
+                    format!("argument {} of {} is a text in UTF-8, not other bytes", self.consumed, self.usage),
+                ),
             },
             LuaValue::Integer(number) => Ok(number.to_string()),
             float @ LuaValue::Number(_) if vm::is_old(self.lua) => Ok(self.lua.unpack(float)?),
@@ -272,18 +275,18 @@ fn json_table(lua: &Lua) -> mlua::Result<Table> {
 }
 
 fn require_function(lua: &Lua, host: &Host) -> mlua::Result<Function> {
-    let (script, loaded) = (host.script.clone(), lua.create_table()?);
+    let script = host.script.clone();
+    let (loaded, loading) = (lua.create_table()?, lua.create_table()?);
     lua.create_function(move |lua, name: String| {
         match loaded.raw_get::<LuaValue>(name.as_str())? {
             LuaValue::Nil => {}
-            // The module is still being loaded.
-            LuaValue::Boolean(false) => {
-                return fail(
-                    lua,
-                    format!("the module {name} requires itself, directly or through others; remove one `require`"),
-                );
-            }
             module => return Ok(module),
+        }
+        if loading.raw_get::<bool>(name.as_str())? {
+            return fail(
+                lua,
+                format!("the module {name} requires itself, directly or through others; remove one `require`"),
+            );
         }
         let Some(chunk) = script.load_module(lua, &name) else {
             let module: Vec<&str> = script.modules().collect();
@@ -295,8 +298,10 @@ fn require_function(lua: &Lua, host: &Host) -> mlua::Result<Function> {
                 ),
             );
         };
-        loaded.raw_set(name.as_str(), false)?;
-        let module = match chunk?.call::<LuaValue>(())? {
+        loading.raw_set(name.as_str(), true)?;
+        let returned = chunk.and_then(|chunk| chunk.call::<LuaValue>(()));
+        loading.raw_set(name.as_str(), LuaValue::Nil)?;
+        let module = match returned? {
             LuaValue::Nil => LuaValue::Boolean(true),
             module => module,
         };
