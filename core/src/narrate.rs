@@ -133,7 +133,8 @@ fn describe(what: &What) -> String {
         What::HandlerChecked { position, .. } => format!("the handler of {position} was checked: no flaw"),
         What::HandlerEnded { service, position, outcome, .. } => format!("{service} has handled {position}: {outcome}"),
         What::Applied { service, key, version, after, how, position, .. } => {
-            format!("{service} applies {position} to {key}: version {after} becomes {version} ({how:?})").to_lowercase()
+            let how = format!("{how:?}").to_lowercase();
+            format!("{service} applies {position} to {key}: version {after} becomes {version} ({how})")
         }
         What::Forgotten { service, key, .. } => match key {
             Some(key) => format!("{service} forgets the state of {key}"),
@@ -267,7 +268,25 @@ fn describe_receipt(receipt: &Receipt) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::NodeName;
+    use crate::{InstanceName, Key, NodeName, Position, ServiceName, Version, trace::How};
+
+    #[test]
+    fn a_key_keeps_its_capitals() {
+        let what = What::Applied {
+            service: ServiceName::of("orders"),
+            instance: InstanceName::of("orders-0"),
+            incarnation: 1,
+            code: 1,
+            key: Key::of("order-AB"),
+            position: Position(7),
+            version: Version(2),
+            after: Version(1),
+            digest: 0,
+            how: How::Delivered,
+        };
+        let text = line(&Record { step: 1, at: Timestamp(0), node: NodeName::of("orders-0"), what }).text;
+        assert!(text.contains("order-AB") && text.ends_with("(delivered)"), "{text}");
+    }
 
     #[test]
     fn the_simulator_pauses_and_a_program_keeps_its_words() {

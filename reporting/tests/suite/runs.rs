@@ -257,6 +257,12 @@ fn a_node_at_a_step_has_what_it_had_and_knows_what_it_knew() {
     assert_eq!((key.as_str(), own.version, own.balance), ("acc-alice", Version(1), Some(5)));
     assert_eq!((log.version, log.balance), (Version(2), Some(10)));
     assert_eq!(behind.alive_since, Some(2));
+    // A restore takes the second commit away again.
+    let mut restored = run.records[..step as usize].to_vec();
+    let what = What::LogReplaced { as_of: step - 1, position: Position(1) };
+    restored.push(Record { step: step + 1, what, ..restored[0].clone() });
+    let (_, _, log) = Moment::of(&restored, &rows, &node, step + 1, Some(&declared())).knew[0];
+    assert_eq!((log.version, log.balance), (Version(1), Some(5)));
     let received = run.records.iter().rposition(|it| matches!(it.what, What::FrameReceived { .. })).expect("one");
     assert_eq!(moment(received as u64 + 1).open.len(), 1, "it holds what it has not completed");
 }

@@ -27,6 +27,16 @@ pub struct Moment {
     pub last: Option<u64>,
 }
 
+/// The states that a key had in the log, each with the step that made it. A restore brings an earlier state back.
+#[derive(Default)]
+struct KeyHistory(Vec<(u64, Known)>);
+
+impl KeyHistory {
+    fn as_of(&self, step: u64) -> Known {
+        self.0.iter().rfind(|(since, _)| *since <= step).map(|(_, known)| *known).unwrap_or_default()
+    }
+}
+
 impl Moment {
     /// A node after a step.
     pub fn of(records: &[Record], rows: &Rows, node: &NodeName, step: u64, declared: Option<&Declared>) -> Self {
@@ -35,7 +45,7 @@ impl Moment {
         let last = records.last().map_or(0, |record| record.step);
         let alive = alive
             .or_else(|| rows.lives.iter().find(|uptime| uptime.node == *node && uptime.to == last && step == last));
-        let mut log: BTreeMap<&Key, Known> = BTreeMap::new();
+        let mut log: BTreeMap<&Key, KeyHistory> = BTreeMap::new();
         let mut balances: BTreeMap<(&Key, Version), i128> = BTreeMap::new();
         let mut knew: BTreeMap<&Key, Known> = BTreeMap::new();
         let mut last_own_step = None;
@@ -46,7 +56,8 @@ impl Moment {
             match &record.what {
                 What::CommitDurable { commit } => {
                     for event in &commit.events {
-                        let known = log.entry(&event.key).or_default();
+                        let history = log.entry(&event.key).or_default();
+                        let mut known = history.as_of(record.step);
                         known.version = event.version;
                         if let Some(declared) = declared.filter(|declared| declared.account(&event.key).is_some()) {
                             let balance =
@@ -54,6 +65,12 @@ impl Moment {
                             known.balance = Some(balance);
                             balances.insert((&event.key, event.version), balance);
                         }
+                        history.0.push((record.step, known));
+                    }
+                }
+                What::LogReplaced { as_of, .. } => {
+                    for history in log.values_mut() {
+                        history.0.push((record.step, history.as_of(*as_of)));
                     }
                 }
                 What::Applied { key, version, digest, .. } if record.node == *node => {
@@ -76,7 +93,9 @@ impl Moment {
             open: rows.open.iter().filter(open).cloned().collect(),
             knew: knew
                 .into_iter()
-                .map(|(key, known)| (key.clone(), known, log.get(key).copied().unwrap_or_default()))
+                .map(|(key, known)| {
+                    (key.clone(), known, log.get(key).map(|history| history.as_of(step)).unwrap_or_default())
+                })
                 .collect(),
             last: last_own_step,
         }
