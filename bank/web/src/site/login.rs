@@ -149,8 +149,10 @@ async fn authenticate(site: &Site, visitor: &Visitor, fields: &Fields) -> Result
     // An invalid name is treated like an unknown one.
     let id = parse_name(text("name")).unwrap_or_else(|| UserId::new("nobody-at-all").expect("can be an id"));
     site.log_ins_of_name.take(id.as_str(), site.now()).map_err(LoginError::rate_limited)?;
-    let as_typed: String = text("password").chars().take(*PASSWORD_LENGTH.end() + 1).collect();
-    let password = typed::password(&as_typed);
+    // One letter beyond the limit makes a password wrong. Normalising comes first, because it shortens the text.
+    let bounded = |text: &str| text.chars().take(*PASSWORD_LENGTH.end() + 1).collect::<String>();
+    let as_typed = bounded(text("password"));
+    let password = bounded(&typed::password(text("password")));
     let mut person = site.vault.authenticate(id.as_str(), password.clone()).await?;
     // Passwords that were stored exactly as typed, with spaces at their ends, stay valid.
     if person.is_none() && as_typed != password {

@@ -330,6 +330,13 @@ fn a_password_is_the_same_however_its_letters_were_typed() {
             let known = again.post("/log-in", &[("name", "ada"), ("password", password)]).await;
             assert_eq!(known.status, StatusCode::SEE_OTHER, "{password:?}");
         }
+        let long = "e\u{301}".repeat(150);
+        for path in ["/sign-up", "/log-in"] {
+            let mut bob = bank.visitor();
+            bob.get("/").await;
+            let response = bob.post(path, &[("name", "bob"), ("password", &long)]).await;
+            assert_eq!(response.status, StatusCode::SEE_OTHER, "{path}");
+        }
         let mut eve = bank.visitor();
         eve.get("/").await;
         let blank = eve.post("/sign-up", &[("name", "eve"), ("password", "short      ")]).await;
