@@ -553,8 +553,13 @@ impl Plan {
 
     fn check_settings(&self) -> Result<(), PlanError> {
         let settings = &self.settings;
-        let ranges = [("latency_us", settings.latency_us), ("commit_us", settings.commit_us)];
-        for (setting, (low, high)) in ranges.into_iter().chain([("read_us", settings.read_us)]) {
+        let ranges = [
+            ("latency_us", settings.latency_us),
+            ("commit_us", settings.commit_us),
+            ("read_us", settings.read_us),
+            ("restart_us", settings.restart_us),
+        ];
+        for (setting, (low, high)) in ranges {
             if low > high {
                 return Err(PlanError::Setting {
                     setting,

@@ -371,6 +371,10 @@ fn a_plan_that_cannot_be_carried_out_is_refused_with_a_reason() {
     assert!(matches!(refused(|plan| plan.faults.push(plan.faults[0].clone())), PlanError::Twice { .. }));
     assert!(matches!(refused(|plan| plan.faults[0].what = crash("nobody", true)), PlanError::Host { .. }));
     assert!(matches!(refused(|plan| plan.settings.tick_us = 1), PlanError::Setting { .. }));
+    assert!(matches!(
+        refused(|plan| plan.settings.restart_us = (2, 1)),
+        PlanError::Setting { setting: "restart_us", .. }
+    ));
     assert!(matches!(refused(|plan| plan.settings.credit = 0), PlanError::Setting { setting: "credit", .. }));
     assert!(matches!(refused(|plan| plan.settings.states_max = 0), PlanError::Setting { setting: "states_max", .. }));
     assert!(matches!(Plan::from_json("{}"), Err(PlanError::Malformed(_))));

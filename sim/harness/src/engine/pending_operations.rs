@@ -217,7 +217,7 @@ impl PendingOperations {
     fn entry(&mut self, operation: u64) -> &mut Entry {
         match self.entries.get_mut(&operation) {
             Some(entry) => entry,
-            None => panic!("operation {operation} is in the pending"),
+            None => panic!("operation {operation} is not among the pending operations"),
         }
     }
 

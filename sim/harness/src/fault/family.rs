@@ -153,7 +153,7 @@ families! {
     OutsideTwice = "outside-twice",
     /// The instances of a former release are replaced, one after the other. Only for services that have one.
     RollingUpdate = "rolling-update",
-    /// Three buses run on a replicated database. Every kind below implies this one.
+    /// Three buses run on a replicated database. The other faults of a cluster imply this one.
     Cluster = "cluster",
     /// The leading bus is killed, paused or shut down.
     LeaderDown = "leader-down",

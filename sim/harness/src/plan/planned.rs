@@ -185,7 +185,9 @@ pub fn read(value: &Value) -> Result<Planned, String> {
     let mut faults = faults.into_iter().flatten();
     match (faults.next(), faults.next()) {
         (Some(fault), None) => Ok(fault),
-        _ => Err("it needs exactly one of crash, power_cut, restart, pause, cut, slow and harm".to_owned()),
+        _ => {
+            Err("it needs exactly one of crash, power_cut, restart, pause, cut, slow, harm and time_passes".to_owned())
+        }
     }
 }
 
