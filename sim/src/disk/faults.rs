@@ -1,4 +1,4 @@
-//! The current faults of a disk, and the errors that its calls have met.
+//! What a faulty disk draws at random, and the counts of what has happened to it.
 
 pub(crate) use dacapo_harness::engine::trouble::Trouble;
 

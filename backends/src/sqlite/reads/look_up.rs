@@ -1,4 +1,4 @@
-//! Looks up ids, heads, completions and the term. Each takes one index look-up.
+//! Looks up ids, heads, completions and the term. Each is found by an index.
 
 use dacapo_core::{
     EventId, Position, ServiceName, Term,

@@ -173,7 +173,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
     const CWD: usize = abi::AT_FDCWD as usize;
     if !is_quiet(number) {
         // This marks the host as active: it does something that the supervisor must see.
-        threads::is_active();
+        threads::mark_active();
     }
     let [a, b, c, d, ..] = arguments;
     // SAFETY: each arm takes the arguments in the meaning that Linux gives them for `number`, and the caller guarantees

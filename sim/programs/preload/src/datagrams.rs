@@ -118,7 +118,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
     let flags = (abi::MSG_DONTWAIT | abi::MSG_NOSIGNAL) as usize;
     loop {
         // This marks the host as active, so that the supervisor looks at what it has sent.
-        threads::is_active();
+        threads::mark_active();
         // SAFETY: the kernel only reads. `message`, `parts` and the `stamp` in the first part are locals that outlive
         // the loop; the caller guarantees that the other parts are readable.
         match unsafe { raw::call(nr::SENDMSG, [fd as usize, &raw const message as usize, flags, 0, 0, 0]) } {

@@ -116,7 +116,7 @@ type Header = [[u8; 8]; 5];
 impl<'a> Message<&'a [u8]> {
     /// Sends the message, and marks the host as active. The supervisor reads it when the turn is over.
     pub(crate) fn send(self) {
-        threads::is_active();
+        threads::mark_active();
         self.send_quietly();
     }
 

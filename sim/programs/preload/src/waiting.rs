@@ -301,7 +301,7 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         let arguments = [fd as usize, core::ptr::from_mut(message) as usize, flags, 0, 0, 0];
         let result = retry_io(me, fd, events, may_wait, || {
             // The thread may have waited since the program made its call, so the host is marked as active again.
-            threads::is_active();
+            threads::mark_active();
             // SAFETY: `arguments` points to the borrowed `message`. It describes the memory that the caller guarantees,
             // or the rest of one of its parts.
             let result = unsafe { raw::call(number, arguments) };

@@ -8,6 +8,7 @@
 //! | `player` | sends the requests of a recorded test, instead of a workload |
 //! | `meeting` | sends a rival while a step of the first request is held |
 //! | `cookies` | the cookies that services have set |
+//! | `spelling` | header names and targets, exactly as a test has sent them |
 //! | `patience` | when an attempt is given up |
 
 mod cookies;

@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `sources` | finds an image by its name, its build or its content |
-//! | `tool` | docker, podman and buildah |
+//! | `tool`, `binds` | docker, podman and buildah; files that a build step mounts |
 //! | `archive`, `export` | read and write archives |
 //! | `name`, `config`, `json` | names; settings, and the digests that pin an image |
 //! | `layer`, `streams`, `limits` | unpack one layer |

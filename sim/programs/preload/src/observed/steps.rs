@@ -306,7 +306,7 @@ pub(crate) fn on_mutex_release() {
 
 #[cold]
 fn hold() {
-    threads::is_active();
+    threads::mark_active();
     life().observed.steps.is_holding.set(true);
     report(StepKind::Held, 0, -1, &[], &[]);
     while is_holding() {

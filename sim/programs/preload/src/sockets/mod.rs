@@ -165,7 +165,7 @@ fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
 
 /// Sends a message over the control socket. While that is full, the supervisor gets the turn.
 fn report(me: usize, notice: Told, passed_fd: Option<i32>) {
-    threads::is_active();
+    threads::mark_active();
     while raw::send_with(CONTROL_SOCKET_FD, notice.as_bytes(), passed_fd) == WOULD_WAIT {
         threads::let_supervisor_work(me);
     }

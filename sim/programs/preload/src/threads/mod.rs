@@ -255,7 +255,7 @@ pub fn known_as(number: u64) -> Option<usize> {
 }
 
 /// Marks the host as active: it does something that the supervisor must see. If it has run ahead, it first waits for the run.
-pub fn is_active() {
+pub fn mark_active() {
     if let Some(life) = life::current() {
         life.await_run();
         life.page.active.store(1, Relaxed);
