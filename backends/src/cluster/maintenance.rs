@@ -19,7 +19,7 @@ impl Node {
         timeout(deadline, self.database.may_be_restored()).await.unwrap_or_else(|_| Err(super::member::late(deadline)))
     }
 
-    /// Called when an operator resumes a service, which confirms that the log may be used as it is.
+    /// Called when an operator resumes a courier, which confirms that the log may be used as it is.
     pub(crate) async fn confirm_log(&self) {
         self.is_log_confirmed.store(true, Ordering::Relaxed);
         self.check_for_maintenance().await;

@@ -5,7 +5,7 @@
 //! * The calls of a paused courier can be skipped, and a parked lane can be retried or skipped. A retry waits for the resume.
 //! * Pausing or resuming twice is harmless, and is audited twice.
 //! * A bus that cannot tell whether its log was restored pauses all couriers, so that a person decides on their calls. Until
-//!   the first resume, it also pauses couriers that register later.
+//!   one of them is resumed, it also pauses couriers that register later.
 
 use super::{
     AdminAnswer, Bus, ConnId, admin::no_such_service, audit::add_actor, calls::makes_calls, existing::Existing,
@@ -42,13 +42,15 @@ impl Bus {
     pub(super) fn set_paused(&mut self, name: &ServiceName, is_paused: bool, by: Option<&TokenName>) -> AdminAnswer {
         let Some(service) = self.services.get_mut(name) else { return no_such_service(name) };
         service.is_paused = is_paused;
+        if !is_paused && makes_calls(service) {
+            self.is_restore_suspected = false;
+        }
         let mut data = serde_json::json!({ "service": name });
         add_actor(&mut data, by);
         let position = self.append_system_event(name, if is_paused { PAUSED } else { RESUMED }, None, &data);
         if is_paused {
             self.recall_calls(name);
         } else {
-            self.is_restore_suspected = false;
             self.probe_soon(name);
             self.dirty_services.insert(name.clone());
         }

@@ -9,6 +9,7 @@ use axum::{
     response::Response,
 };
 use dacapo_core::{
+    bookkeeping::CALL_REQUESTED,
     bus::{Admin, AdminAnswer, LaneStatus, ServiceStatus},
     names::{EventType, Key, Position, ServiceName},
     store::{Page, Read},
@@ -80,12 +81,25 @@ pub(super) async fn resume(
     uri: Uri,
 ) -> Result<Response, HttpError> {
     Fields::of(&uri, &[])?;
-    let resumed = ask(&shared, permit, Admin::Resume { service: name(path(service)?)? }, 0).await?;
-    // By resuming, the operator accepts a log that may have been restored.
-    if let Some(node) = shared.node() {
+    let service: ServiceName = name(path(service)?)?;
+    let resumed = ask(&shared, permit.clone(), Admin::Resume { service: service.clone() }, 0).await?;
+    // By resuming a courier, the operator accepts a log that may have been restored.
+    if let Some(node) = shared.node()
+        && node.may_be_restored().await.unwrap_or(true)
+        && is_courier(&shared, permit, &service).await?
+    {
         node.confirm_log().await;
     }
     Ok(resumed)
+}
+
+async fn is_courier(shared: &Arc<Shared>, permit: Permit, name: &ServiceName) -> Result<bool, HttpError> {
+    let AdminAnswer::Services(services) = shared.admin(permit, Admin::Services).await? else {
+        return Err(wrong_page());
+    };
+    let calls = format!("{CALL_REQUESTED}{name}");
+    let mut types = services.iter().filter(|service| service.name == *name).flat_map(|service| &service.types);
+    Ok(types.any(|taken| taken.event_type.as_str() == calls))
 }
 
 /// Lets a service do without an event of a key that it cannot read.

@@ -102,9 +102,12 @@ fn rows_that_were_inserted_anew_pause_the_couriers_unless_a_bus_has_watched() {
     server.sql("REINDEX TABLE CONCURRENTLY dacapo_main.terms");
     let mut bus = serve();
     bus.until("$service/shop.mail", |events| events.iter().any(|it| it["data"]["by"] == "$possible-restore"));
+    // A service that makes no calls itself decides nothing: neither for the next bus, nor for this one.
+    ends(0, &scratch, &format!("pause --resume shop --bus {}", bus.url));
     assert_eq!(bus.running.end(), Some(0));
 
     let mut bus = serve();
+    ends(0, &scratch, &format!("pause --resume shop --bus {}", bus.url));
     std::fs::write(scratch.join("late.lua"), script.replace("shop", "late")).expect("is written");
     let _late = process::service(&scratch, &bus, "late.lua", &["--outside", "mail=http://127.0.0.1:9"]);
     bus.until("$service/late.mail", |events| events.iter().any(|it| it["type"] == "$Paused"));
