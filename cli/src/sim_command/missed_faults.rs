@@ -86,12 +86,12 @@ fn missed_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_te
     let name = profile.name.split(':').next()?;
     let has = |kind: &Family| profile.families.contains_key(kind);
     let main_kind = MAIN_KINDS.into_iter().find(|(own, _)| *own == name).map(|(_, kind)| kind);
-    let is_calm = profile.families.is_empty();
+    let has_no_faults = profile.families.is_empty();
     let names_kinds = || !profile::named_kinds(&profile.name).is_empty();
     let fits_trials = main_kind.is_none() && TRIAL_FAULTS.iter().any(has);
     let why = if profile.is_of_cluster() && is_of_programs {
         "programs get no cluster of buses; use another profile".to_owned()
-    } else if is_calm || names_kinds() {
+    } else if has_no_faults || names_kinds() {
         return None;
     } else if has_test && !fits_trials {
         NOT_IN_TRIALS.to_owned()

@@ -124,9 +124,9 @@ pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     let Some(end) = past.at(past.violation.step).filter(|record| has_failed(&record.what)) else { return };
     let start = past.records.iter().rfind(|it| it.node == end.node && matches!(it.what, What::Started { .. }));
     let since_start = past.detail.actions.iter().rev().take_while(|it| it.step >= start.map_or(0, |it| it.step));
-    let is_telling =
+    let is_informative =
         |it: &Action| (matches!(it.kind, Kind::Call | Kind::Message) || it.is_on_file()) && !it.is_routine();
-    let own = since_start.filter(|it| it.is_on(&end.node) && is_telling(it));
+    let own = since_start.filter(|it| it.is_on(&end.node) && is_informative(it));
     let last: Vec<&Action> = own.take(LAST_STEPS_MAX).collect();
     if last.first().is_some_and(|it| !cause.shown.contains(&it.id)) {
         cause.lines.push(Heading.line(format!("What {} did last:", end.node)));

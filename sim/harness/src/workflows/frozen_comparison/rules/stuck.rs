@@ -60,8 +60,8 @@ fn judge_published(pair: &Pair<'_>, step: &TracedStep) -> Absence {
     };
     let response_differs = own.status != expected.status || values_of(&own.response) != values_of(&expected.response);
     let precedes_response = step.at_us <= expected.answered_us;
-    let was_told_otherwise = response_differs && precedes_response && own.attempts == 1;
-    if !own.is_confirmed_write() || was_told_otherwise { Absence::Explained } else { Absence::Unexplained }
+    let got_other_response = response_differs && precedes_response && own.attempts == 1;
+    if !own.is_confirmed_write() || got_other_response { Absence::Explained } else { Absence::Unexplained }
 }
 
 /// Judges a missing step of the baseline, whose cause is the step `cause_index` of the run.
