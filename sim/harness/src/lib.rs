@@ -5,7 +5,7 @@
 //! The crate `dacapo-sim` does so with services on the bus, and exports all of this under its own name.
 //!
 //! An engine records what happens in a [`Recorder`](recorder::Recorder), which passes the records to the properties. At
-//! the end it returns a [`Carried`](engine::Carried), from which [`Outcome::judged`] derives the verdict.
+//! the end it returns a [`Carried`], from which [`Outcome::judged`] derives the verdict.
 //!
 //! The modules form layers, listed from the top down. A module names only its own layer and those below; `tools/tidy`
 //! checks that. Some items are defined below the module that exports them. `report::early` belongs to the campaigns.
