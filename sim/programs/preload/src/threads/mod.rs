@@ -255,11 +255,16 @@ pub fn known_as(number: u64) -> Option<usize> {
 }
 
 /// Marks the host as active: it does something that the supervisor must see. If it has run ahead, it first waits for the run.
-pub fn mark_active() {
+pub(crate) fn mark_active() {
     if let Some(life) = life::current() {
         life.await_run();
         life.page.active.store(1, Relaxed);
     }
+}
+
+/// Marks the host as active. This is the released name of `mark_active`.
+pub fn is_active() {
+    mark_active();
 }
 
 /// Records that something was written or closed, so that threads which wait for descriptors poll them again.
