@@ -109,10 +109,11 @@ bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.
     let directory = scratch.path();
     fs::write(directory.join("w.lua"), WORKLOAD).expect("can be written");
     let receipts = recipe("What a receipt listener must not do");
-    for (receipt, exit, words) in
-        [("", 0, "passed"), (&receipts[0], 1, "sent at s.lua:16"), (&receipts[1], 0, "passed")]
-    {
-        save(directory, &[&recipe("Guard a balance")[0], receipt]);
+    let till = &recipe("Guard a balance")[0];
+    // The listener sends in its second line.
+    let blamed = format!("sent at s.lua:{}", till.lines().count() + 2);
+    for (receipt, exit, words) in [("", 0, "passed"), (&receipts[0], 1, &blamed), (&receipts[1], 0, "passed")] {
+        save(directory, &[till, receipt]);
         let simulated =
             run(directory, &["sim", "--strict", "--services", ".", "--workload", "w.lua", "-n", "8", "--no-shrink"]);
         assert!(code(&simulated) == exit && stdout(&simulated).contains(words), "{receipt}: {simulated:?}");
