@@ -165,20 +165,30 @@ struct Campaign {
     found: Option<(String, Plan)>,
 }
 
+/// Returns the name of a built-in scenario in which the bug can show.
+fn scenario_for(bug: Bug) -> &'static str {
+    match bug {
+        Bug::OldReleaseGetsNewType => crate::rolling_update::NAME,
+        Bug::CallKeyByPlace
+        | Bug::CauseByPlace
+        | Bug::ConflictIsFinal
+        | Bug::CallOutlivesKey
+        | Bug::UntriedRecordOutlivesTerm => crate::renewals::NAME,
+        Bug::MoveForgetsLateEvents => crate::moving_consumer::NAME,
+        Bug::OwnedLanesFirst | Bug::LanesReadAhead | Bug::TimerOutlivesCancel | Bug::TimerFiresEarly => {
+            crate::subscriptions::NAME
+        }
+        _ => "bank",
+    }
+}
+
 /// Runs all campaigns of one bug. Returns `None` if the user interrupted them.
 fn run_campaigns(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow::Result<Option<Row>> {
     let watch = Stopwatch::start();
     // Some bugs cannot show in the default scenario or profile, so these are replaced by ones in which they can.
-    let scenario = match (bug, arguments.scenario.as_str()) {
-        (Bug::OldReleaseGetsNewType, "bank") => crate::rolling_update::NAME,
-        (Bug::CallKeyByPlace | Bug::CauseByPlace | Bug::ConflictIsFinal | Bug::CallOutlivesKey, "bank") => {
-            crate::renewals::NAME
-        }
-        (Bug::MoveForgetsLateEvents, "bank") => crate::moving_consumer::NAME,
-        (Bug::OwnedLanesFirst | Bug::LanesReadAhead | Bug::TimerOutlivesCancel | Bug::TimerFiresEarly, "bank") => {
-            crate::subscriptions::NAME
-        }
-        (_, named) => named,
+    let scenario = match arguments.scenario.as_str() {
+        "bank" => scenario_for(bug),
+        named => named,
     };
     let needed = match bug {
         Bug::FollowerSkipsLateCompletions => dacapo_sim::Profile::named("follower"),

@@ -172,6 +172,11 @@ fn the_bugs_that_need_a_scenario_of_their_own_are_found_in_it() {
         let output = run(scratch.path(), &arguments);
         assert_eq!(code(&output), 1, "{bug}: {}", stdout(&output));
         assert_eq!(violation(&stdout(&output)).0, *property);
+
+        // `bugs planted` must choose the scenario by itself.
+        let arguments = ["bugs", "planted", "--bug", bug.name(), "--campaigns", "1", "--cap", "20", "--shrink", "0s"];
+        let table = run(scratch.path(), &arguments);
+        assert!(code(&table) == 0 && stdout(&table).contains(property), "{bug}: {table:?}");
     }
 }
 
