@@ -176,7 +176,10 @@ accounts
     if (settings.says_folds) say({ folds: key, event });
     return { balance: type === "Withdrawn" ? balance - amount : balance + amount, name };
   })
-  .fold("Signed", (account, { data }) => ({ ...account, name: data.name }))
+  .fold("Signed", (account, event) => {
+    if (settings.says_folds) say({ folds: event.key, event });
+    return { ...account, name: event.data.name };
+  })
   .on("Ordered", ({ data }, step) => {
     say({ handles: data.amount });
     return carryOut(data, step);
