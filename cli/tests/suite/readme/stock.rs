@@ -32,7 +32,10 @@ fn the_tutorial_for_rust_fits_its_example() {
         assert!(read(file).contains(&shown), "{file} does not have {shown}");
     }
 
-    // The copy lies below Dacapo's workspace.
+    // The copy lies in Dacapo's repository, where each statement would have two sources, and so none would be named.
+    let initialised = Command::new("git").args(["init", "--quiet"]).current_dir(scratch.path()).status();
+    assert!(initialised.expect("starts").success());
+    // It also lies below Dacapo's workspace.
     fs::write(example.join("Cargo.toml"), read("Cargo.toml") + "[workspace]\n").expect("can be written");
     let runs_commands = dacapo_testkit::repeats(false, true);
     follow(&page, &example, |words, shown| {
