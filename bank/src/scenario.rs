@@ -57,12 +57,7 @@ impl Scenario for Bank {
             .map(|(id, (service, path))| Operation {
                 id,
                 customer: (id % u64::from(customers)) as u32,
-                at_us: 0,
-                after: Vec::new(),
-                service: ServiceName::of(service),
-                method: Method::Get,
-                path: format!("{path}{INSPECTION}"),
-                body: String::new(),
+                ..Operation::get(service, format!("{path}{INSPECTION}"))
             })
             .collect()
     }

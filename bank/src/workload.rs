@@ -8,7 +8,7 @@
 //! generator does not see the answers of services: its balances are estimates that make the amounts interesting, not
 //! expected values.
 
-use dacapo_core::ServiceName;
+use dacapo_core::{ServiceName, details::RequestDetails};
 use dacapo_properties::{Operation, scenario::Draw};
 use dacapo_service::Method;
 use serde_json::{Value, json};
@@ -87,6 +87,7 @@ impl Plan<'_> {
             method: request.0,
             path: request.1,
             body: if body.is_null() { String::new() } else { body.to_string() },
+            details: RequestDetails::default(),
         });
         id
     }

@@ -36,8 +36,6 @@ pub(crate) fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Res
         plan.faults.extend(swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), &plan.settings));
         plan.mask.extend(mask);
     }
-    let mut details = plan.details();
-    details.brings_back = Some(RECOVERY_MODES[(seed % RECOVERY_MODES.len() as u64) as usize]);
-    plan.set_details(&details);
+    plan.details.brings_back = Some(RECOVERY_MODES[(seed % RECOVERY_MODES.len() as u64) as usize]);
     Ok(plan)
 }

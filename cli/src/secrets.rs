@@ -42,7 +42,7 @@ pub(crate) fn masked_error(error: &anyhow::Error) -> String {
 
 /// Describes what a user would publish by committing this plan of programs.
 pub(crate) fn commit_notice(plan: &Plan) -> String {
-    let requests = plan.trial_outline().map_or(plan.operation_count(), |trial| trial.requests.len() as u64);
+    let requests = plan.trial().map_or(plan.operation_count(), |trial| trial.requests.len() as u64);
     let content = format!(
         "this file would commit the flags of your programs, and {} with headers and bodies",
         count(requests, "request", "requests")

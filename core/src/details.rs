@@ -1,52 +1,12 @@
-//! Details: data that a released struct has no field for, and cannot get one.
-//!
-//! The details of an operation or a plan are a `#[non_exhaustive]` struct. They are appended, as JSON after a separator, to one
-//! text field of the released struct, so that every copy, every smaller plan and every saved bug keeps them. The field holds
-//! more than its text only if details were set, as drawing a plan for programs does. In files, details are ordinary members.
+//! What a simulated request has beside its method, path and body: headers, an encoding, and what it waits for.
 
 mod awaited;
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
 pub use self::awaited::{AwaitedEvent, AwaitedTimers};
-
-/// Separates the text of a field from the details. No path and no name can contain it.
-const SEPARATOR: char = '\u{1e}';
-
-/// Data that can be appended to a text field.
-pub trait Details: Default + PartialEq + Serialize + DeserializeOwned {
-    /// Reads the details that a field carries; the default if it carries none. Damaged ones read as the default, too:
-    /// the check of a plan refuses them before it runs.
-    fn read(field: &str) -> Self {
-        Self::try_read(field).unwrap_or_default()
-    }
-
-    /// Reads a field's details, with an error if they are damaged, as by text that was appended to the field.
-    fn try_read(field: &str) -> Result<Self, String> {
-        let Some((_, details)) = field.split_once(SEPARATOR) else { return Ok(Self::default()) };
-        serde_json::from_str(details).map_err(|error| format!("{error} in `{details}`"))
-    }
-
-    /// Makes a field carry these details, in the place of any others. A damaged field stays as it is, so that the damage
-    /// is found.
-    fn write(&self, field: &mut String) {
-        if Self::try_read(field).is_err() {
-            return;
-        }
-        field.truncate(text(field).len());
-        if *self != Self::default() {
-            field.push(SEPARATOR);
-            field.push_str(&serde_json::to_string(self).expect("details are plain data"));
-        }
-    }
-}
-
-/// The text of a field, without the details that it carries.
-pub fn text(field: &str) -> &str {
-    field.split_once(SEPARATOR).map_or(field, |(text, _)| text)
-}
 
 /// Whether this HTTP method is safe, which means that its requests change nothing.
 #[doc(hidden)]
@@ -54,8 +14,8 @@ pub fn is_safe(method: &str) -> bool {
     matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE")
 }
 
-/// The details of a request, which are appended to its `path`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The details of a request.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RequestDetails {
@@ -77,9 +37,12 @@ pub struct RequestDetails {
     pub after_timers: Option<AwaitedTimers>,
 }
 
-impl Details for RequestDetails {}
-
 impl RequestDetails {
+    /// Whether the request has none.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
     /// Checks that the method and the headers can be sent.
     pub fn check(&self) -> Result<(), String> {
         let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
@@ -106,7 +69,7 @@ impl RequestDetails {
 }
 
 /// How the body of a request is sent.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Encoding {
@@ -141,16 +104,6 @@ mod tests {
 
     fn with(name: &str, value: &str) -> RequestDetails {
         RequestDetails { headers: [(name.to_owned(), value.to_owned())].into(), ..RequestDetails::default() }
-    }
-
-    #[test]
-    fn a_field_keeps_its_text_whatever_it_carries() {
-        let mut path = "/notes?q=a#b".to_owned();
-        for details in [with("a", "\u{1e}\"}"), with("b", ""), RequestDetails::default()] {
-            details.write(&mut path);
-            assert_eq!((text(&path), RequestDetails::read(&path)), ("/notes?q=a#b", details));
-        }
-        assert_eq!(path, "/notes?q=a#b", "without details it is the text alone");
     }
 
     #[test]

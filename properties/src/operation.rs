@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Data, ServiceName,
-    details::{self, AwaitedEvent, AwaitedTimers, Details as _, Encoding, RequestDetails},
+    details::{AwaitedEvent, AwaitedTimers, Encoding, RequestDetails},
 };
 use dacapo_service::{
     Method,
@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 /// Something that a customer does: one HTTP request to a service, repeated with the same idempotency key until its
 /// outcome is known.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "StoredOperation", into = "StoredOperation")]
 pub struct Operation {
     /// Its identity in the plan, and (as `op-<id>`) its idempotency key.
     pub id: u64,
@@ -24,17 +23,20 @@ pub struct Operation {
     /// Not before this time of the run, in microseconds.
     pub at_us: u64,
     /// Only after these have ended with a 2xx; if one did not, or is not in the plan, this one is skipped.
+    #[serde(default)]
     pub after: Vec<u64>,
     /// The service that is asked.
     pub service: ServiceName,
     /// The method. One that this enum lacks is stored in the details, and [`method_name`](Self::method_name) returns it. This
     /// field is then `Get` if that method changes nothing, else `Post`.
     pub method: Method,
-    /// The path, with its query. The [details](Self::details), if any were set, are appended to it;
-    /// [`target`](Self::target) returns it without them.
+    /// The path, with its query.
     pub path: String,
     /// JSON, or empty; any text after [`text`](Self::text).
     pub body: String,
+    /// Its headers, how its body is sent, and what it waits for.
+    #[serde(default, skip_serializing_if = "RequestDetails::is_empty")]
+    pub details: RequestDetails,
 }
 
 impl Operation {
@@ -73,11 +75,12 @@ impl Operation {
     }
 
     /// A request with any method, such as `HEAD`, as [`get`](Self::get). Services on the bus have only the four of
-    /// [`Method`], and `PATCH`. Beyond the four, read the path by [`target`](Self::target).
+    /// [`Method`], and `PATCH`.
     #[track_caller]
     pub fn request(method: &str, service: &str, path: impl Into<String>) -> Self {
         let (service, path, body) = (ServiceName::of(service), path.into(), String::new());
-        Self { id: 0, customer: 0, at_us: 0, after: Vec::new(), service, method: Method::Get, path, body }
+        let (after, details) = Default::default();
+        Self { id: 0, customer: 0, at_us: 0, after, service, method: Method::Get, path, body, details }
             .with_method(method)
     }
 
@@ -137,7 +140,7 @@ impl Operation {
     }
 
     /// Only after this event is in the log; its customer does other things meanwhile. If the event never comes, the
-    /// operation is not sent, and the report counts it. Read its path by [`target`](Self::target).
+    /// operation is not sent, and the report counts it.
     ///
     /// Its path and body may name the event: `${event.data.amount}`, `${event.key}`, or `${event.key#invoice-}` for the key
     /// without that prefix.
@@ -156,8 +159,7 @@ impl Operation {
     /// Whether it waits for an event or for timers.
     #[doc(hidden)]
     pub fn waits_for_log(&self) -> bool {
-        let details = self.details();
-        details.after_event.is_some() || details.after_timers.is_some()
+        self.details.after_event.is_some() || self.details.after_timers.is_some()
     }
 
     /// Without waiting for an event or for timers.
@@ -177,24 +179,8 @@ impl Operation {
     /// The method, as it is sent.
     pub fn method_name(&self) -> String {
         // If code has set the field `method` since, the field takes precedence.
-        let other = self.details().method.filter(|name| nearest_method(name) == self.method);
+        let other = self.details.method.clone().filter(|name| nearest_method(name) == self.method);
         other.unwrap_or_else(|| method_name(self.method).to_owned())
-    }
-
-    /// The path with its query, as it is sent.
-    pub fn target(&self) -> &str {
-        details::text(&self.path)
-    }
-
-    /// Its headers, and how its body is sent.
-    pub fn details(&self) -> RequestDetails {
-        RequestDetails::read(&self.path)
-    }
-
-    /// This operation without details, for code that reads `path`.
-    #[must_use]
-    pub fn without_details(&self) -> Self {
-        Self { path: self.target().to_owned(), ..self.clone() }
     }
 
     fn with_body(self, body: String, encoding: Encoding) -> Self {
@@ -202,46 +188,8 @@ impl Operation {
     }
 
     fn change_details(mut self, change: impl FnOnce(&mut RequestDetails)) -> Self {
-        let mut details = self.details();
-        change(&mut details);
-        details.write(&mut self.path);
+        change(&mut self.details);
         self
-    }
-}
-
-/// An operation in a file.
-#[derive(Serialize, Deserialize)]
-#[serde(rename = "Written", expecting = "struct Written")]
-struct StoredOperation {
-    id: u64,
-    customer: u32,
-    at_us: u64,
-    #[serde(default)]
-    after: Vec<u64>,
-    service: ServiceName,
-    method: Method,
-    path: String,
-    body: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    details: Option<RequestDetails>,
-}
-
-impl From<Operation> for StoredOperation {
-    fn from(operation: Operation) -> Self {
-        let details = Some(operation.details()).filter(|details| *details != RequestDetails::default());
-        let Operation { id, customer, at_us, after, service, method, mut path, body } = operation;
-        // Writing empty details removes them from the path, since a file has them in a field of their own.
-        RequestDetails::default().write(&mut path);
-        Self { id, customer, at_us, after, service, method, path, body, details }
-    }
-}
-
-impl From<StoredOperation> for Operation {
-    fn from(
-        StoredOperation { id, customer, at_us, after, service, method, mut path, body, details }: StoredOperation,
-    ) -> Self {
-        details.unwrap_or_default().write(&mut path);
-        Self { id, customer, at_us, after, service, method, path, body }
     }
 }
 
@@ -258,13 +206,11 @@ mod tests {
         assert_eq!(written["path"], "/login");
         assert_eq!(written["details"], json!({ "headers": { "x-key": "7" }, "encoding": "form" }));
         assert_eq!(serde_json::from_value::<Operation>(written).unwrap(), login);
-        assert_eq!(login.without_details().path, "/login");
     }
 
     #[test]
-    fn an_operation_without_details_has_nothing_but_its_path_there() {
+    fn an_operation_without_details_has_no_such_member() {
         let plain = Operation::put("shop", "/a").body(&7);
-        assert_eq!(plain.path, "/a");
         assert_eq!(serde_json::to_value(&plain).unwrap().get("details"), None);
     }
 }

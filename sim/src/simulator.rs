@@ -59,7 +59,7 @@ fn run_once(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Resul
     let (scenario, options) = connected.as_ref().map_or((scenario, options), |(scenario, options)| (scenario, options));
     hangs::watch();
     let _log_capture = logs::begin(plan.seed);
-    let _salted = Salted::with(plan.details().salt.into());
+    let _salted = Salted::with(plan.details.salt.into());
     let started = options.clock.as_ref().map(|clock| clock.now().monotonic);
     let execution = match options.engine.for_plan(plan) {
         Engine::Stack => stack::carry_out(scenario, plan, options),

@@ -52,7 +52,7 @@ impl<'a> BugLine<'a> {
             property: &bug.property,
             seed: bug.seed,
             scenario: &bug.scenario,
-            profile: bug.plan.profile_name(),
+            profile: &bug.plan.profile,
             engine: bug.engine,
             bug: bug.plan.bug.map(dacapo_core::planted::Bug::name),
             count: bug.count,

@@ -53,8 +53,8 @@ impl Rechecker {
         bug: &KnownBug,
         identity: &Identity,
     ) -> anyhow::Result<Recheck> {
-        let is_strict = bug.plan.trial_outline().is_some_and(|trial| trial.is_strict);
-        let key = (bug.scenario.clone(), bug.plan.profile_name().to_owned(), is_strict);
+        let is_strict = bug.plan.trial().is_some_and(|trial| trial.is_strict);
+        let key = (bug.scenario.clone(), bug.plan.profile.clone(), is_strict);
         let trials = self.0.entry(key).or_insert_with(|| {
             terminal.note("recording the test, to derive its trials anew");
             TrialResults::record(terminal, bug, is_strict).map_err(|error| error.to_string())
@@ -72,7 +72,7 @@ impl Rechecker {
 impl TrialResults {
     fn record(terminal: &Terminal, bug: &KnownBug, is_strict: bool) -> anyhow::Result<Self> {
         let subject = Subject::parse(&bug.scenario)?;
-        let usual = CampaignConfig::new(&subject, bug.plan.profile_name(), None, false)?;
+        let usual = CampaignConfig::new(&subject, &bug.plan.profile, None, false)?;
         let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, is_strict, ..usual };
         let Subject::Programs(named) = &config.subject else { bail!("no test is named") };
         let progress = || Some(format!("learning: {}", programs::learning_progress(named)?));

@@ -19,7 +19,7 @@ use dacapo_harness::{
     bugbase::standing::Standing,
     campaign::{result::SeedResult, tally::Tally},
     finding::{Identity, State},
-    plan::TrialOutline,
+    plan::Trial,
 };
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
@@ -73,7 +73,7 @@ enum Group {
 }
 
 impl Group {
-    fn of(trial: &TrialOutline) -> Self {
+    fn of(trial: &Trial) -> Self {
         match trial.circumstance() {
             Some(circumstance) => Self::Circumstance(circumstance.property()),
             None if trial.kind().is_race() => Self::Races,
@@ -90,7 +90,7 @@ impl FreshTrials {
         for seed in suite.seeds_from(1) {
             // A route whose baseline fails has no trials.
             let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
-            let trial = plan.trial_outline().unwrap_or_default();
+            let trial = plan.trial().cloned().unwrap_or_default();
             sent_routes.extend(trial.requests.iter().map(|request| request.route.clone()));
             entries.push(Entry { seed, group: Group::of(&trial), route: trial.route });
         }
@@ -99,7 +99,7 @@ impl FreshTrials {
 
     /// What these trials can show of the finding of a saved plan.
     pub(crate) fn retrial(&self, saved: &Plan, identity: &Identity) -> anyhow::Result<Retrial> {
-        let trial = saved.trial_outline().unwrap_or_default();
+        let trial = saved.trial().cloned().unwrap_or_default();
         let (route, group) = (&trial.route, Group::of(&trial));
         let own = self.entries.iter().filter(|entry| entry.route == *route && entry.group == group);
         let seeds: Vec<u64> = own.map(|entry| entry.seed).collect();

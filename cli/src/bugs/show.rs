@@ -56,7 +56,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
         _ => "",
     };
     let is_drawn = !bug.plan.has_trial();
-    let profile = if is_drawn { format!(", profile {}", bug.plan.profile_name()) } else { String::new() };
+    let profile = if is_drawn { format!(", profile {}", &bug.plan.profile) } else { String::new() };
     let (commit, version) = (&bug.provenance.commit, &bug.provenance.version);
     terminal.status("code", format_args!("commit {commit}{clean}, version {version}{profile}"));
     terminal.status("file", base.path(&bug).display());
@@ -66,8 +66,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
 
 /// Runs the plan and prints its result, since what is stored may be out of date.
 fn print_current(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<()> {
-    let subject =
-        Subject::parse(&bug.scenario)?.with_images(crate::programs::ImageChoice::pinned(bug.plan.details().images));
+    let subject = Subject::parse(&bug.scenario)?
+        .with_images(crate::programs::ImageChoice::pinned(bug.plan.details.images.clone()));
     if !subject.images().is_empty() {
         terminal.aside("note: this runs the images that it was found with; `dacapo bugs rerun` tries today's");
     }

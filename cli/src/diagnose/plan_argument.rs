@@ -55,7 +55,7 @@ impl PlanArguments {
             Err(error) => self.with_subject(terminal, self.load_saved(terminal, &error.to_string())?)?,
         };
         // A saved plan without pinned images may be from an earlier version, which passed compose values on as written.
-        if self.what.parse::<Seed>().is_err() && named.plan.details().images.is_empty() {
+        if self.what.parse::<Seed>().is_err() && named.plan.details.images.is_empty() {
             subject.print_value_notes(terminal);
         }
         if let Some(bug) = &self.bug {
@@ -74,7 +74,7 @@ impl PlanArguments {
         let run = SeedRun {
             seed: seed.0,
             subject: &subject,
-            profile: named.plan.profile_name(),
+            profile: &named.plan.profile,
             engine: self.engine(&subject, &named),
             is_strict: config.is_strict,
             bug: self.bug.as_deref(),
@@ -112,10 +112,10 @@ impl PlanArguments {
     /// A saved plan with its own subject, or with the services or programs that the flags name.
     fn with_subject(&self, terminal: &Terminal, mut named: NamedPlan) -> anyhow::Result<(Subject, NamedPlan)> {
         // `swarm` is the default, so only another profile was asked for.
-        if ![named.plan.profile_name(), "swarm"].contains(&self.run.profile().as_str()) {
+        if ![&named.plan.profile, "swarm"].contains(&self.run.profile().as_str()) {
             terminal.aside("a saved plan has its requests and faults; flags that choose them apply only to a seed");
         }
-        let choice = self.run.images_for(named.plan.details().images, self.what.as_ref())?;
+        let choice = self.run.images_for(named.plan.details.images.clone(), self.what.as_ref())?;
         let saved = &named.plan.scenario;
         // Whether another subject takes the place of the saved one. `pins` are the images that the plan has pinned.
         let is_changed = self.run.changes_scenario() || choice.pins.is_none();

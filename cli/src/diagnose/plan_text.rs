@@ -13,9 +13,9 @@ pub(crate) fn lines(plan: &Plan) -> Vec<String> {
     // Each line goes with the time by which it is sorted. Clients and the requests of a trial have none, and come first.
     let client =
         |(host, n)| (0, format!("client         {:>9}  {host} does {}", "", count(n, "operation", "operations")));
-    let mut lines: Vec<(u64, String)> = plan.details().clients.into_iter().map(client).collect();
+    let mut lines: Vec<(u64, String)> = plan.details.clients.clone().into_iter().map(client).collect();
     lines.extend(plan.operations.iter().map(|operation| (operation.at_us, operation_line(operation))));
-    lines.extend(plan.details().trial.iter().flat_map(trial_lines).map(|line| (0, line)));
+    lines.extend(plan.details.trial.iter().flat_map(trial_lines).map(|line| (0, line)));
     lines.extend(plan.faults.iter().map(|fault| {
         let at_us = match fault.trigger {
             Trigger::At { us } => us,
@@ -47,15 +47,15 @@ fn trial_lines(trial: &Trial) -> Vec<String> {
 
 /// `operation 7    1.204s  customer 2 asks accounts: POST /accounts/a-1/deposit {"pence":5}`
 pub(crate) fn operation_line(operation: &Operation) -> String {
-    let (Operation { id, customer, at_us, after, service, method, body, .. }, path) = (operation, operation.target());
-    let details = operation.details();
+    let Operation { id, customer, at_us, after, service, path, body, details, .. } = operation;
     let mut awaited: Vec<String> = after.iter().map(ToString::to_string).collect();
-    awaited.extend(details.after_event.map(|event| event.to_string()));
-    awaited
-        .extend(details.after_timers.map(|timers| format!("up to {}", count(timers.count as u64, "timer", "timers"))));
+    awaited.extend(details.after_event.as_ref().map(ToString::to_string));
+    awaited.extend(
+        details.after_timers.as_ref().map(|timers| format!("up to {}", count(timers.count as u64, "timer", "timers"))),
+    );
     let after = if awaited.is_empty() { String::new() } else { format!(", after {}", awaited.join(" and ")) };
     let space = if body.is_empty() { "" } else { " " };
-    let (at, method) = (Timestamp(*at_us).to_string(), format!("{method:?}").to_uppercase());
+    let (at, method) = (Timestamp(*at_us).to_string(), operation.method_name());
     format!("operation {id:<4} {at:>9}  customer {customer} asks {service}: {method} {path}{space}{body}{after}")
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn removed(whole: &Plan, small: &Plan) -> Vec<String> {
     };
     let mut lines: Vec<String> = [
         describe(whole.operation_count() as usize, small.operation_count() as usize, "operation", "operations"),
-        describe(whole.details().clients.len(), small.details().clients.len(), "client", "clients"),
+        describe(whole.details.clients.len(), small.details.clients.len(), "client", "clients"),
         describe(whole.faults.len(), small.faults.len(), "fault", "faults"),
         describe(whole.settings.customers as usize, small.settings.customers as usize, "customer", "customers"),
     ]
@@ -105,8 +105,7 @@ pub(crate) fn removed(whole: &Plan, small: &Plan) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_core::{NodeName, ServiceName};
-    use dacapo_service::Method;
+    use dacapo_core::NodeName;
     use dacapo_sim::{Family, Harm};
 
     use super::*;
@@ -118,10 +117,8 @@ mod tests {
             customer: 2,
             at_us: 1_204_000,
             after: vec![1, 3],
-            service: ServiceName::of("accounts"),
-            method: Method::Post,
-            path: "/accounts/a-1/deposit".to_owned(),
             body: "{\"pence\":5}".to_owned(),
+            ..Operation::post("accounts", "/accounts/a-1/deposit")
         };
         assert_eq!(
             operation_line(&operation),

@@ -261,11 +261,9 @@ impl ProgramArguments {
             let parsed = duration(text).map_err(|error| Usage::error(format!("{flag}: {error}")))?;
             Ok(Some(u64::try_from(parsed.as_micros()).unwrap_or(u64::MAX)))
         };
-        let mut details = plan.details();
-        details.ready_within_us = parse_us("--ready-within", &self.ready_within)?.or(details.ready_within_us);
-        details.patience_us = parse_us("--patience", &self.patience)?.or(details.patience_us);
-        details.date_us = self.date_us().or(details.date_us);
-        plan.set_details(&details);
+        plan.details.ready_within_us = parse_us("--ready-within", &self.ready_within)?.or(plan.details.ready_within_us);
+        plan.details.patience_us = parse_us("--patience", &self.patience)?.or(plan.details.patience_us);
+        plan.details.date_us = self.date_us().or(plan.details.date_us);
         Ok(())
     }
 

@@ -180,9 +180,7 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
 
 /// Gives a new plan the date from the compose files. A saved plan keeps its own date.
 fn set_date(named: &Programs, plan: &mut Plan) {
-    let mut details = plan.details();
-    details.date_us = *named.cache.date_us.get_or_init(|| named.compose_settings().date_us);
-    plan.set_details(&details);
+    plan.details.date_us = *named.cache.date_us.get_or_init(|| named.compose_settings().date_us);
 }
 
 /// The properties that are checked only on demand, as `(name, description)`.

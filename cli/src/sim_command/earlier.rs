@@ -241,7 +241,7 @@ impl Replayer<'_> {
         let plan = self.fit_plan(saved, engine)?;
         let replay = self.run(earlier, &plan, engine)?;
         // If the test has dropped the trial's route, no new trial covers it. An edit may have moved its step, so neighbours are tried.
-        let trial = self.suite.zip(plan.trial_outline());
+        let trial = self.suite.zip(plan.trial());
         let is_dropped = trial.is_some_and(|(suite, trial)| !suite.routes().contains_key(trial.route.as_str()));
         if is_dropped && matches!(replay, Replay::Passes(_)) {
             let mut others = neighbours(&plan).filter_map(|other| self.run(earlier, &other, engine).ok());
@@ -266,7 +266,7 @@ impl Replayer<'_> {
             }
             _ if subject.is_programs() || subject.to_string() != saved.scenario => bail!("it is of another scenario"),
             // From here on, the plan is for the campaign's own services. *Planned* faults come from the workload, not the profile.
-            _ if saved.profile_name() == profile.name => None,
+            _ if saved.profile == profile.name => None,
             _ => {
                 let drawn = saved.faults.iter().filter(|fault| !planned::is_planned(fault)).map(|fault| fault.family);
                 let cluster = saved.mask.contains_key(&Family::Cluster).then_some(Family::Cluster);

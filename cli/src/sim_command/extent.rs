@@ -187,9 +187,7 @@ fn has_crash_trial(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<boo
     }
     let scenario = config.subject.scenario()?;
     let mut plans = suite.seeds_from(1).filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
-    Ok(plans.any(|plan| {
-        plan.trial_outline().is_some_and(|trial| !trial.kind().is_race() && trial.circumstance().is_none())
-    }))
+    Ok(plans.any(|plan| plan.trial().is_some_and(|trial| !trial.kind().is_race() && trial.circumstance().is_none())))
 }
 
 #[cfg(test)]

@@ -245,7 +245,7 @@ fn pin_images<'a>(
     mut failed: impl Iterator<Item = &'a SeedResult>,
     carried: &[PathBuf],
 ) -> Subject {
-    let pins = failed.find_map(|it| Some(Plan::from_json(&it.violated()?.plan).ok()?.details().images));
+    let pins = failed.find_map(|it| Some(Plan::from_json(&it.violated()?.plan).ok()?.details.images));
     let choice =
         ImageChoice { is_outline: pins.is_none(), pins: pins.clone(), archives: carried.to_vec(), renews_pins: false };
     let pinned = subject.clone().with_images(choice);

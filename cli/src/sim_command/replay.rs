@@ -165,7 +165,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     tally.operations = tally.tested.operations();
     let info = CampaignInfo {
         subject: &subject,
-        profile: plan.profile_name(),
+        profile: &plan.profile,
         engines: engine.into(),
         ended,
         bug,
@@ -223,7 +223,7 @@ fn announce(
     bugs: &Path,
 ) -> anyhow::Result<()> {
     let bug = plan.bug.map(Bug::name);
-    if let Some(trial) = plan.trial_outline() {
+    if let Some(trial) = plan.trial() {
         let route = dacapo_core::readable::readable(&trial.route);
         terminal.note(format_args!(
             "{} trial {}, {}: {route}",
@@ -237,7 +237,7 @@ fn announce(
             strong("replay"),
             plan.seed,
             masked_flags(&plan.scenario),
-            plan.profile_name(),
+            &plan.profile,
             subject.engine_words(engine),
             plan.operation_count(),
             plan.faults.len(),
@@ -248,7 +248,7 @@ fn announce(
     directory.record_start(&RunStart {
         seed: Seed(plan.seed),
         scenario: subject,
-        profile: plan.profile_name(),
+        profile: &plan.profile,
         bug,
         commit: &provenance.commit,
     })?;
@@ -288,7 +288,7 @@ fn replay_command(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -
     let given = &arguments.plan;
     let mut command = format!("replay {}{}", quote(&given.what), bugs::bugs_flag(&given.bugs));
     if given.what.parse::<Seed>().is_ok() {
-        command.push_str(&run_flags(subject, plan.profile_name()).concat());
+        command.push_str(&run_flags(subject, &plan.profile).concat());
     } else if let Ok(Some(own)) = given.run.own_subject() {
         command.push_str(&own.own_flags());
     } else if given.run.changes_scenario() {
@@ -325,7 +325,7 @@ fn select_plan(arguments: &ReplayArguments, named: NamedPlan) -> anyhow::Result<
         plan = plan.without_fault(*id);
     }
     for id in &arguments.without_operation {
-        let trial = plan.trial_outline().unwrap_or_default();
+        let trial = plan.trial().cloned().unwrap_or_default();
         // A trial's other requests count as operations, but those that it tries cannot be left out.
         let of_trial = trial.requests.iter().filter(|it| !trial.tried.contains(&it.id)).map(|it| it.id.into());
         let ids: Vec<u64> = plan.operations.iter().map(|operation| operation.id).chain(of_trial).collect();

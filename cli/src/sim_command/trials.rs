@@ -129,7 +129,7 @@ pub(super) fn add_untried_routes(tally: &mut Tally, routes: &BTreeMap<String, St
 /// Returns a label such as `POST /orders (all_or_nothing)`, if this is a trial with a violation.
 pub(crate) fn finding_label(result: &SeedResult) -> Option<String> {
     let violated = result.violated()?;
-    let route = Plan::from_json(&violated.plan).ok()?.trial_outline()?.route;
+    let route = Plan::from_json(&violated.plan).ok()?.details.trial?.route;
     Some(format!("{} ({})", readable(&route), violated.property))
 }
 

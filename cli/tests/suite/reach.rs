@@ -105,9 +105,7 @@ fn a_route_does_not_fail_on_two_keys_that_it_has_read_around_one_commit() {
     let (scenario, options) = (scenario(&shop), RunOptions { engine: Engine::Event, ..RunOptions::default() });
     let passes = |seed| {
         let mut plan = Plan::draw(&scenario, seed, &Profile::calm());
-        let mut details = plan.details();
-        details.bus_revision = 0;
-        plan.set_details(&details);
+        plan.details.bus_revision = 0;
         dacapo_sim::run(&scenario, &plan, &options).unwrap().passed()
     };
     assert!(!(1..=3).all(passes));
@@ -192,7 +190,7 @@ fn a_reference_that_a_function_draws_belongs_to_one_order() {
         for operation in
             Plan::draw(&scenario, seed, &Profile::calm()).operations.iter().filter(|it| it.body.contains("reference"))
         {
-            let path = operation.target().to_owned();
+            let path = operation.path.clone();
             assert_eq!(*paths.entry(operation.body.clone()).or_insert_with(|| path.clone()), path);
         }
         assert!(paths.len() > 20);
@@ -344,7 +342,7 @@ fn a_violation_in_a_light_seed_is_judged_and_saved_with_all_promises_of_the_bus(
     let shop = project("reach-trust", BILLING, &workload);
     let scenario = scenario(&shop);
     let draw = |profile: &Profile| Plan::try_draw(&scenario, 5, profile);
-    assert!(Mix::SizedByActions.draw(&scenario, 5, &Profile::swarm(), draw).unwrap().details().trusts_bus);
+    assert!(Mix::SizedByActions.draw(&scenario, 5, &Profile::swarm(), draw).unwrap().details.trusts_bus);
     printed(&shop, "sim --seed 5 --no-shrink", 1);
     let bug = fs::read_dir(shop.join(".dacapo/bugs")).unwrap().next().expect("is saved").unwrap();
     assert!(!fs::read_to_string(bug.path()).unwrap().contains("trusts_bus"));

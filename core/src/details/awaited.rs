@@ -10,7 +10,7 @@ use crate::EventType;
 ///
 /// The first such event in the log counts, also if it came long before. Key and fields may name a response, as a path does:
 /// `order-${before.id}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AwaitedEvent {
@@ -86,7 +86,7 @@ impl fmt::Display for AwaitedEvent {
 
 /// Timers that a request lets fire first. Without such a timer it does not wait.
 #[doc(hidden)]
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AwaitedTimers {

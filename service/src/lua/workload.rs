@@ -17,7 +17,7 @@ use std::{
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, WallTime,
     call::{CallRequest, Served},
-    details::{Details as _, Encoding, RequestDetails},
+    details::{Encoding, RequestDetails},
 };
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde::Deserialize;
@@ -66,7 +66,7 @@ pub struct Asked {
     /// The method, unless its details name another.
     #[serde(default = "post")]
     pub method: Method,
-    /// The path, with its query. It carries the request's [details](dacapo_core::details).
+    /// The path, with its query.
     pub path: String,
     /// The body, which may be any value. Null sends none.
     #[serde(default)]
@@ -74,6 +74,9 @@ pub struct Asked {
     /// It is sent only after these requests have succeeded. They are given by their indices in the list, from 1.
     #[serde(default)]
     pub after: Vec<u64>,
+    /// Its headers, how its body is sent, and what it waits for.
+    #[serde(skip)]
+    pub details: RequestDetails,
 }
 
 fn post() -> Method {
@@ -530,7 +533,7 @@ fn parse_request(handler: &Handler, label: &str, mut request: Value) -> Result<A
         };
         error_at(format!("{error}{more}"))
     })?;
-    details.write(&mut asked.path);
+    asked.details = details;
     Ok(asked)
 }
 

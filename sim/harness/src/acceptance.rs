@@ -250,7 +250,7 @@ fn service_of(host: &str) -> &str {
 
 /// Returns the acceptance, with an empty reason, for a plan that violates `ends_as_in_baseline`.
 pub(crate) fn acceptance_of(plan: &Plan) -> Option<Acceptance> {
-    Some(Acceptance::new(ENDS_AS_IN_BASELINE.0, &format!("{}; **", readable(&plan.details().ending?.what)), ""))
+    Some(Acceptance::new(ENDS_AS_IN_BASELINE.0, &format!("{}; **", readable(&plan.details.ending.as_ref()?.what)), ""))
 }
 
 impl Judgement {

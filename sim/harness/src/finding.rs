@@ -34,7 +34,7 @@ pub use self::{
     released::{in_words, last_line, message, told},
 };
 use crate::{
-    plan::{Plan, TrialOutline},
+    plan::{Plan, Trial},
     report::Violated,
 };
 
@@ -188,13 +188,13 @@ impl Identity {
         self.values.iter().all(|value| named.iter().any(|location| covers(location, value)))
     }
 
-    fn of_finding(finding: &Finding, trial: TrialOutline) -> Self {
+    fn of_finding(finding: &Finding, trial: &Trial) -> Self {
         let quoted = if trial.revision == 0 { released::quoted_field(&finding.summary) } else { None };
         Self {
             property: finding.verdict.name().to_owned(),
             route: Some(finding.route.clone()),
             values: finding.differs.iter().map(|value| value.iter().cloned().map(Place).collect()).collect(),
-            sent: trial.requests.into_iter().map(|request| request.route).collect(),
+            sent: trial.requests.iter().map(|request| request.route.clone()).collect(),
             quoted: quoted.map(str::to_owned),
         }
     }

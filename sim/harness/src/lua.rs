@@ -7,10 +7,7 @@ mod mocks;
 
 use std::collections::BTreeSet;
 
-use dacapo_core::{
-    ServiceName,
-    details::{self, Details as _, Encoding, RequestDetails},
-};
+use dacapo_core::{ServiceName, details::Encoding};
 use dacapo_properties::Operation;
 use dacapo_service::lua::Asked;
 use serde_json::{Value, json};
@@ -38,7 +35,7 @@ pub fn operations(
 ) -> Result<Vec<Operation>, String> {
     let id = |number: u64| (first_id - 1).saturating_add(number);
     let operation = |(number, asked): (u64, Asked)| {
-        let Asked { customer, at, service, method, path, body, after } = asked;
+        let Asked { customer, at, service, method, path, body, after, details } = asked;
         let Some(service) = services.iter().find(|known| known.as_str() == service) else {
             let known: BTreeSet<&str> = services.iter().map(|known| known.as_str()).collect();
             let known: Vec<&str> = known.into_iter().collect();
@@ -54,11 +51,11 @@ pub fn operations(
             ));
         }
         if !path.starts_with('/') {
-            return Err(format!("the path {:?} of request {number} does not begin with a slash", details::text(&path)));
+            return Err(format!("the path {path:?} of request {number} does not begin with a slash"));
         }
         let body = match body {
             Value::Null => String::new(),
-            Value::String(text) if RequestDetails::read(&path).encoding == Encoding::Text => text,
+            Value::String(text) if details.encoding == Encoding::Text => text,
             body => body.to_string(),
         };
         Ok(Operation {
@@ -70,6 +67,7 @@ pub fn operations(
             method,
             path,
             body,
+            details,
         })
     };
     (1..).zip(asked).map(operation).collect()
@@ -92,8 +90,8 @@ pub fn inspections(
             "at": operation.at_us as f64 / 1e6,
             "service": operation.service,
             "method": operation.method_name(),
-            "path": operation.target(),
-            "headers": operation.details().headers,
+            "path": &operation.path,
+            "headers": operation.details.headers,
             "body": value_of(&operation.body),
         })
     };

@@ -38,7 +38,7 @@ pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
         *at_us = at_us.checked_add_signed(by)?;
         Some(plan)
     });
-    let trial = plan.details().trial;
+    let trial = plan.trial().cloned();
     let usual = redrawn.chain(moved).take(if trial.is_some() { 0 } else { NEIGHBOURS_MAX });
     usual.chain(trial.map(|trial| trial_neighbours(plan, trial)).unwrap_or_default())
 }
@@ -54,11 +54,9 @@ fn trial_neighbours(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
         None => {}
     }
     let with_schedule = |nth| {
-        let mut details = plan.details();
-        details.linux = Some(trial.schedule(nth));
-        details.trial = Some(trial.clone());
         let mut plan = plan.clone();
-        plan.set_details(&details);
+        plan.details.linux = Some(trial.schedule(nth));
+        plan.details.trial = Some(trial.clone());
         plan
     };
     let moved = |by: i64| {
@@ -138,15 +136,9 @@ mod tests {
     #[test]
     fn a_neighbour_has_the_same_items_at_other_times() {
         let plan = Plan {
-            version: crate::plan::VERSION,
-            seed: u64::MAX,
-            scenario: "tally".to_owned(),
             profile: "calm".to_owned(),
-            settings: Settings::plain(),
-            mask: [].into(),
             operations: vec![Operation { id: 1, at_us: 5_000, ..Operation::post("tallies", "/") }],
-            faults: Vec::new(),
-            bug: None,
+            ..Plan::empty("tally", u64::MAX, Settings::plain())
         };
         let all: Vec<Plan> = neighbours(&plan).collect();
         assert_eq!(all.len(), REDRAWN as usize + 4, "nothing happens before a run begins");

@@ -15,7 +15,6 @@ mod fixture;
 pub(crate) mod forgettings;
 mod image;
 mod linux;
-mod outline;
 pub(crate) mod planned;
 pub(crate) mod releases;
 pub(crate) mod requests;
@@ -44,7 +43,6 @@ pub use self::{
     fixture::{Fixture, TableRows},
     image::ImagePin,
     linux::Linux,
-    outline::{RequestOutline, TrialOutline},
     rest::Rest,
     time_jump::TimeJump,
     trial::{Piece, Trial, TrialRequest},
@@ -286,7 +284,7 @@ fn older_schema(seed: u64, is_needed: bool) -> Option<i32> {
 
 /// What customers do and what goes wrong.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(from = "details::PlanFile", into = "details::PlanFile")]
+#[serde(deny_unknown_fields)]
 pub struct Plan {
     /// [`VERSION`], or a former one.
     pub version: u32,
@@ -294,11 +292,13 @@ pub struct Plan {
     pub seed: u64,
     /// The scenario's name.
     pub scenario: String,
-    /// The profile's name, followed by the encoded [details](Self::details), if any were set.
-    /// [`profile_name`](Self::profile_name) returns the name alone.
+    /// The profile's name.
     pub profile: String,
     /// Everything else about the run.
     pub settings: Settings,
+    /// What only some runs have.
+    #[serde(default, skip_serializing_if = "PlanDetails::is_empty")]
+    pub details: PlanDetails,
     /// Which families of faults were switched on, and how many faults of each were drawn.
     pub mask: BTreeMap<Family, u32>,
     /// What customers do.
@@ -306,6 +306,7 @@ pub struct Plan {
     /// What goes wrong.
     pub faults: Vec<Fault>,
     /// A planted bug, for the harness's own test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
 
@@ -372,6 +373,13 @@ pub enum PlanError {
 }
 
 impl Plan {
+    /// A plan without operations and faults.
+    pub fn empty(scenario: &str, seed: u64, settings: Settings) -> Self {
+        let (profile, details, mask, operations, faults, bug) = Default::default();
+        let scenario = scenario.to_owned();
+        Self { version: VERSION, seed, scenario, profile, settings, details, mask, operations, faults, bug }
+    }
+
     /// Draws the plan of a seed. Workload, settings, mask and each family of faults have streams of their own.
     pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Self {
         Self::try_draw(scenario, seed, profile).unwrap_or_else(|mistake| panic!("{mistake}"))
@@ -409,12 +417,9 @@ impl Plan {
 
         // These details switch on behaviours of couriers and services, which plans without them do not have.
         let has_calls = !scenario.calls().is_empty();
-        plan.set_details(&PlanDetails {
-            couriers_doubt: has_calls,
-            one_clock: has_calls,
-            states_together: !scenario.services().is_empty(),
-            ..plan.details()
-        });
+        plan.details.couriers_doubt = has_calls;
+        plan.details.one_clock = has_calls;
+        plan.details.states_together = !scenario.services().is_empty();
         // Reduces the drawn updates and forgettings to those that this plan can have.
         releases::fit(&mut plan, scenario);
         forgettings::fit(&mut plan);
@@ -431,18 +436,18 @@ impl Plan {
         let begun_within_us = profile.duration_us / 4 * 3;
         let drawn =
             scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, begun_within_us)?;
-        let mut plan = Self {
+        let plan = Self {
             version: VERSION,
             seed,
             scenario: scenario.name().to_owned(),
             profile: profile.name.clone(),
             settings: Settings::draw(&mut Stream::new(seed, "settings"), profile),
+            details: PlanDetails { actions: drawn.actions, ..PlanDetails::default() },
             mask: BTreeMap::new(),
             operations: drawn.operations,
             faults: Vec::new(),
             bug: None,
         };
-        plan.set_details(&PlanDetails { actions: drawn.actions, ..plan.details() });
         Ok(plan.fitted_to_waits(scenario))
     }
 
@@ -498,7 +503,7 @@ impl Plan {
     #[must_use]
     pub fn without_operation(mut self, id: u64) -> Self {
         self.operations.retain(|operation| operation.id != id);
-        let Some(mut trial) = self.details().trial else { return self };
+        let Some(mut trial) = self.details.trial.take() else { return self };
         for part in [&mut trial.before, &mut trial.look, &mut trial.after] {
             part.retain(|request| u64::from(*request) != id);
         }

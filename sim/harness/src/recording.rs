@@ -117,7 +117,7 @@ pub fn manifest(name: String, plan: &Plan, engine: Engine, outcome: &Outcome) ->
         name,
         seed: plan.seed,
         scenario: plan.scenario.clone(),
-        profile: plan.profile_name().to_owned(),
+        profile: plan.profile.clone(),
         engine: engine.name().to_owned(),
         bug: plan.bug.map(|bug: Bug| bug.name().to_owned()),
         fingerprint: outcome.fingerprint.to_string(),
@@ -172,7 +172,7 @@ fn clock_of(harm: &Harm) -> Option<String> {
 
 fn operation_of(operation: &dacapo_properties::Operation) -> Operation {
     let method = operation.method_name();
-    let text = format!("{} {method} {} {}", operation.service, operation.target(), operation.body);
+    let text = format!("{} {method} {} {}", operation.service, operation.path, operation.body);
     Operation {
         id: operation.id,
         at_us: operation.at_us,

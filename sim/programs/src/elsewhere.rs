@@ -12,7 +12,7 @@ pub(crate) mod engine {
     use crate::{
         error::ForkServerError,
         run_request::Listener,
-        script::{ParsedPlan, Receipt, Script, ScriptRun},
+        script::{Plan, Receipt, Script, ScriptRun},
         system::{HostSpec, SystemSpec},
     };
 
@@ -68,11 +68,11 @@ pub(crate) mod engine {
             self
         }
 
-        pub(crate) fn record(&self, _: ParsedPlan, _: HostSpec, _: Listener<'_>) -> Result<Option<String>, String> {
+        pub(crate) fn record(&self, _: Plan, _: HostSpec, _: Listener<'_>) -> Result<Option<String>, String> {
             unreachable!("there is no engine here, so nobody has one")
         }
 
-        pub(crate) fn play(&self, _: ParsedPlan, _: Script) -> Result<ScriptRun, String> {
+        pub(crate) fn play(&self, _: Plan, _: Script) -> Result<ScriptRun, String> {
             unreachable!("there is no engine here, so nobody has one")
         }
     }

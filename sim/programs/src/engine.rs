@@ -39,7 +39,7 @@ use crate::{
     prepared::Variant,
     refusals::Refusals,
     run_request::{Audit, Ending, Exit, Line, Listener, RunRequest, SecondStart, Task, can_lose_power, fold_report},
-    script::{ParsedPlan, REST_US, Script, ScriptRun, SendMode, trunk},
+    script::{REST_US, Script, ScriptRun, SendMode, trunk, with_seed_of_trial},
     supervisor::supervise,
     system::SystemSpec,
     tables::fixtures::{Dump, RawReading},
@@ -88,12 +88,12 @@ impl<S: Scenario> Engine<S> {
         self.idle_servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn build_request(&self, plan: ParsedPlan, options: &RunOptions) -> RunRequest {
+    fn build_request(&self, plan: Plan, options: &RunOptions) -> RunRequest {
         let (mut system, preparation) = self.starting_state(&plan);
         if let Some((service, count)) = plan.trial().and_then(|trial| trial.replicas.as_ref()) {
             system.set_replicas(service, *count);
         }
-        let plan = plan.with_seed_of_trial();
+        let plan = with_seed_of_trial(plan);
         let trial_to_play = plan.trial().filter(|it| !it.tried.is_empty());
         let script = trial_to_play.map(|it| Script::of(it, SendMode::AsTried, REST_US));
         RunRequest {
@@ -107,15 +107,13 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Runs the plan without its faults, and returns how a program exits with an error there, if one does.
-    fn exit_without_faults(&self, plan: &ParsedPlan) -> Result<Option<Exit>, ForkServerError> {
-        let mut details = plan.details().clone();
-        details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
-        if let Some(trial) = &mut details.trial {
+    fn exit_without_faults(&self, plan: &Plan) -> Result<Option<Exit>, ForkServerError> {
+        let mut faultless = Plan { faults: Vec::new(), ..plan.clone() };
+        faultless.details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
+        if let Some(trial) = &mut faultless.details.trial {
             trial.aim = None;
         }
-        let mut faultless = Plan { faults: Vec::new(), ..Plan::clone(plan) };
-        faultless.set_details(&details);
-        let run = self.run_unjudged(&self.build_request(ParsedPlan::new(faultless), &RunOptions::default()), None)?;
+        let run = self.run_unjudged(&self.build_request(faultless, &RunOptions::default()), None)?;
         Ok(if let Some(Ending::Exited(exit)) = run.ending { Some(exit) } else { None })
     }
 

@@ -21,9 +21,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 pub(crate) use crate::observe::{Observation, Packet};
 use crate::{
     attendance::{Attendance, Stop},
-    script::{
-        Access, Call, Encounter, Hit, HostReport, LoadFailure, Moment, ParsedPlan, RunResponse, Script, databases,
-    },
+    script::{Access, Call, Encounter, Hit, HostReport, LoadFailure, Moment, RunResponse, Script, databases},
     system::{HostSpec, SystemSpec},
     tables::{
         copying::{ServiceDisk, activity::Activity},
@@ -36,7 +34,7 @@ use crate::{
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
     #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
-    pub(crate) plan: ParsedPlan,
+    pub(crate) plan: Plan,
     pub(crate) system: SystemSpec,
     /// The final reads, which customers send at the end.
     pub(crate) inspections: Vec<Operation>,
@@ -140,7 +138,7 @@ pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
 
 impl RunRequest {
     /// Creates the request for a run without auditing or a console, in which no machine loses its power.
-    pub(crate) const fn plain(plan: ParsedPlan, system: SystemSpec, preparation: Preparation, task: Task) -> Self {
+    pub(crate) const fn plain(plan: Plan, system: SystemSpec, preparation: Preparation, task: Task) -> Self {
         Self {
             plan,
             system,
@@ -346,8 +344,8 @@ fn write_plan<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Err
     serializer.serialize_str(&plan.to_json())
 }
 
-fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ParsedPlan, D::Error> {
-    Plan::from_json(&String::deserialize(deserializer)?).map(ParsedPlan::new).map_err(D::Error::custom)
+fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Plan, D::Error> {
+    Plan::from_json(&String::deserialize(deserializer)?).map_err(D::Error::custom)
 }
 
 /// How a run ended. Each text describes the problem for the user.

@@ -113,8 +113,8 @@ pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Opti
     let mut kinds = for_programs(profile).families;
     // A restore counts only if the user has named it.
     kinds.retain(|kind, _| *kind != Family::Restore || kind.is_named_in(&profile.name));
-    let is_chosen = |kind: Family| plan.profile_name() == profile.name || kinds.contains_key(&kind);
-    let trial = plan.details().trial.unwrap_or_default();
+    let is_chosen = |kind: Family| plan.profile == profile.name || kinds.contains_key(&kind);
+    let trial = plan.trial().cloned().unwrap_or_default();
     for fault in plan.faults.iter().filter(|fault| !planned::is_planned(fault)) {
         // Only a campaign that names power cuts demands durability. It has each of its kinds on in every run.
         let names_its_faults = profile.family_permille >= 1_000;

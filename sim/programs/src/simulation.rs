@@ -169,8 +169,7 @@ impl Simulation {
     /// a raw socket. `client` gets the name of the host to ask, such as `shop-0`, and the operation. It returns a status
     /// as in HTTP, and a text. After an error the outcome is unknown, and the operation is repeated.
     ///
-    /// `client` must capture nothing. With a method such as PATCH, it reads [`Operation::method_name`] and
-    /// [`Operation::target`].
+    /// `client` must capture nothing. [`Operation::method_name`] gives it any method, such as HEAD.
     pub fn client<C, A>(mut self, client: C) -> Self
     where
         C: Fn(String, Operation) -> A + Copy + Send + 'static,
@@ -424,7 +423,7 @@ impl Simulation {
         let attended = crate::hold::of_test(&runner)?;
         let check = Check {
             change: &|plan: &mut Plan| {
-                self.set_details(plan);
+                self.apply_settings(plan);
                 crate::left_out::leave_out(plan, &system.hosts);
                 planned::add(plan, &self.definition.planned);
             },
@@ -435,12 +434,11 @@ impl Simulation {
         self.judge_substitutes(check.run(which, environment)?)
     }
 
-    fn set_details(&self, plan: &mut Plan) {
-        let (mut details, own) = (plan.details(), &self.details);
+    fn apply_settings(&self, plan: &mut Plan) {
+        let (details, own) = (&mut plan.details, &self.details);
         (details.ready_within_us, details.patience_us) = (own.ready_within_us, own.patience_us);
         (details.strict_folders, details.date_us) = (own.strict_folders, own.date_us);
         details.images = crate::images::pins(&self.programs);
-        plan.set_details(&details);
     }
 }
 

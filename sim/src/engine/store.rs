@@ -194,9 +194,9 @@ impl RunStore {
         let has_follower = plan.faults.iter().any(|fault| matches!(fault.what, Harm::Follower { .. }));
         Self {
             kind: plan.settings.store,
-            brings_back: plan.details().brings_back,
+            brings_back: plan.details.brings_back,
             term: Term::default(),
-            terms_per_restore: u8::from(plan.behaviour().bus_routines && plan.details().couriers_doubt),
+            terms_per_restore: u8::from(plan.behaviour().bus_routines && plan.details.couriers_doubt),
             terms_to_skip: 0,
             commit_log: (disk.is_none() && plan.restores() > 0).then(Vec::new),
             store: None,

@@ -243,7 +243,7 @@ fn a_check_at_the_end_that_names_an_id_has_its_story_and_shrinks_to_it_at_once()
         let run = RunOptions { engine: Engine::Event, ..RunOptions::default() };
         let options = ShrinkOptions { run, ..ShrinkOptions::default() };
         let shrunk = shrink(&Simulator(&scenario), &Plan::draw(&scenario, 1, &Profile::calm()), &options).unwrap();
-        let paths: Vec<&str> = shrunk.plan.operations.iter().map(Operation::target).collect();
+        let paths: Vec<&str> = shrunk.plan.operations.iter().map(|it| it.path.as_str()).collect();
         assert_eq!(paths, [format!("/payments/{prefix}3")]);
         assert!(shrunk.runs <= 10, "{message}: {} runs", shrunk.runs);
     }
@@ -344,7 +344,7 @@ fn a_shrunk_plan_keeps_the_requests_that_end_its_workflows() {
         let on_events = RunOptions { engine: Engine::Event, ..RunOptions::default() };
         let options = ShrinkOptions { run: on_events.clone(), ..ShrinkOptions::default() };
         let shrunk = shrink(&Simulator(&wrong), &Plan::draw(&wrong, 1, &Profile::calm()), &options).expect("fails");
-        let paths: Vec<&str> = shrunk.plan.operations.iter().map(Operation::target).collect();
+        let paths: Vec<&str> = shrunk.plan.operations.iter().map(|it| it.path.as_str()).collect();
         assert_eq!(paths, ["/orders/3/Placed", "/orders/3/Revised", "/orders/3/Finished"], "{rule}");
         assert!(shrunk.runs <= 30, "{} runs", shrunk.runs);
         assert!(run(&fixed, &shrunk.plan, &on_events).expect("runs").passed(), "{rule}");

@@ -93,7 +93,7 @@ fn shrinking_keeps_the_time_that_passes() {
     let error = simulation.try_check(seed(1)).expect_err("a year has no 13 months");
     let failure = error.broken().expect("a promise is broken");
     let saved = dacapo_sim::Plan::from_json(&failure.plan.to_json()).expect("is a plan");
-    assert_eq!((saved.operations.len(), saved.details().time_jumps.len()), (1, 12), "{error}");
+    assert_eq!((saved.operations.len(), saved.details.time_jumps.len()), (1, 12), "{error}");
     assert!(failure.told.join(" ").contains("360 days"), "{error}");
 }
 

@@ -96,7 +96,7 @@ fn each_planned_payment_of_an_approved_order_succeeds_under_faults_and_saved_pla
                     |it| matches!(it.what, What::OperationAnswered { operation, status: 409, .. } if operation == id),
                 )
             };
-            let is_due = plan.operations.iter().any(|it| it.target() == path && !is_refused(it.after[0]));
+            let is_due = plan.operations.iter().any(|it| it.path == path && !is_refused(it.after[0]));
             assert_eq!(paid.iter().any(|(_, of)| *of == key), is_due, "seed {seed}: {key}");
         }
         payments += paid.len();
@@ -115,7 +115,7 @@ fn a_plan_shrinks_to_the_request_that_waits_for_an_event_or_a_timer() {
         let options = ShrinkOptions { run: on(Engine::Event), ..ShrinkOptions::default() };
         let left = shrink(&scenario, &failing, &options).unwrap().plan.operations;
         assert_eq!(left.len(), 2, "{left:?}");
-        let details = left[1].details();
+        let details = &left[1].details;
         assert_eq!((details.after_event.is_some(), details.after_timers.is_some()), (awaits_event, !awaits_event));
     }
 }

@@ -129,7 +129,7 @@ fn an_acceptance_covers_its_finding_and_no_other() {
 fn a_costly_plan_is_not_run_again_for_each_fault() {
     let runner = scripted(|_, _| LOST);
     let mut plan = Plan::draw(runner.scenario(), 1, &profile());
-    plan.set_details(&dacapo_programs::draw(runner.scenario(), 1, &profile()).unwrap().details());
+    plan.details = dacapo_programs::draw(runner.scenario(), 1, &profile()).unwrap().details;
     run_plan(&runner, &plan, false, Telling::Attributed, &RunOptions::default()).unwrap();
     assert_eq!(runner.2.load(SeqCst), 2, "one run finds it, and one tells its story");
 }

@@ -39,7 +39,7 @@ fn a_plan_is_shrunk_to_the_variations_that_it_needs_and_the_report_names_them() 
         let simulation =
             simulation.faults(if name == "one_read" { Faults::only([Family::Delay]) } else { Faults::calm() });
         let error = simulation.shrink_within(Duration::from_secs(60)).try_check(seeds(100)).expect_err("it is found");
-        let linux = error.broken().and_then(|failure| failure.plan.details().linux).expect("it has variations");
+        let linux = error.broken().and_then(|failure| failure.plan.details.linux.clone()).expect("it has variations");
         assert!((1..=4).contains(&linux.only.len()) && error.to_string().contains(words), "{linux:?}\n{error}");
     }
 }
@@ -50,9 +50,7 @@ fn a_plan_of_a_former_version_has_nothing_of_what_linux_always_does() {
         let Some((mistake, simulation)) = made(name) else { return };
         let mut former =
             Plan::from_json(&fs::read_to_string(mistake.plan()).expect("it is there")).expect("it is a plan");
-        let mut details = former.details();
-        details.linux = None;
-        former.set_details(&details);
+        former.details.linux = None;
         let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("former-{name}.json"));
         fs::write(&file, former.to_json()).expect("can be written");
         simulation.check(plan(file));

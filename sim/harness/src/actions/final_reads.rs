@@ -33,13 +33,13 @@ pub(crate) fn final_reads(
     }
     let has_rule = |method: &str, path: &str| routes.iter().any(|route| route.ids_in(method, path).is_some());
     let mut reads = actions().map(|actions| actions.reads_of_ids(operations, &has_rule)).unwrap_or_default();
-    let drawn = operations.iter().filter(|it| has_rule(&it.method_name(), it.target()));
+    let drawn = operations.iter().filter(|it| has_rule(&it.method_name(), &it.path));
     reads.extend(drawn.map(|read| read.clone().without_waits()));
 
     // These references cannot be filled in for a final read.
-    reads.retain(|read| !read.target().contains("${event") && !read.target().contains("${before"));
+    reads.retain(|read| !read.path.contains("${event") && !read.path.contains("${before"));
     let mut seen = BTreeSet::new();
-    reads.retain(|read| seen.insert((read.service.clone(), read.target().to_owned())));
+    reads.retain(|read| seen.insert((read.service.clone(), read.path.clone())));
     for read in &mut reads {
         read.after = named_operations(&read.path);
     }
@@ -75,7 +75,7 @@ impl Actions {
         let (mut ids, method) = (Ids::new(), operation.method_name());
         let is_same = |it: &&Definition| it.method == method && self.service_of(it) == Some(operation.service.as_str());
         for action in self.list.iter().filter(is_same) {
-            let Some(in_path) = ids_in_path(&action.path, operation.target()) else { continue };
+            let Some(in_path) = ids_in_path(&action.path, &operation.path) else { continue };
             for (name, id) in in_path {
                 if let Some(pool) = pool_of(&name, pools) {
                     ids.entry(pool).or_default().insert(id);
@@ -88,7 +88,7 @@ impl Actions {
             }
         }
         // Elsewhere in the request, any word counts that looks like an id: one of a shared pool, or one such as `order7`.
-        let text = format!("{} {}", operation.target(), operation.body);
+        let text = format!("{} {}", &operation.path, operation.body);
         let words: BTreeSet<&str> = text.split(['/', '?', '&', '=', '"', ' ', ':', ',', '[', ']', '}']).collect();
         for pool in pools {
             let shared = if let Some(Pool::Shared(all)) = self.pools.get(*pool) { all.as_slice() } else { &[] };
@@ -159,7 +159,7 @@ mod tests {
         let actions = Actions::of("shop", actions).ids("user", 2).ids_among("shelf", ["a b", "tea"]);
         let rules = routes.iter().fold(Invariant::new("rules", ()), |all, route| all.route(route, |_, _, ()| Ok(())));
         let reads = final_reads(&rules.into(), operations, || Some(actions));
-        reads.iter().map(|read| format!("{} {:?}", read.target(), read.after)).collect()
+        reads.iter().map(|read| format!("{} {:?}", &read.path, read.after)).collect()
     }
 
     #[test]

@@ -34,14 +34,14 @@ fn a_request_comes_after_what_it_needs_and_has_its_ids() {
         assert!((60..=62).contains(&run.len()), "{}", run.len());
         for operation in &run {
             assert!(operation.at_us <= 9_000_000 && operation.customer < 3);
-            if let Some(order) = operation.target().strip_suffix("/pay") {
-                assert_eq!(latest_before(&run, operation).target(), order);
+            if let Some(order) = operation.path.strip_suffix("/pay") {
+                assert_eq!(latest_before(&run, operation).path, order);
                 let key = format!("order-{}", order.rsplit('/').next().unwrap());
-                assert_eq!(operation.details().after_event.unwrap().key, Some(key));
+                assert_eq!(operation.details.after_event.clone().unwrap().key, Some(key));
             }
-            if let Some(order) = operation.target().strip_suffix("/refund") {
+            if let Some(order) = operation.path.strip_suffix("/refund") {
                 let payment = latest_before(&run, operation);
-                assert_eq!((payment.target(), payment.customer), (&*format!("{order}/pay"), operation.customer));
+                assert_eq!((payment.path.as_str(), payment.customer), (&*format!("{order}/pay"), operation.customer));
                 refunds += 1;
             }
         }
@@ -53,9 +53,9 @@ fn a_request_comes_after_what_it_needs_and_has_its_ids() {
 fn seeds_draw_races_repeats_and_requests_after_timers() {
     let all = runs(&shop()).concat();
     assert_eq!(all, runs(&shop()).concat());
-    let repeats: Vec<_> = all.windows(2).filter(|pair| pair[0].target() == pair[1].target()).collect();
+    let repeats: Vec<_> = all.windows(2).filter(|pair| pair[0].path == pair[1].path).collect();
     let races = repeats.iter().filter(|pair| pair[0].at_us == pair[1].at_us && pair[0].customer != pair[1].customer);
-    let late = all.iter().filter(|operation| operation.details().after_timers.is_some()).count();
+    let late = all.iter().filter(|operation| operation.details.after_timers.is_some()).count();
     assert!(races.count() >= 10);
     assert!((all.len() / 20..all.len() / 3).contains(&late), "{late} of {}", all.len());
 }
@@ -67,7 +67,7 @@ fn a_second_id_of_a_pool_is_another_one() {
         let mut all = runs(&Actions::of("bank", list).ids("wallet", 2)).concat();
         all.retain(|operation| !operation.body.is_empty());
         assert!(all.len() > 100);
-        assert!(all.iter().all(|operation| operation.target()[1..] != *operation.body.trim_matches('"')));
+        assert!(all.iter().all(|operation| operation.path[1..] != *operation.body.trim_matches('"')));
     }
 }
 
@@ -75,10 +75,10 @@ fn a_second_id_of_a_pool_is_another_one() {
 fn an_id_that_the_service_chooses_is_taken_from_its_response() {
     let list = [Action::post("/orders").makes("order").id("order.id"), Action::delete("/orders/{order}")];
     let mut all = runs(&Actions::of("shop", list)).concat();
-    all.retain(|operation| operation.target() != "/orders");
+    all.retain(|operation| operation.path != "/orders");
     assert!(all.len() > 100);
     for operation in all {
-        assert_eq!(operation.target(), format!("/orders/${{{}.order.id}}", operation.after[0]));
+        assert_eq!(operation.path, format!("/orders/${{{}.order.id}}", operation.after[0]));
     }
 }
 
@@ -87,7 +87,7 @@ fn ids_keep_their_kind_and_other_braces_stay() {
     let body = json!({ "seat": "{seat}", "{row}": "{{seat}} ${seat} { {seat}}", "n": "{n}" });
     let actions = Actions::of("hall", [Action::post("/{row}").body(&body)]);
     let first = &runs(&actions.ids_among("seat", [7]).ids_among("row", ["a b"]))[0][0];
-    assert_eq!(first.target(), "/a%20b");
+    assert_eq!(&first.path, "/a%20b");
     assert_eq!(first.body, json!({ "seat": 7, "a b": "{seat} ${seat} { 7}", "n": 1 }).to_string());
 
     let drawn = runs(&Actions::of("hall", [Action::post("/").body_with(|_| "{any}")])).concat();
@@ -106,8 +106,8 @@ fn long_shop(orders: usize) -> Actions {
 }
 
 fn has_race_for_an_item(run: &[Operation]) -> bool {
-    let buys: Vec<&Operation> = run.iter().filter(|it| it.target().ends_with("/buy")).collect();
-    let are_rivals = |one: &Operation, other: &Operation| one.body == other.body && one.target() != other.target();
+    let buys: Vec<&Operation> = run.iter().filter(|it| it.path.ends_with("/buy")).collect();
+    let are_rivals = |one: &Operation, other: &Operation| one.body == other.body && one.path != other.path;
     buys.iter().any(|one| buys.iter().any(|other| are_rivals(one, other) && one.at_us.abs_diff(other.at_us) <= 30_000))
 }
 
@@ -120,15 +120,15 @@ fn two_orders_race_for_one_item_if_their_pool_has_room() {
 
 #[test]
 fn a_rival_keeps_its_owner_its_customer_and_what_it_comes_after() {
-    let order_of = |it: &Operation| it.target().split('/').take(3).collect::<Vec<_>>().join("/");
+    let order_of = |it: &Operation| it.path.split('/').take(3).collect::<Vec<_>>().join("/");
     for run in runs(&long_shop(3)) {
-        for operation in run.iter().filter(|it| it.target().matches('/').count() == 3) {
+        for operation in run.iter().filter(|it| it.path.matches('/').count() == 3) {
             let needed: Vec<&Operation> = operation.after.iter().map(|id| &run[*id as usize - 1]).collect();
-            assert!(needed.iter().any(|it| it.target() == order_of(operation)), "{operation:?}");
-            if operation.target().ends_with("/buy") {
+            assert!(needed.iter().any(|it| it.path == order_of(operation)), "{operation:?}");
+            if operation.path.ends_with("/buy") {
                 assert_eq!(operation.customer, latest_before(&run, operation).customer);
             } else {
-                assert!(needed.iter().any(|it| it.target() == order_of(operation) + "/buy"), "{operation:?}");
+                assert!(needed.iter().any(|it| it.path == order_of(operation) + "/buy"), "{operation:?}");
             }
         }
     }
@@ -137,7 +137,7 @@ fn a_rival_keeps_its_owner_its_customer_and_what_it_comes_after() {
 #[test]
 fn most_runs_take_one_id_through_half_of_a_long_list() {
     let is_deep = |run: &&Vec<Operation>| {
-        let paths: BTreeSet<&str> = run.iter().map(Operation::target).collect();
+        let paths: BTreeSet<&str> = run.iter().map(|it| it.path.as_str()).collect();
         paths.iter().any(|order| paths.iter().filter(|it| it.starts_with(&format!("{order}/"))).count() > 10)
     };
     assert!(runs(&long_shop(3)).iter().filter(is_deep).count() > 10);
@@ -151,7 +151,7 @@ fn an_amount_often_equals_an_earlier_one_and_stays_in_its_range() {
     ];
     let mut equal = 0;
     for run in runs(&Actions::of("shop", list)) {
-        for refund in run.iter().filter(|it| it.target() == "/refund") {
+        for refund in run.iter().filter(|it| it.path == "/refund") {
             assert!(refund.body.parse::<u64>().unwrap() < 1_000_000);
             equal += usize::from(refund.body == latest_before(&run, refund).body);
         }
@@ -193,7 +193,7 @@ fn an_echo_changes_no_stated_chance() {
     let rare = Action::post("/rare").body_with(|draw| draw.below(1_000) < 50);
     let actions = Actions::of("shop", [small, rare]);
     let all: Vec<Operation> = (1..=200).flat_map(|seed| actions.draw(&mut Stream::new(seed, "test"), SHAPE)).collect();
-    let bodies: Vec<&str> = all.iter().filter(|it| it.target() == "/rare").map(|it| it.body.as_str()).collect();
+    let bodies: Vec<&str> = all.iter().filter(|it| it.path == "/rare").map(|it| it.body.as_str()).collect();
     let permille = bodies.iter().filter(|body| **body == "true").count() * 1_000 / bodies.len();
     assert!((35..=65).contains(&permille), "{permille} of 1000, in {}", bodies.len());
 }
@@ -202,7 +202,7 @@ fn an_echo_changes_no_stated_chance() {
 fn a_value_that_is_listed_more_often_stays_favoured() {
     let actions = Actions::of("shop", [Action::post("/{card}")]).ids_among("card", ["good", "good", "good", "bad"]);
     let all = runs(&actions).concat();
-    let good = all.iter().filter(|operation| operation.target() == "/good").count();
+    let good = all.iter().filter(|operation| operation.path == "/good").count();
     assert!(good * 3 > all.len() * 2, "{good} of {}", all.len());
 }
 
@@ -211,10 +211,10 @@ fn the_number_of_a_request_rises_for_each_id() {
     let list = [Action::post("/{offer}").makes("offer"), Action::post("/{offer}/revise").body("{n}")];
     for run in runs(&Actions::of("shop", list)) {
         let (mut latest, mut seen) = (BTreeMap::new(), BTreeSet::new());
-        for operation in run.iter().filter(|operation| operation.target().ends_with("/revise")) {
+        for operation in run.iter().filter(|operation| operation.path.ends_with("/revise")) {
             let revision: u64 = operation.body.parse().expect("is a number");
             let is_repeat = !seen.insert(revision);
-            assert!(is_repeat || latest.insert(operation.target(), revision) < Some(revision), "{operation:?}");
+            assert!(is_repeat || latest.insert(&operation.path, revision) < Some(revision), "{operation:?}");
         }
     }
 }

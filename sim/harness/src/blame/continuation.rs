@@ -75,9 +75,7 @@ pub(super) fn draw(plan: &Plan, cast: &Cast, past: &Past, seed: u64) -> Future {
     }
     let mut future = plan.clone();
     // Pins the wait for readiness, so that the new faults do not change when the plan's time begins.
-    let mut details = plan.details();
-    details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
-    future.set_details(&details);
+    future.details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
     // An update decides with which release the run begins, so it is part of every past.
     let is_update = |fault: &Fault| matches!(fault.what, Harm::RollingUpdate { .. });
     future.faults.retain(|fault| past.begun.contains(&fault.id) || is_update(fault));

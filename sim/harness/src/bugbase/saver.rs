@@ -195,7 +195,7 @@ impl FailureSaver {
 
     /// Whether a saved bug is to be shrunk.
     pub fn is_due(&self, bug: &KnownBug) -> bool {
-        let is_small = bug.plan.trial_outline().is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
+        let is_small = bug.plan.trial().is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
         let is_wanted = match self.shrinking {
             Shrinking::None => false,
             Shrinking::First => !self.has_shrunk && !is_small,
@@ -286,8 +286,8 @@ impl FailureSaver {
         let date = calendar::rfc3339_millis(SystemClock::default().now().wall);
         if let Some(mut bug) = known {
             // The bug's smallest plan has just failed with these images, and the earlier images may be gone.
-            let images = plan.details().images;
-            if bug.plan.details().images != images {
+            let images = plan.details.images;
+            if bug.plan.details.images != images {
                 bug.pin_images(&images);
                 bug.provenance = origin();
                 self.base.write_with(&self.base.path(&bug), &bug, self.inputs.as_ref())?;

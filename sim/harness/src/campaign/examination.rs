@@ -81,7 +81,7 @@ impl Examination<'_> {
         };
         let (mut first, mut timing) = run_timed(plan)?;
         let mut doubting_plan = None;
-        if first.run.outcome.violation.is_some() && plan.details().trusts_bus {
+        if first.run.outcome.violation.is_some() && plan.details.trusts_bus {
             let with_all_promises = plan.clone().doubting_bus();
             let (rerun, rerun_timing) = run_timed(&with_all_promises)?;
             // A violation that the second run does not repeat still stands. It shows that a service is not deterministic.
@@ -247,11 +247,10 @@ impl Examination<'_> {
 fn plan_ignoring(acceptance: &Acceptance, plan: &Plan, outcome: &Outcome) -> Option<Plan> {
     outcome.reached.invariants.first.as_ref()?;
     let accepted = PassedOver { property: acceptance.property.clone(), message: acceptance.message.clone() };
-    let (mut plan, mut details) = (plan.clone(), plan.details());
-    if details.passed_over.contains(&accepted) {
+    let mut plan = plan.clone();
+    if plan.details.passed_over.contains(&accepted) {
         return None;
     }
-    details.passed_over.push(accepted);
-    plan.set_details(&details);
+    plan.details.passed_over.push(accepted);
     Some(plan)
 }

@@ -17,7 +17,7 @@ use crate::{
     Engines, Family, Fault, Harm, Plan, Profile, Settings, Trigger,
     draw::Stream,
     engine::Engine,
-    plan::{PlanDetails, planned::is_planned, rest::has_bus},
+    plan::{planned::is_planned, rest::has_bus},
 };
 
 /// Among the first `TURNS` seeds, those in `FULL_TURNS` are full, as are those of the slower engines. For programs the
@@ -103,7 +103,7 @@ impl Mix {
         }
         aim_at_calls(&mut plan);
         let trusts_bus = seed > DOUBTING_SEEDS && !scenario.has_programs_on_bus();
-        plan.set_details(&PlanDetails { trusts_bus, ..plan.details() });
+        plan.details.trusts_bus = trusts_bus;
         if !Stream::new(seed, "early jumps").chance(EARLY_JUMPS_PERMILLE) {
             put_jumps_last(&mut plan);
         }
@@ -208,7 +208,7 @@ fn aim_at_calls(plan: &mut Plan) {
         }
     }
     let aims_at_calls = plan.faults.iter().any(|fault| fault.family.is_of_outsides() || fault.awaits_workflow());
-    plan.set_details(&PlanDetails { aims_at_calls, ..plan.details() });
+    plan.details.aims_at_calls = aims_at_calls;
 }
 
 /// Moves the faults that make time jump to the moment at which `BEFORE_JUMPS_PERCENT` of the requests have begun.

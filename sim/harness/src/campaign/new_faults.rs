@@ -74,7 +74,7 @@ impl Plan {
     /// The plan's faults of new kinds that the user has neither named nor planned. Only a strict campaign draws them.
     #[doc(hidden)]
     pub fn new_faults(&self) -> impl Iterator<Item = &Fault> {
-        let is_named = |fault: &Fault| is_planned(fault) || fault.family.is_named_in(self.profile_name());
+        let is_named = |fault: &Fault| is_planned(fault) || fault.family.is_named_in(&self.profile);
         let is_of_programs = self.is_of_programs();
         let is_new = move |kind: Family| kind.is_new() || (is_of_programs && kind.is_of_outsides());
         self.faults.iter().filter(move |fault| is_new(fault.family) && !is_named(fault))

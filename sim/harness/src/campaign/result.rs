@@ -178,7 +178,7 @@ fn title_in_trial(violated: &Violated) -> Option<String> {
         "everything_ends" => "Stall",
         _ => "Failed check",
     };
-    Some(format!("{harm} in {}", readable(&Plan::from_json(&violated.plan).ok()?.trial_outline()?.route)))
+    Some(format!("{harm} in {}", readable(&Plan::from_json(&violated.plan).ok()?.trial()?.route)))
 }
 
 impl SeedResult {
@@ -368,7 +368,7 @@ impl SeedResult {
                 answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
                 families,
                 judged: outcome.judged.clone(),
-                trial_kind: plan.trial_outline().map(|trial| trial.kind().into()),
+                trial_kind: plan.trial().map(|trial| trial.kind().into()),
                 ..LocalResult::default()
             },
         }

@@ -117,7 +117,7 @@ impl Tally {
             let judged = result.checks.iter().filter(|(_, checks)| **checks > 0 && !routes.has_blind_trial());
             self.trials.insert(result.seed, judged.map(|(name, _)| name.clone()).collect());
         } else if let Some(violated) = result.violated()
-            && let Some(trial) = Plan::from_json(&violated.plan).ok().and_then(|plan| plan.trial_outline())
+            && let Some(trial) = Plan::from_json(&violated.plan).ok().and_then(|plan| plan.details.trial)
         {
             // The campaign was interrupted before this violation was explained, so its run was not counted.
             self.tested.routes.add_violation(&trial.route, &violated.property);

@@ -109,7 +109,7 @@ impl Timing {
         }
         let is_at_end = violation.step == 0;
         // The run may have ended too soon.
-        if is_at_end && self.facts.timers && plan.details().until_rest.is_none() {
+        if is_at_end && self.facts.timers && plan.details.until_rest.is_none() {
             let longer = plan.clone().until_rest();
             let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
             let other = timing.other_plan(runner, &longer, engine, &outcome)?;

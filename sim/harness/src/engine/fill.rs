@@ -43,7 +43,8 @@ struct StoredAnswer {
 impl Answers {
     /// If the operation has references, reserves an entry for each response that it may refer to, whatever its size.
     pub(super) fn reserve_for(&mut self, operation: &Operation) {
-        if operation.path.contains(OPEN) || operation.body.contains(OPEN) {
+        let mut texts = [&operation.path, &operation.body].into_iter().chain(operation.details.headers.values());
+        if texts.any(|text| text.contains(OPEN)) {
             for before in &operation.after {
                 self.responses.entry(*before).or_default();
             }
@@ -71,7 +72,8 @@ impl Answers {
 
     /// Returns the operation as it is sent: with its references filled in, and without details.
     pub(super) fn fill(&self, operation: &Operation, event: Option<&Event>) -> Operation {
-        let (mut filled, encoding) = (operation.without_details(), operation.details().encoding);
+        let (mut filled, encoding) =
+            (Operation { details: RequestDetails::default(), ..operation.clone() }, operation.details.encoding);
         if filled.path.contains(OPEN) || filled.body.contains(OPEN) {
             let resolve = |name: &str| self.resolve(name, &operation.after, event);
             // The value as the inside of a JSON string.
@@ -99,7 +101,7 @@ impl Answers {
 
     /// Returns the operation's details, with the references in its headers filled in.
     pub(super) fn fill_details(&self, operation: &Operation, event: Option<&Event>) -> RequestDetails {
-        let mut details = operation.details();
+        let mut details = operation.details.clone();
         details.method = details.method.filter(|method| *method == operation.method_name());
         details.headers.values_mut().for_each(|value| *value = self.fill_text(value, &operation.after, event));
         details

@@ -353,20 +353,9 @@ fn is_ended(status: Status) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dacapo_core::ServiceName;
-    use dacapo_service::Method;
 
     fn operation(id: u64, at_us: u64, after: &[u64]) -> Operation {
-        Operation {
-            id,
-            customer: 0,
-            at_us,
-            after: after.to_vec(),
-            service: ServiceName::of("accounts"),
-            method: Method::Post,
-            path: "/accounts".to_owned(),
-            body: String::new(),
-        }
+        Operation { id, customer: 0, at_us, after: after.to_vec(), ..Operation::post("accounts", "/accounts") }
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub const SETTLE_US: u64 = 500_000;
 /// Builds the judge for a run of this plan, from the promises of the bus and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || policy::demanded_of_services(plan, scenario.properties());
-    let details = plan.details();
+    let details = &plan.details;
     let trusts_bus = details.trusts_bus && plan.bug.is_none();
     // Calls that were never tried are judged only in plans whose bus and couriers record them.
     let records_calls = !trusts_bus && details.couriers_doubt && plan.behaviour_with(&details).bus_routines;
@@ -168,7 +168,7 @@ pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[
 pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
     let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan));
     if inspections.is_empty() {
-        let reads = plan.details().final_reads.into_iter().zip(first_inspection(plan)..u64::MAX);
+        let reads = plan.details.final_reads.iter().cloned().zip(first_inspection(plan)..u64::MAX);
         inspections.extend(reads.map(|(read, id)| Operation { id, after: Vec::new(), ..read.without_waits() }));
     }
     for inspection in &mut inspections {

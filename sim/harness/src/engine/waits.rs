@@ -76,13 +76,13 @@ struct SeenLog {
 
 impl Waits {
     pub(super) fn add(&mut self, operation: &Operation) {
-        let RequestDetails { after_event, after_timers, .. } = operation.details();
+        let RequestDetails { after_event, after_timers, .. } = &operation.details;
         if let Some(awaited) = after_event {
             self.types.insert(awaited.event_type.clone());
-            self.events.insert(operation.id, awaited);
+            self.events.insert(operation.id, awaited.clone());
         }
         if let Some(awaited) = after_timers {
-            self.timers.insert(operation.id, awaited);
+            self.timers.insert(operation.id, awaited.clone());
         }
     }
 

@@ -26,9 +26,9 @@ pub(super) struct WallClocks {
 
 impl WallClocks {
     pub(super) fn of(plan: &Plan, epoch_us: u64) -> Self {
-        let details = plan.details();
+        let details = &plan.details;
         let (skippable_at_rest_us, recovers) = (details.skippable_at_rest_us(), details.clocks_recover);
-        let (skippable_us, mut jumps) = (details.skippable_us(), details.time_jumps);
+        let (skippable_us, mut jumps) = (details.skippable_us(), details.time_jumps.clone());
         jumps.sort_by_key(|jump| std::cmp::Reverse(jump.at_us.unwrap_or(u64::MAX)));
         let buses = if plan.is_of_cluster() { cluster::buses().into() } else { vec![cast::bus()] };
         Self { epoch_us, buses, jumps, passed_us: 0, skippable_us, skippable_at_rest_us, recovers, stopped_at: None }

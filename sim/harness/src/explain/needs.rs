@@ -10,7 +10,7 @@ use super::{FAULTS_MAX, Past, time};
 use crate::{
     engine::Engine,
     fault::{Fault, Harm},
-    plan::{Plan, PlanDetails},
+    plan::Plan,
     recording,
     run::{End, Outcome, RunOptions, Runner},
 };
@@ -64,7 +64,7 @@ impl Needs {
 
         if plan.describe_time_jumps(past.records.last().map_or(0, |record| record.at.0)).is_some() {
             let mut steady = plan.clone();
-            steady.set_details(&PlanDetails { time_jumps: Vec::new(), ..plan.details() });
+            steady.details.time_jumps = Vec::new();
             needs.has_time_jumps = passes(&steady);
         }
         needs

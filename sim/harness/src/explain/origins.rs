@@ -32,7 +32,7 @@ impl<'a> Origins<'a> {
     pub(super) fn of(past: &Past<'a>, plan: &'a Plan) -> Self {
         let (mut all, mut by_correlation, mut ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for operation in &plan.operations {
-            let route = operation.target().to_owned();
+            let route = operation.path.clone();
             all.insert(operation.id, Origin { operation, route, keys: BTreeSet::new(), has_events: false });
             ids.insert(asking::idempotency_key(operation.id), operation.id);
         }
@@ -80,6 +80,6 @@ impl Origin<'_> {
             return self.keys.contains(key);
         }
         let ends_key = |word: &str| key.strip_suffix(word).is_some_and(|rest| !rest.ends_with(char::is_alphanumeric));
-        words(self.operation.target()).chain(words(&self.operation.body)).any(ends_key)
+        words(&self.operation.path).chain(words(&self.operation.body)).any(ends_key)
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn story(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
 /// What the requests under test did, if the violation is a trial's.
 pub(super) fn cause<'a>(past: &Past<'a>, plan: &Plan) -> Option<Cause<'a>> {
     let What::Program(InProgram::Compared { .. }) = &past.at(past.violation.step)?.what else { return None };
-    let trial = plan.trial_outline().unwrap_or_default();
+    let trial = plan.trial().cloned().unwrap_or_default();
     let is_race = trial.kind().is_race();
     // The requests under test come first. The reads that differ come after them.
     let is_sent = |step: &u64| past.at(*step).is_some_and(|it| matches!(it.what, What::OperationSent { .. }));

@@ -34,7 +34,7 @@ pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
         events.truncate(last + 1);
     }
     let shown = choose_events(&events, &differs);
-    let secrets = plan.details().trial.map(|trial| trial.secrets).unwrap_or_default();
+    let secrets = plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default();
     let mut lines = vec![LineKind::Heading.line("The log from that request on:")];
     for (event, source) in shown.iter().zip(handlings::story::lines_of(past, &shown)) {
         let mut line = LineKind::Detail.line(describe_event(past, event, &secrets));

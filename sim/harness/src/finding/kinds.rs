@@ -59,9 +59,9 @@ impl Kinds {
         let fixed = routes.values().flatten().flat_map(|route| words(route.path)).collect();
         let mut kinds = Self { services: routes.keys().map(ToString::to_string).collect(), ..Self::default() };
         for operation in plans.iter().flat_map(|plan| &plan.operations) {
-            kinds.add_request(operation.target(), &operation.body, &fixed);
+            kinds.add_request(&operation.path, &operation.body, &fixed);
         }
-        kinds.routes = plans.iter().filter_map(|plan| Some(plan.trial_outline()?.route)).collect();
+        kinds.routes = plans.iter().filter_map(|plan| Some(plan.trial()?.route.clone())).collect();
         kinds
     }
 

@@ -31,8 +31,8 @@ pub(crate) struct FindingTap(Receiver<Finding>);
 impl Occurrence {
     /// Describes a violation in this plan. Without `finding`, the message is parsed in the format of earlier releases.
     pub fn new(plan: &Plan, property: &str, message: &str, finding: Option<Finding>) -> Self {
-        let trial = plan.trial_outline();
-        let finding = finding.or_else(|| released::finding(trial.as_ref()?, property, message));
+        let trial = plan.trial();
+        let finding = finding.or_else(|| released::finding(trial?, property, message));
         let identity = match finding.as_ref().zip(trial) {
             Some((finding, trial)) => Identity::of_finding(finding, trial),
             None => Identity { property: property.to_owned(), ..Identity::default() },

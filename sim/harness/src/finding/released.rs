@@ -15,7 +15,7 @@ use serde::Deserialize;
 use super::Place;
 use crate::{
     explain::as_text,
-    plan::{Plan, TrialOutline},
+    plan::{Plan, Trial},
     report::Violated,
 };
 
@@ -77,7 +77,7 @@ pub(crate) fn summary<'a>(message: &'a str, route: &str) -> Option<&'a str> {
 }
 
 /// Parses the finding in a message. The result has no story.
-pub(super) fn finding(trial: &TrialOutline, property: &str, message: &str) -> Option<Finding> {
+pub(super) fn finding(trial: &Trial, property: &str, message: &str) -> Option<Finding> {
     let (verdict, summary) = (Verdict::named(property)?, summary(message, &trial.route)?);
     let mut differs = Vec::new();
     if let Some((_, line)) = message.rsplit_once(LAST_LINE) {
@@ -92,7 +92,7 @@ pub(super) fn finding(trial: &TrialOutline, property: &str, message: &str) -> Op
 
 /// The finding of a violation in this plan, with its story.
 pub(crate) fn finding_with_story(plan: &Plan, violated: &Violated) -> Option<Finding> {
-    let mut finding = finding(&plan.trial_outline()?, &violated.property, &violated.message)?;
+    let mut finding = finding(plan.trial()?, &violated.property, &violated.message)?;
     finding.story = lines_of(&violated.told, true);
     for line in &mut finding.story {
         // A difference that begins with a backtick is a row. If the message does not quote it, it is one of the further rows.

@@ -16,7 +16,7 @@ use crate::{
         tally::Tally,
     },
     engine::{Engine, phases::simulator},
-    plan::{self, Settings, Trial, TrialRequest},
+    plan::{Settings, Trial, TrialRequest},
     report::{Plain, Violated},
     secrets::without,
     tested::Routes,
@@ -33,9 +33,7 @@ fn plan_with(reads: &[&str], revision: u32) -> Plan {
         trial.requests.push(TrialRequest { route: (*route).to_owned(), ..request });
         trial.look.push(id);
     }
-    let (scenario, profile, mask, operations, faults, bug) = Default::default();
-    let (version, settings) = (plan::VERSION, Settings::plain());
-    Plan { version, seed: 1, scenario, profile, settings, mask, operations, faults, bug }.with_trial(trial)
+    Plan::empty("", 1, Settings::plain()).with_trial(trial)
 }
 
 fn identity(reads: &[&str], differs: &str) -> Identity {

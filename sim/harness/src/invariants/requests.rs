@@ -73,7 +73,7 @@ impl Requests {
     pub(super) fn new(plan: &Plan, has_programs: bool) -> Self {
         let has_update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
         let (sent, written, claimed) = Default::default();
-        let headers = plan.operations.iter().filter(|_| has_programs).map(|it| (it.id, it.details().headers));
+        let headers = plan.operations.iter().filter(|_| has_programs).map(|it| (it.id, it.details.headers.clone()));
         let headers = headers.filter(|(_, headers)| !headers.is_empty()).collect();
         Self { headers, sent, written, claimed, has_programs, is_cluster: plan.is_of_cluster(), has_update }
     }

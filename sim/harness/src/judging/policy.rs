@@ -87,19 +87,17 @@ impl Policy {
 
     /// Replaces the marks of a plan, except for the mark of a strict end.
     pub fn mark_saved(&self, mut plan: Plan, scenario: &dyn Scenario, is_of_programs: bool) -> Plan {
-        let mut details = plan.details();
-        details.strict_folders = self.strict && is_of_programs && details.trial.is_none();
-        if let Some(trial) = &mut details.trial {
+        plan.details.strict_folders = self.strict && is_of_programs && plan.details.trial.is_none();
+        if let Some(trial) = &mut plan.details.trial {
             trial.is_strict = self.strict;
         }
-        plan.set_details(&details);
         self.mark_update(plan).with_strict_keys(self.strict, scenario)
     }
 
     /// Marks whether the rolling update in a plan of services is judged strictly.
     pub(crate) fn mark_update(&self, mut plan: Plan) -> Plan {
         if !plan.is_of_programs() && UpdateParksNoKey::of(&plan).is_some() {
-            plan.set_details(&PlanDetails { strict_update: self.strict, ..plan.details() });
+            plan.details.strict_update = self.strict;
         }
         plan
     }
@@ -177,8 +175,8 @@ impl Plan {
     /// Whether only a strict campaign draws it, so that its seed repeats it only with `--strict`.
     #[doc(hidden)]
     pub fn is_strict(&self) -> bool {
-        let details = self.details();
-        has_strict_programs(&details) || details.strict_keys || self.has_strict_end() || self.new_faults().count() > 0
+        let details = &self.details;
+        has_strict_programs(details) || details.strict_keys || self.has_strict_end() || self.new_faults().count() > 0
     }
 }
 
@@ -207,7 +205,7 @@ pub fn demanded_of_programs(details: &PlanDetails, properties: Vec<Box<dyn Prope
 /// Adds the properties that the marks of a plan demand of services in Lua and Rust.
 pub(crate) fn demanded_of_services(plan: &Plan, mut properties: Vec<Box<dyn Property>>) -> Vec<Box<dyn Property>> {
     if let Some(of_update) = UpdateParksNoKey::of(plan)
-        && Policy::strict_if(plan.details().strict_update).fails(properties::needs_of(of_update.name()))
+        && Policy::strict_if(plan.details.strict_update).fails(properties::needs_of(of_update.name()))
     {
         properties.push(Box::new(of_update));
     }

@@ -131,13 +131,13 @@ impl Plan {
 
     /// Whether it was drawn for programs, by a release that knows revisions.
     pub(crate) fn is_of_programs(&self) -> bool {
-        self.details().revision > 0
+        self.details.revision > 0
     }
 
     /// Derives the behaviour from the plan's version, revisions and flags. No other code should examine those.
     #[doc(hidden)]
     pub fn behaviour(&self) -> Behaviour {
-        self.behaviour_with(&self.details())
+        self.behaviour_with(&self.details)
     }
 
     /// Its behaviour, for a caller that has parsed its details.

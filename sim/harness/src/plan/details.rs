@@ -1,25 +1,17 @@
-//! The [details](dacapo_core::details) of a plan, and its form in a file.
-//! In memory they are encoded in the text of `Plan::profile`, beside the profile's name. In a file they have their own field.
+//! The details of a plan: what only some runs have.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use dacapo_core::{
-    NodeName, ServiceName,
-    details::{self, Details},
-    planted::Bug,
-};
+use dacapo_core::{NodeName, ServiceName};
 use dacapo_picture::words::count;
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::{Linux, Plan, PlanError, Settings, StoreKind, TimeJump, Trial, planned};
-use crate::{
-    cast::Cast,
-    fault::{Family, Fault},
-};
+use super::{Linux, Plan, PlanError, StoreKind, TimeJump, Trial, planned};
+use crate::cast::Cast;
 
 /// How long a run waits for its programs, unless the plan says otherwise.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -27,7 +19,7 @@ const READY_WITHIN: Duration = Duration::from_secs(60);
 /// The longest time in the details: a day.
 const WAIT_MAX_US: u64 = 86_400_000_000;
 
-/// Settings of a run that [`Settings`] has no field for. Times are in microseconds.
+/// What only some runs have. Times are in microseconds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -171,40 +163,42 @@ fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
-impl Details for PlanDetails {}
+impl PlanDetails {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
 
 impl Plan {
-    /// Its details.
-    pub fn details(&self) -> PlanDetails {
-        PlanDetails::read(&self.profile)
+    /// The requests of a recorded test, if it sends those.
+    #[doc(hidden)]
+    pub const fn trial(&self) -> Option<&Trial> {
+        self.details.trial.as_ref()
     }
 
-    /// Replaces its details.
-    pub fn set_details(&mut self, details: &PlanDetails) {
-        details.write(&mut self.profile);
+    #[doc(hidden)]
+    pub const fn has_trial(&self) -> bool {
+        self.details.trial.is_some()
     }
 
     /// This plan, whose calls are judged as in a strict campaign, or as in any other.
     pub(crate) fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
-        let details = self.details();
         let strict_keys = is_strict && self.restores() > 0 && !scenario.calls().is_empty();
-        if details.strict_keys != strict_keys || details.strict_own_keys != strict_keys {
-            self.set_details(&PlanDetails { strict_keys, strict_own_keys: strict_keys, ..details });
-        }
+        (self.details.strict_keys, self.details.strict_own_keys) = (strict_keys, strict_keys);
         self
     }
 
     /// This plan, for which all promises of the bus are judged.
     #[must_use]
     pub(crate) fn doubting_bus(mut self) -> Self {
-        self.set_details(&PlanDetails { trusts_bus: false, ..self.details() });
+        self.details.trusts_bus = false;
         self
     }
 
     /// This plan without the numbers of its actions.
     #[must_use]
     pub(crate) fn without_actions(mut self) -> Self {
-        self.set_details(&PlanDetails { actions: Vec::new(), ..self.details() });
+        self.details.actions = Vec::new();
         self
     }
 
@@ -212,18 +206,13 @@ impl Plan {
     #[doc(hidden)]
     pub fn draw_salt(&mut self) {
         let salt = crate::draw::stateless(self.seed, "salt", &()) as u32;
-        self.set_details(&PlanDetails { salt, ..self.details() });
-    }
-
-    /// The name of the profile that it was drawn from.
-    pub fn profile_name(&self) -> &str {
-        details::text(&self.profile)
+        self.details.salt = salt;
     }
 
     /// How long a run of programs waits until those that customers use are ready. Only then does the time of the plan
     /// begin. Unless its details say otherwise, a plan with planned faults or of a version before 3 does not wait.
     pub fn ready_within(&self) -> Duration {
-        match self.details().ready_within_us {
+        match self.details.ready_within_us {
             Some(us) => Duration::from_micros(us),
             None if !self.behaviour().waits_for_programs || self.faults.iter().any(planned::is_planned) => {
                 Duration::ZERO
@@ -235,9 +224,9 @@ impl Plan {
     /// The operations of its customers, and those that its clients are told to do.
     #[doc(hidden)]
     pub fn operation_count(&self) -> u64 {
-        let PlanDetails { clients, trial, .. } = self.details();
-        let requests = self.operations.len() + trial.map_or(0, |trial| trial.sent().count());
-        clients.into_values().fold(requests as u64, u64::saturating_add)
+        let PlanDetails { clients, trial, .. } = &self.details;
+        let requests = self.operations.len() + trial.as_ref().map_or(0, |trial| trial.sent().count());
+        clients.values().copied().fold(requests as u64, u64::saturating_add)
     }
 
     /// Describes the number of operations, as in `7 operations` or `7 operations of 2 clients`.
@@ -245,7 +234,7 @@ impl Plan {
     pub fn operation_words(&self) -> String {
         let (customers, all) = (self.operations.len() as u64, self.operation_count());
         let operations = |n| count(n, "operation", "operations");
-        let clients = match self.details().clients.len() {
+        let clients = match self.details.clients.len() {
             0 => return operations(all),
             clients => format!("{} of {}", operations(all - customers), count(clients as u64, "client", "clients")),
         };
@@ -253,8 +242,8 @@ impl Plan {
     }
 
     pub(super) fn check_details(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
-        let PlanDetails { ready_within_us, patience_us, linux, clients, revision, trial, .. } = self.details();
-        if revision > super::REVISION {
+        let PlanDetails { ready_within_us, patience_us, linux, clients, revision, trial, .. } = &self.details;
+        if *revision > super::REVISION {
             return Err(PlanError::Malformed(format!(
                 "the plan is of a later version of Dacapo (revision {revision}); run it with that version"
             )));
@@ -268,19 +257,19 @@ impl Plan {
                 )));
             }
         }
-        if let Some(value) = self.details().date_us.filter(|us| !super::date::DATES_US.contains(us)) {
+        if let Some(value) = self.details.date_us.filter(|us| !super::date::DATES_US.contains(us)) {
             return Err(PlanError::Setting { setting: "date_us", value, range: "in the years 1980 to 2199" });
         }
-        if self.settings.store == StoreKind::Disk && self.details().brings_back.is_some() {
+        if self.settings.store == StoreKind::Disk && self.details.brings_back.is_some() {
             return Err(PlanError::Malformed("`brings_back` needs a store in memory".to_owned()));
         }
-        for read in self.details().final_reads {
+        for read in &self.details.final_reads {
             if scenario.cast().iter().all(|(service, _)| *service != read.service) {
                 return Err(PlanError::Stranger { operation: read.id, name: format!("the service {}", read.service) });
             }
         }
         self.check_time_jumps()?;
-        trial.map(|trial| trial.check(scenario)).transpose()?;
+        trial.as_ref().map(|trial| trial.check(scenario)).transpose()?;
         linux.as_ref().map(Linux::check).transpose()?;
         for (setting, value, least, range) in [
             ("ready_within_us", ready_within_us, 0, "at most a day"),
@@ -291,42 +280,6 @@ impl Plan {
             }
         }
         self.check_requests(scenario)
-    }
-}
-
-/// A plan in a file.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PlanFile {
-    version: u32,
-    seed: u64,
-    scenario: String,
-    profile: String,
-    settings: Settings,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    details: Option<PlanDetails>,
-    mask: BTreeMap<Family, u32>,
-    operations: Vec<Operation>,
-    faults: Vec<Fault>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    bug: Option<Bug>,
-}
-
-impl From<Plan> for PlanFile {
-    fn from(mut plan: Plan) -> Self {
-        let details = Some(plan.details()).filter(|details| *details != PlanDetails::default());
-        plan.set_details(&PlanDetails::default());
-        let Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug } = plan;
-        Self { version, seed, scenario, profile, settings, details, mask, operations, faults, bug }
-    }
-}
-
-impl From<PlanFile> for Plan {
-    fn from(file: PlanFile) -> Self {
-        let PlanFile { version, seed, scenario, profile, settings, details, mask, operations, faults, bug } = file;
-        let mut plan = Self { version, seed, scenario, profile, settings, mask, operations, faults, bug };
-        plan.set_details(&details.unwrap_or_default());
-        plan
     }
 }
 
@@ -344,19 +297,17 @@ pub struct PassedOver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulation::at;
+    use crate::{Settings, simulation::at};
 
     fn plan(version: u32) -> Plan {
-        let (scenario, profile, settings) = ("programs".to_owned(), "calm".to_owned(), Settings::plain());
-        let (mask, operations, faults) = Default::default();
-        Plan { version, seed: 1, scenario, profile, settings, mask, operations, faults, bug: None }
+        Plan { version, profile: "calm".to_owned(), ..Plan::empty("programs", 1, Settings::plain()) }
     }
 
     #[test]
     fn details_are_a_member_in_a_file_and_come_back() {
         let mut plan = plan(3);
         assert!(!plan.to_json().contains("details"));
-        plan.set_details(&PlanDetails { patience_us: Some(5_000), ..PlanDetails::default() });
+        plan.details.patience_us = Some(5_000);
         let written: serde_json::Value = serde_json::from_str(&plan.to_json()).unwrap();
         assert_eq!((&written["profile"], &written["details"]["patience_us"]), (&"calm".into(), &5_000.into()));
         assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
@@ -365,9 +316,9 @@ mod tests {
     #[test]
     fn sectors_are_whole_only_where_the_file_says_so() {
         let mut plan = plan(3);
-        assert!(!Plan::from_json(&plan.to_json()).unwrap().details().whole_sectors);
-        plan.set_details(&PlanDetails { whole_sectors: true, ..PlanDetails::default() });
-        assert!(Plan::from_json(&plan.to_json()).unwrap().details().whole_sectors);
+        assert!(!Plan::from_json(&plan.to_json()).unwrap().details.whole_sectors);
+        plan.details.whole_sectors = true;
+        assert!(Plan::from_json(&plan.to_json()).unwrap().details.whole_sectors);
     }
 
     #[test]
@@ -376,7 +327,7 @@ mod tests {
         let mut planning = plan(3);
         planned::add(&mut planning, &[at(Duration::ZERO).crash("shop-0")]);
         assert_eq!(planning.ready_within(), Duration::ZERO);
-        planning.set_details(&PlanDetails { ready_within_us: Some(7), ..PlanDetails::default() });
+        planning.details.ready_within_us = Some(7);
         assert_eq!(planning.ready_within(), Duration::from_micros(7));
     }
 }

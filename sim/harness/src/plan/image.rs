@@ -41,8 +41,6 @@ impl Plan {
     /// Replaces its images.
     #[doc(hidden)]
     pub fn pin_images(&mut self, images: &BTreeMap<String, ImagePin>) {
-        let mut details = self.details();
-        details.images.clone_from(images);
-        self.set_details(&details);
+        self.details.images.clone_from(images);
     }
 }

@@ -219,9 +219,7 @@ fn add_fault(plan: &mut Plan, fault: Fault) {
 
 fn add_time_jump(plan: &mut Plan, jump: TimeJump) {
     plan.settings.duration_us = plan.settings.duration_us.max(jump.at_us.unwrap_or(0));
-    let mut details = plan.details();
-    details.time_jumps.push(jump);
-    plan.set_details(&details);
+    plan.details.time_jumps.push(jump);
 }
 
 /// Whether a fault of a plan was planned, and not drawn.

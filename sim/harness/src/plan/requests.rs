@@ -1,36 +1,28 @@
-//! Validates the [details](dacapo_core::details) of a plan and of its requests.
+//! Validates the [details](dacapo_core::details) of a plan's requests.
 
 use std::cell::LazyCell;
 
-use dacapo_core::details::{Details as _, Encoding, RequestDetails};
+use dacapo_core::details::Encoding;
 use dacapo_properties::{Operation, Scenario};
 
-use super::{Plan, PlanDetails, PlanError, rest::has_bus, waits};
+use super::{Plan, PlanError, rest::has_bus, waits};
 
 /// Operation ids from here on are those of final reads. A workload has fewer operations.
 pub const INSPECTIONS_FROM: u64 = 1_000_000;
 
 impl Plan {
-    /// Refuses damaged details, and requests (including final reads) that cannot be sent as they are written.
+    /// Refuses requests (including final reads) that cannot be sent as they are written.
     pub(super) fn check_requests(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
-        PlanDetails::try_read(&self.profile).map_err(|why| {
-            PlanError::Malformed(format!(
-                "the details behind the profile of the plan are damaged ({why}); take its name from `profile_name()`, and \
-                 change them by `set_details`"
-            ))
-        })?;
         let services = LazyCell::new(|| scenario.services());
         let has_bus = LazyCell::new(|| has_bus(scenario));
-        // Details are appended to the path, whose own text is the target.
-        let has_details = |operation: &&Operation| operation.target().len() < operation.path.len();
         let check = |operations: &[Operation], is_at_the_end: bool| {
-            operations.iter().filter(has_details).try_for_each(|it| {
+            operations.iter().filter(|it| !it.details.is_empty()).try_for_each(|it| {
                 let is_on_bus = services.iter().any(|service| service.name == it.service);
                 let checked = check_request(it, is_on_bus, is_at_the_end);
                 checked.and_then(|()| waits::check(it, *has_bus, is_at_the_end)).map_err(|why| {
                     let name =
                         if is_at_the_end { "a request at the end".to_owned() } else { format!("operation {}", it.id) };
-                    PlanError::Malformed(format!("{name} ({}): {why}", it.target()))
+                    PlanError::Malformed(format!("{name} ({}): {why}", it.path))
                 })
             })
         };
@@ -40,9 +32,7 @@ impl Plan {
 }
 
 fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) -> Result<(), String> {
-    let details = RequestDetails::try_read(&operation.path).map_err(|why| {
-        format!("the details behind its path are damaged ({why}); make a path of `other.target()`, not of `other.path`")
-    })?;
+    let details = &operation.details;
     // The details name a method only if it is none of GET, POST, PUT and DELETE.
     if let Some(method) = details.method.as_ref().filter(|method| is_on_bus && *method != "PATCH") {
         return Err(format!("a service on the bus has no routes for {method}; use GET, POST, PUT, PATCH or DELETE"));

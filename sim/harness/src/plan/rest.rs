@@ -4,7 +4,7 @@ use dacapo_properties::Scenario;
 use dacapo_service::invariants::Declaration;
 use serde::{Deserialize, Serialize};
 
-use super::{Plan, PlanDetails};
+use super::Plan;
 use crate::{Fault, Harm};
 
 /// Why a run goes on until its workflows rest. The run is the same either way, but a strict one has more properties.
@@ -23,21 +23,19 @@ impl Plan {
     /// Records in a new plan how its run ends, and its bus revision. On a bus, clocks recover after the faults.
     /// An id that can get stuck is judged only at rest.
     pub(super) fn mark_end(&mut self, scenario: &dyn Scenario) {
-        let mut details = self.details();
-        details.bus_revision = if has_bus(scenario) { super::behaviour::BUS_REVISION } else { 0 };
+        self.details.bus_revision = if has_bus(scenario) { super::behaviour::BUS_REVISION } else { 0 };
         let outlasts = |fault: &Fault| matches!(fault.what, Harm::ClockStep { .. } | Harm::ClockDrift { .. });
-        details.clocks_recover = self.faults.iter().any(outlasts) && has_bus(scenario);
+        self.details.clocks_recover = self.faults.iter().any(outlasts) && has_bus(scenario);
         if scenario.declarations().list().iter().any(Declaration::demands_rest) {
-            (details.until_rest, details.rests_after_jumps) = (Some(Rest::Needed), true);
+            (self.details.until_rest, self.details.rests_after_jumps) = (Some(Rest::Needed), true);
         }
-        self.set_details(&details);
     }
 
     /// This plan, whose run goes on from timer to timer after its faults.
     #[doc(hidden)]
     #[must_use]
     pub fn until_rest(self) -> Self {
-        let rest = self.details().until_rest.unwrap_or(Rest::Needed);
+        let rest = self.details.until_rest.unwrap_or(Rest::Needed);
         self.with_rest(Some(rest))
     }
 
@@ -49,14 +47,14 @@ impl Plan {
     /// Whether the plan has the end that a strict campaign gives it.
     #[doc(hidden)]
     pub fn has_strict_end(&self) -> bool {
-        self.details().until_rest == Some(Rest::Strict)
+        self.details.until_rest == Some(Rest::Strict)
     }
 
     /// This plan with another end.
     #[doc(hidden)]
     #[must_use]
     pub fn with_rest(mut self, until_rest: Option<Rest>) -> Self {
-        self.set_details(&PlanDetails { until_rest, ..self.details() });
+        self.details.until_rest = until_rest;
         self
     }
 }

@@ -66,7 +66,7 @@ impl Plan {
     /// A sentence on the jumps up to a time of the run, if there were any.
     pub(crate) fn describe_time_jumps(&self, until_us: u64) -> Option<String> {
         let at_us = |jump: &TimeJump| jump.at_us.unwrap_or(self.settings.duration_us);
-        let mut jumps = self.details().time_jumps;
+        let mut jumps = self.details.time_jumps.clone();
         jumps.retain(|jump| at_us(jump) <= until_us);
         let last_us = jumps.iter().map(at_us).max()?;
         let passed = length(jumps.iter().map(|jump| jump.by_us).sum());
@@ -74,7 +74,7 @@ impl Plan {
     }
 
     pub(super) fn check_time_jumps(&self) -> Result<(), PlanError> {
-        let details = self.details();
+        let details = &self.details;
         let passed_us = details.time_jumps.iter().map(|jump| jump.by_us).fold(0, u64::saturating_add);
         if passed_us > PASSED_MAX_US {
             let why = format!("{} pass in this run, the limit is 50 years; check the unit", length(passed_us));

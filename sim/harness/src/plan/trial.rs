@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::ServiceName;
+use dacapo_core::{ServiceName, finding::TrialKind};
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
@@ -171,6 +171,29 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Trial {
+    /// Without an aim, two requests race by their timing, and a single one is struck by a fault of the plan.
+    pub fn kind(&self) -> TrialKind {
+        let has_rival = self.tried.len() == 2;
+        match &self.aim {
+            None if has_rival => TrialKind::Timing,
+            None => TrialKind::Strike,
+            Some(Aim::Hold(_)) if !has_rival => TrialKind::Delay,
+            Some(Aim::Hold(hold)) if hold.lead_us > 0 => TrialKind::SlowCall,
+            Some(Aim::Hold(_)) => TrialKind::Hold,
+            Some(Aim::Unavailable(_)) => TrialKind::Unavailable,
+            Some(Aim::Silence(_)) => TrialKind::Silence,
+            Some(Aim::Twice { .. }) => TrialKind::Twice,
+            Some(Aim::Swapped { .. }) => TrialKind::Swapped,
+            Some(Aim::Circumstance(_)) => TrialKind::Circumstance,
+        }
+    }
+
+    /// The route of the second tried request.
+    pub fn rival(&self) -> Option<&String> {
+        let id = *self.tried.get(1)?;
+        Some(&self.requests.iter().find(|request| request.id == id)?.route)
+    }
+
     /// The revision of new trials.
     pub const REVISION: u32 = 3;
 
@@ -301,17 +324,16 @@ impl Plan {
     /// This plan, whose trial is judged as in a strict campaign.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_strict_trial(self) -> Self {
-        let Some(trial) = self.details().trial else { return self };
+    pub fn with_strict_trial(mut self) -> Self {
+        let Some(trial) = self.details.trial.take() else { return self };
         self.with_trial(Trial { is_strict: true, ..trial })
     }
 
     /// This plan with another trial.
     pub(crate) fn with_trial(&self, mut trial: Trial) -> Self {
-        let (mut plan, mut details) = (self.clone(), self.details());
+        let mut plan = self.clone();
         trial.tidy();
-        details.trial = Some(trial);
-        plan.set_details(&details);
+        plan.details.trial = Some(trial);
         plan
     }
 }

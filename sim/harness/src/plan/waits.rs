@@ -23,7 +23,7 @@ impl Plan {
     /// For shrinking: the plan in which one operation does not wait for timers. It still waits for the event that the workload names.
     pub(crate) fn with_less_waiting(&self, which: usize) -> Option<Self> {
         let operation = &self.operations[which];
-        operation.details().after_timers?;
+        operation.details.after_timers.as_ref()?;
         let mut plan = self.clone();
         plan.operations[which] = operation.clone().after_timers(None);
         Some(plan)
@@ -32,8 +32,9 @@ impl Plan {
 
 /// Says why an operation cannot wait as it is written.
 pub(super) fn check(operation: &Operation, has_bus: bool, is_at_the_end: bool) -> Result<(), String> {
-    let details = operation.details();
-    let delays_us = [details.after_event.map(|it| it.delay_us), details.after_timers.map(|it| it.delay_us)];
+    let details = &operation.details;
+    let delays_us =
+        [details.after_event.as_ref().map(|it| it.delay_us), details.after_timers.as_ref().map(|it| it.delay_us)];
     let Some(delay_us) = delays_us.into_iter().flatten().max() else { return Ok(()) };
     if !has_bus {
         return Err("it waits for an event, but there is no bus; add --with-bus, or take `after_event` out".to_owned());

@@ -25,12 +25,12 @@ impl PlanSecrets {
         if !secrets.values.is_empty() {
             secrets.places.push("passwords or tokens in the flags of its programs");
         }
-        if let Some(trial) = plan.details().trial {
-            secrets.add_rows(&trial);
+        if let Some(trial) = plan.trial() {
+            secrets.add_rows(trial);
             if !trial.secrets.is_empty() || trial.requests.iter().any(sends_secret) {
                 secrets.places.push("passwords, tokens or cookies of the test");
             }
-            secrets.values.extend(trial.secrets);
+            secrets.values.extend(trial.secrets.iter().cloned());
         }
         secrets.values.retain(|value| is_distinctive(value));
         secrets

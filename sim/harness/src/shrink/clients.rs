@@ -12,7 +12,7 @@ type Clients = BTreeMap<NodeName, u64>;
 /// Plans with less work for clients, the largest reduction first. Clients with equal counts stay in step, so all counts are
 /// lowered together before each is lowered alone.
 pub(super) fn smaller(plan: &Plan) -> Vec<Plan> {
-    let clients = plan.details().clients;
+    let clients = &plan.details.clients;
     // `change` gives the new count of a client, or `None` to remove it.
     let changed = |change: &dyn Fn(&NodeName, u64) -> Option<u64>| -> Clients {
         clients.iter().filter_map(|(name, count)| Some((name.clone(), change(name, *count)?))).collect()
@@ -24,9 +24,8 @@ pub(super) fn smaller(plan: &Plan) -> Vec<Plan> {
         clients.iter().flat_map(|(one, count)| lower_numbers(*count, 0).into_iter().map(move |less| (one, less)));
     let alone = alone.map(|(one, less)| changed(&|name, count| Some(if name == one { less } else { count })));
     let with = |clients: Clients| {
-        let (mut plan, mut details) = (plan.clone(), plan.details());
-        details.clients = clients;
-        plan.set_details(&details);
+        let mut plan = plan.clone();
+        plan.details.clients = clients;
         plan
     };
     without.chain(together).chain(alone).map(with).collect()

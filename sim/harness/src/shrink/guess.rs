@@ -60,7 +60,7 @@ mod tests {
     use super::*;
     use crate::{
         fault::{Family, Fault, Harm, Trigger},
-        plan::{Settings, VERSION},
+        plan::Settings,
     };
 
     #[test]
@@ -71,18 +71,7 @@ mod tests {
             |(what, id)| Fault { id, family: Family::PowerCut, trigger: Trigger::At { us: 0 }, duration_us: 0, what };
         let faults = [crash(), Harm::Isolate { host: host() }, crash()].into_iter().zip(1..).map(fault).collect();
         let operations = (1..=3).map(|id| Operation { id, ..Operation::get("shop", "/") }).collect();
-        let (scenario, profile, mask, bug) = Default::default();
-        let plan = Plan {
-            version: VERSION,
-            seed: 1,
-            scenario,
-            profile,
-            settings: Settings::plain(),
-            mask,
-            operations,
-            faults,
-            bug,
-        };
+        let plan = Plan { operations, faults, ..Plan::empty("", 1, Settings::plain()) };
         let sent = |operation| {
             let (attempt, method, path, body) = Default::default();
             What::OperationSent { operation, attempt, service: ServiceName::of("shop"), method, path, body }

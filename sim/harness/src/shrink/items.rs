@@ -113,9 +113,7 @@ pub(super) fn fault_groups(plan: &Plan) -> Vec<BTreeSet<u32>> {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_core::ServiceName;
     use dacapo_properties::Operation;
-    use dacapo_service::Method;
 
     use super::*;
     use crate::{fault::Harm, plan::Settings, profile::Profile};
@@ -126,10 +124,7 @@ mod tests {
             customer: 0,
             at_us: 1_000 * (10 - id),
             after: after.to_vec(),
-            service: ServiceName::of("tallies"),
-            method: Method::Post,
-            path: "/".to_owned(),
-            body: String::new(),
+            ..Operation::post("tallies", "/")
         }
     }
 
@@ -137,11 +132,7 @@ mod tests {
         let bus = NodeName::of("bus");
         let fault = |id, family, what| Fault { id, family, trigger: Trigger::At { us: 5 }, duration_us: 1, what };
         Plan {
-            version: crate::plan::VERSION,
-            seed: 1,
-            scenario: "tally".to_owned(),
             profile: Profile::swarm().name,
-            settings: Settings::plain(),
             mask: [(Family::CrashBus, 2), (Family::Pause, 1)].into(),
             operations: vec![operation(1, &[]), operation(2, &[1]), operation(3, &[2]), operation(4, &[])],
             faults: vec![
@@ -149,7 +140,7 @@ mod tests {
                 fault(2, Family::CrashBus, Harm::Crash { host: bus.clone(), silent: true }),
                 fault(3, Family::Pause, Harm::Pause { host: bus }),
             ],
-            bug: None,
+            ..Plan::empty("tally", 1, Settings::plain())
         }
     }
 

@@ -214,7 +214,7 @@ pub(super) fn with_operation_traded(plan: &Plan) -> impl Iterator<Item = Plan> {
 pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator<Item = Plan> {
     let operation = &plan.operations[which];
     // A text body that happens to be JSON must not be reformatted.
-    let body = if operation.details().encoding == Encoding::Text { "" } else { &operation.body };
+    let body = if operation.details.encoding == Encoding::Text { "" } else { &operation.body };
     let less = lower_bodies(body, &|number| lower_numbers(number, 1)).into_iter().map(move |body| {
         let mut plan = plan.clone();
         plan.operations[which].body = body;
@@ -359,15 +359,9 @@ mod tests {
             Operation { id, at_us: id, ..Operation::post("tallies", "/").body(&body) }
         };
         let plan = Plan {
-            version: crate::plan::VERSION,
-            seed: 1,
-            scenario: "tally".to_owned(),
             profile: Profile::swarm().name,
-            settings: Settings::plain(),
-            mask: [].into(),
             operations: vec![asks(1, 0), asks(2, 5), asks(3, 9)],
-            faults: Vec::new(),
-            bug: None,
+            ..Plan::empty("tally", 1, Settings::plain())
         };
         let traded: Vec<Vec<String>> = with_operation_traded(&plan)
             .map(|plan| plan.operations.into_iter().map(|operation| operation.body).collect())

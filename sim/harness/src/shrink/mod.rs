@@ -248,7 +248,7 @@ fn shrink_until(
     let sequences = sequences::of_failure(plan, records, id.as_ref(), &named);
     guesses.extend((!named.is_empty()).then(|| items::with_only_operations(plan, named)));
     guesses.extend(one_id::candidates(plan, records, &[sequences]));
-    let trial = plan.details().trial.map(|trial| (trial, recorded::named(records, violation)));
+    let trial = plan.trial().map(|trial| (trial.clone(), recorded::named(records, violation)));
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
     // The id's sets of requests widen. The second has the requests of all its keys.
@@ -432,7 +432,7 @@ impl Shrinker<'_> {
         let mut ids = variations::ids(&records);
         // The records of variations count as steps.
         self.limit_steps(records.len() as u64);
-        let is_narrowed = whole.details().linux.is_some_and(|linux| linux.only.len() == ids.len());
+        let is_narrowed = whole.details.linux.as_ref().is_some_and(|linux| linux.only.len() == ids.len());
         if !is_narrowed && !self.try_these([variations::with_only(&whole, &ids)])? {
             return Ok(());
         }

@@ -44,7 +44,7 @@ impl Shrinker<'_> {
 
 /// A read in `look` may also occur in `before` or `after`. Each of these plans drops one of the two occurrences.
 fn without_repetitions(plan: &Plan) -> Vec<Plan> {
-    let trial = plan.details().trial.unwrap_or_default();
+    let trial = plan.trial().cloned().unwrap_or_default();
     let is_source = |id: u32| trial.requests.iter().flat_map(TrialRequest::pieces).any(|it| it.source() == Some(id));
     let mut plans = Vec::new();
     for id in trial.look.iter().filter(|id| trial.before.contains(id) || trial.after.contains(id)) {

@@ -62,11 +62,11 @@ fn is_id(uses: &[(&Operation, u64)], linked: &BTreeMap<u64, Vec<&Operation>>) ->
     let mut recurs = Vec::new();
     for (operation, number) in uses {
         if let Some(others) = linked.get(&operation.id) {
-            recurs.push(others.iter().any(|other| contains(other.target(), *number) || contains(&other.body, *number)));
+            recurs.push(others.iter().any(|other| contains(&other.path, *number) || contains(&other.body, *number)));
         }
     }
     let is_in_links = !recurs.is_empty() && !recurs.contains(&false);
-    is_in_links || uses.iter().all(|(operation, number)| contains(operation.target(), *number))
+    is_in_links || uses.iter().all(|(operation, number)| contains(&operation.path, *number))
 }
 
 fn contains(text: &str, number: u64) -> bool {

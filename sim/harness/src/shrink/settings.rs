@@ -71,7 +71,7 @@ pub(super) fn with_one_lowered(plan: &Plan) -> Vec<Plan> {
             lower.extend(with(plan, changed).filter(|changed| changed.settings != plan.settings));
         }
     }
-    let least_us = DURATION_LEAST_US.max(plan.details().last_time_jump_us());
+    let least_us = DURATION_LEAST_US.max(plan.details.last_time_jump_us());
     let durations = lower_numbers(plan.settings.duration_us, least_us).into_iter();
     lower.extend(durations.map(|duration_us| {
         let mut plan = plan.clone();
@@ -164,9 +164,8 @@ fn paths(settings: &Value) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_core::{NodeName, ServiceName};
+    use dacapo_core::NodeName;
     use dacapo_properties::Operation;
-    use dacapo_service::Method;
 
     use super::*;
     use crate::{
@@ -180,10 +179,7 @@ mod tests {
             customer: *customer,
             at_us: 0,
             after: Vec::new(),
-            service: ServiceName::of("tallies"),
-            method: Method::Get,
-            path: "/".to_owned(),
-            body: String::new(),
+            ..Operation::get("tallies", "/")
         };
         let mut settings = Settings::plain();
         settings.customers = 6;
@@ -192,15 +188,9 @@ mod tests {
         settings.survivors = Survivors::One;
         settings.limits.heads_max = 8;
         Plan {
-            version: crate::plan::VERSION,
-            seed: 1,
-            scenario: "tally".to_owned(),
             profile: "swarm".to_owned(),
-            settings,
-            mask: BTreeMap::new(),
             operations: (1..).zip(customers).map(operation).collect(),
-            faults: Vec::new(),
-            bug: None,
+            ..Plan::empty("tally", 1, settings)
         }
     }
 

@@ -202,5 +202,5 @@ impl<'a> Trials<'a> {
 
 /// How many operations, clients and faults a plan has.
 pub(super) fn size(plan: &Plan) -> usize {
-    plan.operations.len() + plan.details().clients.len() + plan.faults.len()
+    plan.operations.len() + plan.details.clients.len() + plan.faults.len()
 }

@@ -42,9 +42,7 @@ pub(super) fn with_only(plan: &Plan, ids: &[u32]) -> Plan {
 }
 
 fn changed(plan: &Plan, change: impl FnOnce(&mut Linux)) -> Option<Plan> {
-    let mut details = plan.details();
-    change(details.linux.as_mut().filter(|linux| **linux != Linux::default())?);
     let mut plan = plan.clone();
-    plan.set_details(&details);
+    change(plan.details.linux.as_mut().filter(|linux| **linux != Linux::default())?);
     Some(plan)
 }

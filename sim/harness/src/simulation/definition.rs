@@ -141,9 +141,7 @@ impl Definition {
 
     /// The requests at the end of a run, for [`Scenario::inspections`](dacapo_properties::Scenario::inspections).
     pub fn inspect(&self, operations: &[Operation]) -> Vec<Operation> {
-        let plain = |it: &Operation| it.without_details().with_method(&it.method_name());
-        let inspect = |inspect: &Inspections| inspect(&operations.iter().map(plain).collect::<Vec<_>>());
-        let mut asked = self.inspections.as_ref().map(inspect).unwrap_or_default();
+        let mut asked = self.inspections.as_ref().map(|inspect| inspect(operations)).unwrap_or_default();
         asked.extend(final_reads(&self.demands.declarations, operations, || self.actions.clone()));
         (INSPECTIONS_FROM..).zip(asked).map(|(id, operation)| Operation { id, ..operation }).collect()
     }

@@ -133,7 +133,7 @@ impl Workers<CheckError> for Runs<'_> {
         }
         let mut plan = self.check.draw(seed)?;
         // The first plan never trusts the bus, so that every check counts every promise of the bus.
-        if self.first.is_none() && plan.details().trusts_bus {
+        if self.first.is_none() && plan.details.trusts_bus {
             plan = plan.doubting_bus();
         }
         if self.environment.names_one() {

@@ -111,7 +111,7 @@ pub(super) fn reason_of(status: u16, body: &str) -> String {
 
 /// The number and the name of the action of each operation.
 pub(super) fn of_operations(plan: &crate::Plan, paths: &[String]) -> BTreeMap<u64, (u16, String)> {
-    let (numbers, mut actions) = (plan.details().actions, BTreeMap::new());
+    let (numbers, mut actions) = (plan.details.actions.clone(), BTreeMap::new());
     for operation in &plan.operations {
         // Ids and the numbers of actions count from 1. The number 0 means that the operation is of no action.
         if let Some(&number @ 1..) = (operation.id as usize).checked_sub(1).and_then(|place| numbers.get(place))

@@ -112,7 +112,7 @@ impl Tester {
         counter.actions = actions::of_operations(plan, action_paths);
         counter.planned.clear();
         for operation in &plan.operations {
-            let (method, path) = (operation.method_name(), operation.target().split('?').next().unwrap_or_default());
+            let (method, path) = (operation.method_name(), operation.path.split('?').next().unwrap_or_default());
             let found = routes.get(&operation.service).and_then(|routes| find(routes, &method, path, "").ok());
             let route = found.map(|(route, _)| route.template());
             counter.planned.insert(operation.id, traffic::row_label(&operation.service, &method, route, path));

@@ -69,7 +69,7 @@ impl Waits {
 
 /// The type that each operation of a plan awaits.
 pub(super) fn awaited_types(plan: &Plan) -> BTreeMap<u64, EventType> {
-    plan.operations.iter().filter_map(|it| Some((it.id, it.details().after_event?.event_type))).collect()
+    plan.operations.iter().filter_map(|it| Some((it.id, it.details.after_event.as_ref()?.event_type.clone()))).collect()
 }
 
 #[cfg(test)]

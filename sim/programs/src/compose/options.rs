@@ -102,5 +102,5 @@ impl Compose {
 
 /// Reads the pinned images from a saved plan.
 pub(crate) fn pins_in(file: &Path) -> io::Result<BTreeMap<String, ImagePin>> {
-    Ok(Plan::from_json(&text_file::decode(&fs::read(file)?)?).map_err(io::Error::other)?.details().images)
+    Ok(Plan::from_json(&text_file::decode(&fs::read(file)?)?).map_err(io::Error::other)?.details.images)
 }

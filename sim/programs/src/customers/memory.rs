@@ -36,7 +36,7 @@ impl Memory {
         let repeated = if request.plan.restores() > 0 { request.plan.operations.as_slice() } else { &[] };
         let needed = request.inspections.iter().chain(repeated).flat_map(|it| &it.after).copied().collect();
         Self {
-            epoch_us: request.plan.details().epoch_us(),
+            epoch_us: request.plan.details.epoch_us(),
             needed,
             open: request.plan.operations.iter().map(|it| (it.id, it.clone())).collect(),
             ..Self::default()

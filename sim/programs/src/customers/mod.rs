@@ -109,7 +109,7 @@ impl Work {
             updated: updated_hosts(&request.plan),
             client: request.system.client,
             hosts: request.system.hosts.iter().map(|host| (host.name.clone(), host.service.clone())).collect(),
-            origin: wall_time(request.plan.details().epoch_us(), origin_ns),
+            origin: wall_time(request.plan.details.epoch_us(), origin_ns),
             cookies: request.plan.behaviour().cookies.then(|| RefCell::new(memory.cookies.clone())),
         }
     }

@@ -5,9 +5,7 @@
 
 use std::ops::Range;
 
-use dacapo_harness::{Trigger, fault::points};
-
-use crate::script::ParsedPlan;
+use dacapo_harness::{Plan, Trigger, fault::points};
 
 /// How long a customer waits while no fault is active. After one such timeout, it waits twice as long.
 const LONG_WAIT_US: u64 = 60_000_000;
@@ -24,14 +22,14 @@ pub(crate) struct Patience {
 
 impl Patience {
     #[expect(clippy::single_range_in_vec_init, reason = "it is a list of stretches of time")]
-    pub(crate) fn of(plan: &ParsedPlan) -> Self {
+    pub(crate) fn of(plan: &Plan) -> Self {
         let (default_us, end_us) = (plan.settings.attempt_deadline_us, plan.settings.duration_us);
         let period_of = |fault: &dacapo_harness::Fault| match fault.trigger {
             Trigger::At { us } if us <= end_us => Some(us..us.saturating_add(fault.duration_us).min(end_us) + 1),
             Trigger::At { .. } => None,
             Trigger::On { .. } => Some(points::earliest_us(&fault.trigger)..end_us + 1),
         };
-        match plan.details().patience_us {
+        match plan.details.patience_us {
             Some(short_us) => Self { short_us, impatient: vec![0..end_us], is_default: false },
             None if !plan.behaviour().patient_customers => {
                 Self { short_us: default_us, impatient: vec![0..u64::MAX], is_default: false }

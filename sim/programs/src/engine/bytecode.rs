@@ -21,7 +21,7 @@ use super::Engine;
 use crate::{
     prepared::{PreparedDisks, Variant, announce_once},
     run_request::{Bytecode, Ending, RunRequest, Task},
-    script::{Move, ParsedPlan, REST_US, Script, blank},
+    script::{Move, REST_US, Script, blank},
     system::HostSpec,
 };
 
@@ -30,8 +30,8 @@ pub(super) type BytecodeCache = Mutex<BTreeMap<(Variant, BTreeSet<ServiceName>),
 
 impl<S: Scenario> Engine<S> {
     /// Returns the bytecode that the runs of a plan begin with. The plan must already be prepared.
-    pub(super) fn bytecode(&self, plan: &ParsedPlan) -> Bytecode {
-        let services = &plan.details().precompiled;
+    pub(super) fn bytecode(&self, plan: &Plan) -> Bytecode {
+        let services = &plan.details.precompiled;
         if !self.system.hosts.iter().any(|host| host.is_precompiled(services)) {
             return Bytecode::None;
         }
@@ -44,16 +44,16 @@ impl<S: Scenario> Engine<S> {
         disks.as_ref().map_or(Bytecode::None, |disks| Bytecode::Given(disks.folder.clone()))
     }
 
-    fn compile(&self, plan: &ParsedPlan) -> io::Result<PreparedDisks> {
+    fn compile(&self, plan: &Plan) -> io::Result<PreparedDisks> {
         let (system, preparation) = self.starting_state(plan);
-        let script = warm_up_script(&system.hosts, &plan.details().precompiled);
-        let request = RunRequest::plain(ParsedPlan::new(compile_plan(plan)), system, preparation, Task::Play(script));
+        let script = warm_up_script(&system.hosts, &plan.details.precompiled);
+        let request = RunRequest::plain(compile_plan(plan), system, preparation, Task::Play(script));
         let purpose = digest_of(0, &(request.plan.to_json(), serde_json::to_vec(&request.preparation)?));
         PreparedDisks::of_bytecode(&request.system.hosts, purpose, |result| self.collect(request.clone(), result))
     }
 
     fn collect(&self, request: RunRequest, result: &Path) -> io::Result<()> {
-        let names: Vec<&str> = request.plan.details().precompiled.iter().map(ServiceName::as_str).collect();
+        let names: Vec<&str> = request.plan.details.precompiled.iter().map(ServiceName::as_str).collect();
         announce_once(&format!("compiling the Python modules of {}, once for all runs", names.join(", ")));
         let request = RunRequest { bytecode: Bytecode::Collect(result.to_owned()), allows_exits: true, ..request };
         let run = self.run_unjudged(&request, None).map_err(|error| io::Error::other(error.to_string()))?;
@@ -62,14 +62,12 @@ impl<S: Scenario> Engine<S> {
 }
 
 /// Returns the plan of the run that compiles. It is identical for all trials of a test.
-fn compile_plan(original: &ParsedPlan) -> Plan {
-    let (mut plan, source) = (blank(""), original.details());
-    let mut details = plan.details();
-    (details.date_us, details.revision, details.ready_within_us) =
+fn compile_plan(original: &Plan) -> Plan {
+    let (mut plan, source) = (blank(""), &original.details);
+    (plan.details.date_us, plan.details.revision, plan.details.ready_within_us) =
         (source.date_us, source.revision, source.ready_within_us);
-    details.precompiled.clone_from(&source.precompiled);
-    details.trial = Some(Trial::default());
-    plan.set_details(&details);
+    plan.details.precompiled.clone_from(&source.precompiled);
+    plan.details.trial = Some(Trial::default());
     plan
 }
 

@@ -14,7 +14,6 @@ use crate::{
     prepared::{self, PreparedDisks},
     program::ProgramSpec,
     run_request::prepared_hosts,
-    script::ParsedPlan,
     system::{CodeSpec, HostSpec, Stage, SystemSpec},
 };
 
@@ -24,12 +23,8 @@ const SEED: u64 = u64::from_be_bytes(*b"database");
 impl<S: Scenario> Engine<S> {
     /// Prepares the databases, records in `system` the disk that each starts from, and returns those disks.
     /// `plan` is the preparation's plan.
-    pub(super) fn prepare_databases(
-        &self,
-        system: &mut SystemSpec,
-        plan: &ParsedPlan,
-    ) -> io::Result<Vec<PreparedDisks>> {
-        let (plan, mut results) = (ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) }), Vec::new());
+    pub(super) fn prepare_databases(&self, system: &mut SystemSpec, plan: &Plan) -> io::Result<Vec<PreparedDisks>> {
+        let (plan, mut results) = (Plan { seed: SEED, ..plan.clone() }, Vec::new());
         for n in 0..system.hosts.len() {
             if !may_start_alone(&system.hosts[n], &system.hosts) {
                 continue;

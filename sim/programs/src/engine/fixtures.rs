@@ -5,14 +5,13 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use dacapo_harness::RunOptions;
+use dacapo_harness::{Plan, RunOptions};
 use dacapo_properties::Scenario;
 
 use super::{Engine, Run};
 use crate::{
     prepared::Variant,
     run_request::{RunRequest, Task},
-    script::ParsedPlan,
     tables::fixtures::{FixtureQuery, Fixtures},
 };
 
@@ -23,19 +22,19 @@ const CACHED_ROWS_MAX: usize = 200_000;
 pub(super) type FixtureCache = Mutex<BTreeMap<(Variant, FixtureQuery), Fixtures>>;
 
 impl<S: Scenario> Engine<S> {
-    pub(super) fn finish_readings(&self, plan: &ParsedPlan, run: &mut Run) {
+    pub(super) fn finish_readings(&self, plan: &Plan, run: &mut Run) {
         for raw in std::mem::take(&mut run.raw_readings) {
             run.evidence.readings.push(raw.finish(&|query| self.fixtures(plan, &query)));
         }
     }
 
-    fn fixtures(&self, plan: &ParsedPlan, query: &FixtureQuery) -> Fixtures {
+    fn fixtures(&self, plan: &Plan, query: &FixtureQuery) -> Fixtures {
         let mut cache = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.values().flatten().map(|dump| dump.row_count()).sum::<usize>() > CACHED_ROWS_MAX {
             cache.clear();
         }
         let read = || {
-            let faultless = self.build_request(plan.clone().without_faults(), &RunOptions::default());
+            let faultless = self.build_request(Plan { faults: Vec::new(), ..plan.clone() }, &RunOptions::default());
             self.read_fixtures(faultless, query).map_err(|why| format!("when it starts alone, {why}"))
         };
         cache.entry((self.variant(plan), query.clone())).or_insert_with(read).clone()

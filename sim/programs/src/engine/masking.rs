@@ -11,7 +11,6 @@ use crate::{
     observe::protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
     observe::story::PATH_TOKENS_MAX,
     root::MountSource,
-    script::ParsedPlan,
     system::HostSpec,
 };
 
@@ -43,7 +42,7 @@ pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String>
     candidates
 }
 
-pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &ParsedPlan) {
+pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Plan) {
     if recorded.records.is_empty() && recorded.violation.is_none() {
         return;
     }

@@ -2,7 +2,7 @@
 
 use dacapo_core::{Limits, Timestamp};
 use dacapo_harness::{
-    Harm, Outcome, PlanError, RunOptions,
+    Harm, Outcome, Plan, PlanError, RunOptions,
     campaign::policy,
     engine::{Carried, phases},
     outside,
@@ -20,12 +20,11 @@ use crate::{
         Audit, EVERYTHING_ENDS, Ending, Exit, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest,
         STARTS_AGAIN, STEPS_COMMIT_WHOLE, UPDATE_PARKS_NO_KEY,
     },
-    script::ParsedPlan,
 };
 
 impl<S: Scenario> Engine<S> {
     /// Checks a plan, prepares its system, and returns the request for its run.
-    pub(crate) fn admit(&self, plan: &ParsedPlan, options: &RunOptions, audit: Audit) -> Result<RunRequest, PlanError> {
+    pub(crate) fn admit(&self, plan: &Plan, options: &RunOptions, audit: Audit) -> Result<RunRequest, PlanError> {
         plan.check(&self.scenario)?;
         self.check_rolling_updates(plan)?;
         self.prepare(plan)?;
@@ -52,19 +51,19 @@ impl<S: Scenario> Engine<S> {
         }
     }
 
-    fn build_judge(&self, plan: &ParsedPlan) -> Judge {
+    fn build_judge(&self, plan: &Plan) -> Judge {
         if !self.scenario.has_programs_on_bus() {
             return Judge::without_bus(self.scenario.properties());
         }
         let properties =
-            || policy::demanded_of_programs(plan.details(), outside::demanded_by(plan, self.scenario.properties()));
+            || policy::demanded_of_programs(&plan.details, outside::demanded_by(plan, self.scenario.properties()));
         // Each restore of the log needs a fresh set of properties.
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
-        policy::judging_keys(judge.judging_pauses(plan.pauses_service()), plan.details())
+        policy::judging_keys(judge.judging_pauses(plan.pauses_service()), &plan.details)
     }
 
-    fn check_rolling_updates(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
+    fn check_rolling_updates(&self, plan: &Plan) -> Result<(), PlanError> {
         for fault in &plan.faults {
             let Harm::RollingUpdate { hosts, .. } = &fault.what else { continue };
             if let Some(host) = self.system.hosts.iter().find(|it| hosts.contains(&it.name) && it.former.is_none()) {
@@ -80,7 +79,7 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Builds the outcome. A violation that the simulator may have caused becomes `BEYOND_LIMITS`, and secrets are masked.
-    pub(crate) fn outcome(&self, plan: &ParsedPlan, run: &Run, mut carried: Carried, options: &RunOptions) -> Outcome {
+    pub(crate) fn outcome(&self, plan: &Plan, run: &Run, mut carried: Carried, options: &RunOptions) -> Outcome {
         let recorded = &mut carried.recorded;
         // There is an *excuse* if the simulator has refused a program something that may explain the failure.
         if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)

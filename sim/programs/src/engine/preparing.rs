@@ -3,14 +3,13 @@
 
 use std::{io, path::Path, sync::PoisonError};
 
-use dacapo_harness::{Plan, PlanError, Settings, plan};
+use dacapo_harness::{Plan, PlanError, Settings};
 use dacapo_properties::Scenario;
 
 use super::Engine;
 use crate::{
     prepared::{PreparedDisks, Variant},
     run_request::{Ending, Preparation, RunRequest, Task, prepared_hosts},
-    script::ParsedPlan,
     system::SystemSpec,
 };
 
@@ -26,13 +25,13 @@ pub(super) struct PreparedBase {
 
 impl<S: Scenario> Engine<S> {
     /// Runs the preparation for this plan, unless it has already run.
-    pub(super) fn prepare(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
+    pub(super) fn prepare(&self, plan: &Plan) -> Result<(), PlanError> {
         if prepared_hosts(&self.system.hosts).is_empty() {
             return Ok(());
         }
         let variant = self.variant(plan);
         let build = || {
-            let plan = ParsedPlan::new(preparation_plan(variant));
+            let plan = preparation_plan(variant);
             let base = self.prepare_system(self.system.clone(), &plan)?;
             // With `single_start`, a first start is prepared only if the start in a run does not add to it.
             if plan.behaviour().single_start { self.ensure_one_start(base, &plan) } else { Ok(base) }
@@ -43,7 +42,7 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Returns the system and the preparation to put into the request of a run.
-    pub(super) fn starting_state(&self, plan: &ParsedPlan) -> (SystemSpec, Preparation) {
+    pub(super) fn starting_state(&self, plan: &Plan) -> (SystemSpec, Preparation) {
         let cache = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(Ok(PreparedBase { system, prepared })) = cache.get(&self.variant(plan)) else {
             return (self.system.clone(), Preparation::None);
@@ -53,8 +52,8 @@ impl<S: Scenario> Engine<S> {
 
     /// Returns the plan's settings that affect the preparation. A plan that is not portable uses revision 0 for installed programs,
     /// unless `driver_opts` change their disks. Images need at least revision 1.
-    pub(super) fn variant(&self, plan: &ParsedPlan) -> Variant {
-        let details = plan.details();
+    pub(super) fn variant(&self, plan: &Plan) -> Variant {
+        let details = &plan.details;
         let has_images = self.system.hosts.iter().any(|host| host.root.is_some());
         let has_driver_opts = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
         let applies_driver_opts = has_driver_opts && plan.behaviour().compose_keys;
@@ -63,7 +62,7 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Prepares a system, or finds the result in the cache. `plan` is the preparation's plan.
-    pub(super) fn prepare_system(&self, system: SystemSpec, plan: &ParsedPlan) -> io::Result<PreparedBase> {
+    pub(super) fn prepare_system(&self, system: SystemSpec, plan: &Plan) -> io::Result<PreparedBase> {
         if prepared_hosts(&system.hosts).is_empty() {
             return Ok(PreparedBase { system, prepared: None });
         }
@@ -76,7 +75,7 @@ impl<S: Scenario> Engine<S> {
         Ok(PreparedBase { system, prepared: Some(prepared) })
     }
 
-    pub(super) fn run_steps(&self, system: &SystemSpec, plan: &ParsedPlan, result: &Path) -> io::Result<()> {
+    pub(super) fn run_steps(&self, system: &SystemSpec, plan: &Plan, result: &Path) -> io::Result<()> {
         let request =
             RunRequest::plain(plan.clone(), system.clone(), Preparation::Make(result.to_owned()), Task::Workload);
         let run = self.run_unjudged(&request, None);
@@ -92,11 +91,7 @@ impl<S: Scenario> Engine<S> {
 
 /// The plan under which a preparation runs.
 fn preparation_plan(variant: Variant) -> Plan {
-    let (scenario, profile, mask, operations, faults, bug) = Default::default();
-    let (version, seed, settings) = (plan::VERSION, PREPARATION_SEED, Settings::plain());
-    let mut plan = Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug };
-    let mut details = plan::PlanDetails::default();
-    (details.date_us, details.revision) = (variant.date_us, variant.revision);
-    plan.set_details(&details);
+    let mut plan = Plan::empty("", PREPARATION_SEED, Settings::plain());
+    (plan.details.date_us, plan.details.revision) = (variant.date_us, variant.revision);
     plan
 }

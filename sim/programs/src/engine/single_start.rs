@@ -20,7 +20,7 @@ use super::{Engine, preparing::PreparedBase};
 use crate::{
     prepared::{PreparedDisks, announce_once},
     run_request::{Preparation, RunRequest, SecondStart, Task},
-    script::{ParsedPlan, Role, Table},
+    script::{Role, Table},
     system::{HostSpec, SystemSpec},
     tables::has_time_of_day,
 };
@@ -42,7 +42,7 @@ struct Verdict {
 
 impl<S: Scenario> Engine<S> {
     /// Postpones services until no second start has an effect. `plan` is the preparation's plan.
-    pub(super) fn ensure_one_start(&self, mut base: PreparedBase, plan: &ParsedPlan) -> io::Result<PreparedBase> {
+    pub(super) fn ensure_one_start(&self, mut base: PreparedBase, plan: &Plan) -> io::Result<PreparedBase> {
         while let Some(prepared) = base.prepared.as_ref().filter(|_| base.system.hosts.iter().any(is_auto_prepared)) {
             let verdict = self.verdict(&base.system, prepared, plan)?;
             let postponed = verdict.postpone_hosts(&base.system);
@@ -57,12 +57,12 @@ impl<S: Scenario> Engine<S> {
         Ok(base)
     }
 
-    fn verdict(&self, system: &SystemSpec, prepared: &PreparedDisks, plan: &ParsedPlan) -> io::Result<Verdict> {
+    fn verdict(&self, system: &SystemSpec, prepared: &PreparedDisks, plan: &Plan) -> io::Result<Verdict> {
         let file = prepared.folder.join(VERDICT_FILE);
         if let Ok(cached) = serde_json::from_slice(&fs::read(&file).unwrap_or_default()) {
             return Ok(cached);
         }
-        let plan = ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) });
+        let plan = Plan { seed: SEED, ..plan.clone() };
         let preparation = Preparation::Made(prepared.folder.clone());
         let verdict = self.try_second_start(&RunRequest::plain(plan, system.clone(), preparation, Task::StartAgain))?;
         // If the write fails or is incomplete, the next reader computes the same verdict again.

@@ -3,31 +3,31 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::trace::{InProgram, What};
-use dacapo_harness::{RunOptions, secrets::masked};
+use dacapo_harness::{Plan, RunOptions, secrets::masked};
 use dacapo_properties::{Moment, Scenario};
 
 use super::{Engine, Run};
 use crate::{
     run_request::{Ending, Exit, Listener, ProbeReport, RunRequest, Task},
-    script::{ParsedPlan, Script, ScriptRun},
+    script::{Script, ScriptRun},
     system::HostSpec,
 };
 
 impl<S: Scenario> Engine<S> {
     /// Runs a test on an additional host. Returns the test's failure message, if it failed.
-    pub(crate) fn record(&self, plan: ParsedPlan, test: HostSpec, to: Listener<'_>) -> Result<Option<String>, String> {
+    pub(crate) fn record(&self, plan: Plan, test: HostSpec, to: Listener<'_>) -> Result<Option<String>, String> {
         let mut request = RunRequest { captures: true, ..self.request_for(plan, Task::Record)? };
         request.system.hosts.push(test);
         let run = self.run_to_end(&request, Some(to))?;
         Ok(if let Some(Ending::TestFailed(how)) = run.ending { Some(how) } else { None })
     }
 
-    pub(crate) fn play(&self, plan: ParsedPlan, script: Script) -> Result<ScriptRun, String> {
+    pub(crate) fn play(&self, plan: Plan, script: Script) -> Result<ScriptRun, String> {
         let request = RunRequest { allows_exits: true, ..self.request_for(plan, Task::Play(script))? };
         self.run_to_end(&request, None).map(|run| ScriptRun { refusals: run.refusals, ..run.evidence })
     }
 
-    fn request_for(&self, plan: ParsedPlan, task: Task) -> Result<RunRequest, String> {
+    fn request_for(&self, plan: Plan, task: Task) -> Result<RunRequest, String> {
         self.prepare(&plan).map_err(|error| error.to_string())?;
         Ok(RunRequest { task, ..self.build_request(plan, &RunOptions::default()) })
     }

@@ -31,7 +31,7 @@ pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
     hosts::{HostReport, HostRole},
     hours::{HOURS_US, WaitReport, in_words},
-    plans::{ParsedPlan, baseline, blank},
+    plans::{baseline, blank, with_seed_of_trial},
     response::{Answer, shape, split_url, text_of},
 };
 use crate::refusals::Refusals;

@@ -13,7 +13,7 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Move, ParsedPlan, Part, SHORT, Script, wait_us};
+use super::{Move, Part, SHORT, Script, baseline, wait_us};
 use crate::{
     observe::protocols::secrets::masked,
     run_request::{RunRequest, Task},
@@ -49,12 +49,12 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     // The start waits for every service that gets a request at any time.
     let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
-    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..whole.baseline(&bare) };
+    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..baseline(whole, &bare) };
     // `Trigger::On` waits for a call. If any fault does not, the start has them all.
     if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
         plan.faults.clone_from(&whole.faults);
     }
-    let (plan, task) = (ParsedPlan::new(plan), Task::Play(Script(vec![Move::BranchPoint])));
+    let (plan, task) = (plan, Task::Play(Script(vec![Move::BranchPoint])));
     let mut start = RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() };
     // Trials and baselines differ in this, and neither uses it.
     start.system.settle_us = 0;

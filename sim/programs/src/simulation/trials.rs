@@ -41,8 +41,9 @@ impl Simulation {
         let print = |label: &str, line: &str| eprintln!("{label}: {line}");
         if let Which::Seeds(seeds) = &mut which {
             let (name, profile) = (self.definition.name, &self.definition.profile);
-            let suite = Suite::learn(Arc::clone(&runs), name, profile, &|plan| self.set_details(plan), &print, &|_| {})
-                .map_err(wrong)?;
+            let suite =
+                Suite::learn(Arc::clone(&runs), name, profile, &|plan| self.apply_settings(plan), &print, &|_| {})
+                    .map_err(wrong)?;
             let last = seeds.iter().max().copied().unwrap_or_default();
             trials.seeds = suite.seeds_from(1).take(last as usize).collect();
             seeds.retain(|seed| (1..=trials.seeds.len() as u64).contains(seed));

@@ -106,7 +106,7 @@ impl<'a> Run<'a> {
             self.faults.begin_after(self.origin_ns.unwrap_or_default() / US_NS);
             (self.aims, self.grace_ns) = (aims::Aim::all(plan, &self.names), recovery::grace_ns(plan));
         }
-        (self.request, self.specs, self.details) = (whole, &whole.system.hosts, plan.details());
+        (self.request, self.specs, self.details) = (whole, &whole.system.hosts, &plan.details);
         let only = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
         for (n, host) in self.hosts.iter().enumerate() {
             if let Some(process) = &host.process {

@@ -74,7 +74,7 @@ impl Machines {
             let setup = Setup::new(&mut disk, host, &request.system.hosts[..regular], saved.is_some());
             let view = setup.finish(behaviour.own_tmp && !request.prepares())?;
             if let Bytecode::Given(folder) = &request.bytecode
-                && host.is_precompiled(&request.plan.details().precompiled)
+                && host.is_precompiled(&request.plan.details.precompiled)
             {
                 disk.load_bytecode(&folder.join(host.service.as_str()))?;
             }

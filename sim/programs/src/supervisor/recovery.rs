@@ -1,8 +1,10 @@
 //! Computes the times that depend on the length of an outage: how long programs get to recover, and the back-off before
 //! a program that exits during the outage is restarted.
 
+use dacapo_harness::Plan;
+
 use super::{Run, SECOND_NS, US_NS, starts::RESTART_NS};
-use crate::{script::ParsedPlan, swarm::is_outage};
+use crate::swarm::is_outage;
 
 /// The time allowed for recovery after short outages, unless the user allows more. Fail-overs are slow.
 const RECOVERY_NS: u64 = 60 * SECOND_NS;
@@ -15,7 +17,7 @@ const STABLE_NS: u64 = 10 * SECOND_NS;
 
 /// The extra recovery time that a plan's longest outage earns. A program that doubles its wait after each failure may wait
 /// as long again as the outage has lasted, and longer with jitter.
-pub(super) fn grace_ns(plan: &ParsedPlan) -> u64 {
+pub(super) fn grace_ns(plan: &Plan) -> u64 {
     let outages = plan.faults.iter().filter(|fault| is_outage(&fault.what)).map(|fault| fault.duration_us);
     let longest_ns = outages.max().unwrap_or_default().min(plan.settings.duration_us) * US_NS;
     if plan.behaviour().long_outages && longest_ns > SHORT_OUTAGE_NS { 2 * longest_ns } else { 0 }

@@ -103,7 +103,7 @@ impl Start {
             request.plan.trial().is_some_and(|trial| trial.requests.iter().any(|it| it.service == spec.service));
         let is_published_to_test = request.is_test_run() && !spec.published.is_empty();
         let is_called = is_called || is_tried || spec.is_bus || is_published_to_test;
-        let is_left_out = spec.is_client && !request.plan.details().clients.contains_key(&spec.name);
+        let is_left_out = spec.is_client && !request.plan.details.clients.contains_key(&spec.name);
         Self {
             awaits_health: spec.health.is_some() && !spec.is_client,
             awaits_setup: spec.awaits_setup && !spec.is_client,

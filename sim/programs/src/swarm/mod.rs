@@ -103,8 +103,8 @@ pub(crate) fn is_default(profile: &str) -> bool {
 /// Whether a run is longer than usual although nobody has asked for that.
 pub(crate) fn is_lengthened(plan: &Plan) -> bool {
     let is_longer = plan.behaviour().long_outages && plan.settings.duration_us > USUAL_RUN_US;
-    let may_grow = is_default(plan.profile_name()) || plan.faults.iter().any(splits::is_split);
-    is_longer && may_grow && !plan.profile_name().contains(LASTING)
+    let may_grow = is_default(&plan.profile) || plan.faults.iter().any(splits::is_split);
+    is_longer && may_grow && !plan.profile.contains(LASTING)
 }
 
 /// Whether some host is unreachable while this fault lasts.
@@ -140,7 +140,7 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
     plan.settings.store = StoreKind::Disk;
     plan.add_planned(scenario);
     plan.mask = swarm::mask(seed, profile);
-    let mut details = plan.details();
+    let mut details = plan.details.clone();
     let cast = &FaultTargets::of(&plan, scenario, hosts);
     details.revision = REVISION;
     let clients = hosts::cast_of(scenario, |name| scenario.clients().contains(name)).instances();
@@ -153,7 +153,7 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
         || plan.mask.contains_key(&Family::UnorderedNames)
         || plan.faults.iter().any(|planned| matches!(planned.what, Harm::PowerCut { .. }));
     details.linux = Some(Linux::draw(plan.seed, !profile.families.is_empty()));
-    plan.set_details(&details);
+    plan.details = details;
     let can_begin = |family: Family| {
         profile.families.contains_key(&family)
             && is_met(family, scenario)
@@ -195,8 +195,8 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
 /// Whether the end of the faults may be postponed. Planned faults, time jumps and late requests rely on that end.
 fn can_move_end(plan: &Plan) -> bool {
     plan.faults.is_empty()
-        && !plan.profile_name().contains(LASTING)
-        && plan.details().time_jumps.iter().all(|jump| jump.at_us.is_none())
+        && !plan.profile.contains(LASTING)
+        && plan.details.time_jumps.iter().all(|jump| jump.at_us.is_none())
         && plan.operations.iter().all(|operation| operation.at_us < plan.settings.duration_us)
 }
 

@@ -101,18 +101,14 @@ pub(super) fn spread_work(plan: &mut Plan, scenario: &dyn Scenario, profile: &Pr
     }
     let is_count_set = profile.name.contains(OPERATIONS) || profile.operations != Profile::swarm().operations;
     if !is_count_set {
-        let mut details = plan.details();
-        for operations in details.clients.values_mut() {
+        for operations in plan.details.clients.values_mut() {
             *operations *= (run_us / profile.duration_us).min(WORK_FACTOR_MAX);
         }
-        plan.set_details(&details);
     }
     let mut stream = Stream::new(plan.seed, "workload");
     let drawn = scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, run_us)?;
-    let mut details = plan.details();
     plan.operations = drawn.operations;
-    details.actions = drawn.actions;
-    plan.set_details(&details);
+    plan.details.actions = drawn.actions;
     Ok(())
 }
 

@@ -78,7 +78,7 @@ fn a_swarm_of_another_size_has_no_disk_that_fails_and_only_a_run_without_faults_
     let fails = |plan: &Plan| plan.mask.contains_key(&Family::ReadError);
     assert!(!plans(&shop(), &named("swarm:lasting=5000ms")).iter().any(fails));
     assert!(plans(&shop(), &named("swarm:faults=read-error")).iter().any(fails));
-    let has_pieces = |plan: &Plan| plan.details().linux.is_some_and(|linux| linux.pieces_permille > 0);
+    let has_pieces = |plan: &Plan| plan.details.linux.as_ref().is_some_and(|linux| linux.pieces_permille > 0);
     assert!(!plans(&shop(), &Profile::calm()).iter().any(has_pieces));
     assert!(plans(&shop(), &named("calm:faults=reset")).iter().any(has_pieces));
 }

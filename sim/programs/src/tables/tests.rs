@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::{
     Compose, ProgramScenario,
     engine::Engine,
-    script::{Move, ParsedPlan, Part, Reading, Role, Script, blank},
+    script::{Move, Part, Reading, Role, Script, blank},
     system::SystemSpec,
 };
 
@@ -64,7 +64,7 @@ fn readings_of(file: &Path) -> Vec<Reading> {
     let cut =
         Fault { id: 1, family: Family::PowerCut, trigger: Trigger::At { us: 6_000_000 }, duration_us: 5_000_000, what };
     let moves = [Part::Look, Part::After].map(|part| [Move::Rest(3_500_000), Move::ReadTables(part)]).concat();
-    engine.play(ParsedPlan::new(Plan { faults: vec![cut], ..blank("") }), Script(moves)).unwrap().readings
+    engine.play(Plan { faults: vec![cut], ..blank("") }, Script(moves)).unwrap().readings
 }
 
 /// MariaDB is left to `tools/nightly`, which has it from `examples/stacks/install`.

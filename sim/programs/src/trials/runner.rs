@@ -28,7 +28,7 @@ use crate::{
     engine::{Engine, Run, masking},
     error::ForkServerError,
     run_request::{Audit, Ending, RunRequest, Task},
-    script::{Encounter, ParsedPlan},
+    script::Encounter,
     sources::{self, Checkout, node, second_run},
     swarm,
     system::SystemSpec,
@@ -78,7 +78,6 @@ impl<S: Scenario> TrialRunner<S> {
     }
 
     fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
-        let plan = &ParsedPlan::new(plan.clone());
         let were_trusted = self.engine.branches.are_trusted();
         let outcome = self.judged_once(plan, options, audit, calls);
         if were_trusted == self.engine.branches.are_trusted() {
@@ -90,7 +89,7 @@ impl<S: Scenario> TrialRunner<S> {
 
     fn judged_once(
         &self,
-        plan: &ParsedPlan,
+        plan: &Plan,
         options: &RunOptions,
         audit: Audit,
         calls: &mut Calls,
@@ -154,7 +153,7 @@ impl<S: Scenario> TrialRunner<S> {
     }
 
     /// Drops the refusals of the simulator that the baseline has too, since they cannot be why the trial differs from it.
-    fn clear_usual_refusals(&self, plan: &ParsedPlan, run: &mut Run) {
+    fn clear_usual_refusals(&self, plan: &Plan, run: &mut Run) {
         if let Some(trial) = plan.trial().filter(|_| !run.refusals.is_empty())
             && let Some(Ending::Done | Ending::DoesNotRestart(_) | Ending::Panicked(..)) = run.ending
             && let Ok(baseline) = self.baseline_runs().and_then(|runs| runs.play_in_turn(plan, trial))
@@ -172,7 +171,7 @@ impl<S: Scenario> TrialRunner<S> {
     /// Compares a finished trial with baselines, and records the result. Returns the judged properties and the finding.
     fn compare(
         &self,
-        plan: &ParsedPlan,
+        plan: &Plan,
         run: &mut Run,
         recorder: &mut Recorder,
         calls: &mut Calls,

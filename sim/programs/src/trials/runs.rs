@@ -34,9 +34,7 @@ use crate::{
     program::Program,
     run_request::Line,
     scenario::ProgramScenario,
-    script::{
-        Move, ParsedPlan, Part, REST_US, Script, ScriptRun, SendMode, baseline, request::secrets_in, trunk, with_loads,
-    },
+    script::{Move, Part, REST_US, Script, ScriptRun, SendMode, baseline, request::secrets_in, trunk, with_loads},
     system::{HostSpec, SystemSpec},
 };
 
@@ -94,7 +92,7 @@ impl Runs {
     /// Runs the test, and returns its exchanges and notes. It is run again if it refuses the flags that make it serial, or if it
     /// needs the disk of a service.
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Remarks), String> {
-        let plan = ParsedPlan::new(Plan { seed: RECORDING_SEED, ..blank.clone() });
+        let plan = Plan { seed: RECORDING_SEED, ..blank.clone() };
         let mut host = recording::host(&self.test, &self.hosts);
         serial::configure(&mut host.program);
         let (mut recording, mut failure) = self.record_on(host.clone(), &plan)?;
@@ -115,7 +113,7 @@ impl Runs {
     }
 
     /// Runs the test once. Also returns how it has failed, if it has.
-    fn record_on(&self, host: HostSpec, plan: &ParsedPlan) -> Result<(Recording, Option<String>), String> {
+    fn record_on(&self, host: HostSpec, plan: &Plan) -> Result<(Recording, Option<String>), String> {
         let (mut recording, hosts) = (Recording::default(), [&self.hosts, std::slice::from_ref(&host)].concat());
         let failure = self.engine.record(plan.clone(), host, &mut |line| match line {
             Line::Uncompiled(program, path) => {
@@ -139,13 +137,11 @@ impl Runs {
 
     /// Makes the runs of this plan precompile the services that had to compile modules in the recording.
     pub(super) fn precompile(&self, blank: &mut Plan) {
-        let mut details = blank.details();
-        details.precompiled.clone_from(&self.uncompiled.lock().unwrap_or_else(PoisonError::into_inner));
-        blank.set_details(&details);
+        blank.details.precompiled.clone_from(&self.uncompiled.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<ScriptRun, String> {
-        let plan = ParsedPlan::new(plan.clone());
+        let plan = plan.clone();
         let mut script = with_loads(script, plan.trial().unwrap_or(&Trial::default()));
         self.expect_confirmation(&plan, &mut script);
         let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| script.is_traced());
@@ -206,20 +202,19 @@ impl Runs {
     }
 
     /// The baseline in which the tried requests come in the order of the trial.
-    pub(crate) fn play_in_turn(&self, plan: &ParsedPlan, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
+    pub(crate) fn play_in_turn(&self, plan: &Plan, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
         let mode = if trial.tried.len() == 2 { SendMode::InTurn(&[0, 1]) } else { SendMode::InTurn(&[0]) };
-        self.play_once(&plan.baseline(trial), Script::of(trial, mode, REST_US))
+        self.play_once(&baseline(plan, trial), Script::of(trial, mode, REST_US))
     }
 
     /// The places at which the trial of a plan can find a violation.
     pub fn visible(&self, plan: &Plan) -> BTreeSet<Place> {
-        let plan = &ParsedPlan::new(plan.clone());
         let Some(trial) = plan.trial() else { return BTreeSet::new() };
         let rules = Rules::of(trial, &self.test.ignored);
         let mut runs = vec![self.play_in_turn(plan, trial)];
         if trial.tried.len() == 1 {
             // What a request deletes shows only in a run in which the request is lost.
-            runs.push(self.play_once(&plan.baseline(trial), Script::of(trial, SendMode::Lost, REST_US)));
+            runs.push(self.play_once(&baseline(plan, trial), Script::of(trial, SendMode::Lost, REST_US)));
         }
         // They are masked as those of a finding are, since a bug of an earlier release has only the masked names.
         let (given, mut visible) = (given_secrets(&self.engine.system.hosts, plan), BTreeSet::new());
@@ -233,7 +228,7 @@ impl Runs {
 
     /// Tells the script of a plan that tries one request which response confirms that request: the one that its baseline gets.
     /// The judge reports it if that run fails. Trials of revision 0, and bursts, expect none.
-    pub(crate) fn expect_confirmation(&self, plan: &ParsedPlan, script: &mut Script) {
+    pub(crate) fn expect_confirmation(&self, plan: &Plan, script: &mut Script) {
         if let Some(trial) = plan.trial().filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
             && trial.circumstance() != Some(&Circumstance::Burst)
             && let Ok(baseline) = self.play_in_turn(plan, trial)

@@ -158,9 +158,7 @@ fn an_early_read_is_a_warning_only_in_a_run_whose_length_nobody_has_asked_for() 
     let [drawn, asked] = ["swarm", "swarm:lasting=30000ms"].map(|profile| {
         let scenario = ProgramScenario::of("early", &programs, &[dacapo_programs::Checker::Set], None);
         let mut plan = dacapo_programs::draw(&scenario, 1, &Profile::calm()).expect("is drawn");
-        let details = plan.details();
         (plan.profile, plan.settings.duration_us) = (profile.to_owned(), 30 * SECOND_US);
-        plan.set_details(&details);
         let runner = ProgramRunner::start(scenario, &programs, Duration::from_secs(1)).expect("it starts");
         let outcome = runner.run(&plan, &RunOptions { keep: Keep::All, ..RunOptions::default() }).expect("it runs");
         (format!("{:?}", outcome.records).contains("no_early_read"), outcome.violation.is_none())

@@ -1,4 +1,4 @@
-//! The requests of a test: any method, damaged details, and answers that are used in the end.
+//! The requests of a test: any method, and answers that are used in the end.
 
 use dacapo_programs::{Checker, ProgramScenario, prelude::*};
 
@@ -6,7 +6,7 @@ use dacapo_programs::{Checker, ProgramScenario, prelude::*};
 fn echoing(operation: Operation) -> Simulation {
     Simulation::of_programs([executable("app", 1, "/bin/sleep").argument("999")])
         .client(|_, operation: Operation| async move {
-            Ok((200, format!("{} {}", operation.method_name(), operation.target())))
+            Ok((200, format!("{} {}", operation.method_name(), operation.path)))
         })
         .ready_within(std::time::Duration::ZERO)
         .faults(Faults::calm())
@@ -25,23 +25,12 @@ fn a_request_at_the_end_takes_path_and_answer_of_a_patch_but_not_its_method() {
 }
 
 #[test]
-fn damaged_details_are_an_error_also_after_further_changes() {
-    let order = Operation::post("app", "/orders/1").header("x-key", "7");
-    let pay = Operation::post("app", format!("{}/pay", order.path)).body(&1);
-    for simulation in [echoing(pay.clone()), echoing(order).inspect(move |_| vec![pay.clone()])] {
-        let error = simulation.try_check(seeds(1)).expect_err("it would lose /pay").to_string();
-        assert!(error.contains("damaged") && error.contains("other.target()"), "{error}");
-    }
-    let scenario = ProgramScenario::of("damaged", &[executable("app", 1, "/bin/true")], &[], None);
+fn a_plan_of_a_later_revision_is_refused() {
+    let scenario = ProgramScenario::of("later", &[executable("app", 1, "/bin/true")], &[], None);
     let mut plan = dacapo_programs::draw(&scenario, 1, &dacapo_harness::Profile::swarm()).expect("is drawn");
     assert_eq!(plan.check(&scenario), Ok(()));
-    let (mut later, mut details) = (plan.clone(), plan.details());
-    details.revision += 1;
-    later.set_details(&details);
-    assert!(later.check(&scenario).is_err_and(|error| error.to_string().contains("later version")));
-    plan.profile.push_str("-mine");
-    plan.set_details(&plan.details());
-    assert!(plan.check(&scenario).is_err_and(|error| error.to_string().contains("damaged")));
+    plan.details.revision += 1;
+    assert!(plan.check(&scenario).is_err_and(|error| error.to_string().contains("later version")));
 }
 
 #[test]

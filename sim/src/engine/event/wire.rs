@@ -14,7 +14,7 @@ pub const ENCODED_ONE_IN: u64 = 8;
 
 /// Whether the frames of this plan's run go through their encoding.
 pub(super) fn encodes(plan: &Plan) -> bool {
-    stateless(plan.seed, "wire encoding", &()).is_multiple_of(ENCODED_ONE_IN) && !plan.details().trusts_bus
+    stateless(plan.seed, "wire encoding", &()).is_multiple_of(ENCODED_ONE_IN) && !plan.details.trusts_bus
 }
 
 impl RunState {

@@ -135,6 +135,7 @@ impl Scenario for Tally {
             method: Method::Post,
             path: format!("/tallies/{}", draw.below(TALLIES)),
             body: format!("{{\"n\":{}}}", draw.below(100)),
+            details: dacapo_core::details::RequestDetails::default(),
         };
         (1..=operations as u64).map(operation).collect()
     }
@@ -143,12 +144,7 @@ impl Scenario for Tally {
         let look = |tally| Operation {
             id: first_id + tally,
             customer: 0,
-            at_us: 0,
-            after: Vec::new(),
-            service: ServiceName::of("tallies"),
-            method: Method::Get,
-            path: format!("/tallies/{tally}"),
-            body: String::new(),
+            ..Operation::get("tallies", format!("/tallies/{tally}"))
         };
         (0..TALLIES).map(look).collect()
     }

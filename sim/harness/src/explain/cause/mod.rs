@@ -34,7 +34,7 @@ use dacapo_picture::detail::{Action, Kind, Request, meaning::Operation};
 use self::abridge::{abridged, without_folders, without_times};
 pub(crate) use self::undone::add_undone;
 use super::Past;
-use crate::plan::TrialOutline;
+use crate::plan::Trial;
 
 /// The lengths at which a statement or a call on a file is cut, and at which a reply is.
 const TEXT_CHARS_MAX: usize = 120;
@@ -68,7 +68,7 @@ struct Facts<'a, 'p> {
 
 impl<'a> Cause<'a> {
     /// `named` are trace steps of the requests that the violation rests on. In a trial they are the requests under test.
-    pub(super) fn of(past: &Past<'a>, named: &[u64], trial: Option<&TrialOutline>) -> Self {
+    pub(super) fn of(past: &Past<'a>, named: &[u64], trial: Option<&Trial>) -> Self {
         if past.detail.actions.is_empty() || past.is_about_events() {
             return Self::default();
         }

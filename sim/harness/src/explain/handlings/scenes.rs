@@ -348,7 +348,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             What::OperationSent { operation, path, .. } if *operation == request.id => Some(path.as_str()),
             _ => None,
         });
-        sent.unwrap_or_else(|| request.target())
+        sent.unwrap_or_else(|| &request.path)
     }
 
     /// The scene of an event that was written by a request, a timer or a courier.

@@ -105,7 +105,7 @@ enum Arrival {
 
 impl RunJudge {
     pub(crate) fn new(declarations: Declarations, scenario: &dyn Scenario, plan: &Plan) -> Self {
-        let (passed_over, has_programs) = (plan.details().passed_over, scenario.has_programs_on_bus());
+        let (passed_over, has_programs) = (plan.details.passed_over.clone(), scenario.has_programs_on_bus());
         let follows_requests = declarations.rules().next().is_some();
         Self {
             requests: Requests::new(plan, has_programs),

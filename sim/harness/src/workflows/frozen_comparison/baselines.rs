@@ -80,7 +80,7 @@ pub(super) fn rolling_update(plan: &Plan) -> Option<&Fault> {
 
 /// Adds time jumps, so that the old release handles its timers before it is replaced. A run rests only after its faults.
 fn add_time_jumps(plan: &mut Plan) {
-    let mut details = plan.details();
+    let mut details = plan.details.clone();
     if details.time_jumps.iter().any(|jump| jump.at_us.is_some()) {
         return;
     }
@@ -89,7 +89,7 @@ fn add_time_jumps(plan: &mut Plan) {
         let (at_us, by_us) = (Some(plan.settings.duration_us), 1_000_000 * 4_u64.pow(index));
         details.time_jumps.push(TimeJump { at_us, by_us });
     }
-    plan.set_details(&details);
+    plan.details = details;
 }
 
 /// Makes a *control* of a baseline: the same requests, a little later and with other random numbers.

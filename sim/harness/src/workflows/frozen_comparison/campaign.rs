@@ -19,7 +19,7 @@ use crate::{
     acceptance::Acceptance,
     campaign::{result::SeedResult, seed::Purpose},
     plan::{
-        Plan, PlanDetails,
+        Plan,
         ending::{Sought, UsualBehaviour},
     },
     workflows::{
@@ -180,7 +180,7 @@ fn with_final_reads(plan: &Plan) -> Option<Plan> {
         return None;
     }
     let mut with_reads = plan.clone();
-    with_reads.set_details(&PlanDetails { final_reads, ..with_reads.details() });
+    with_reads.details.final_reads = final_reads;
     Some(with_reads)
 }
 

@@ -383,7 +383,7 @@ impl Run {
                 all.entry(sets.find(member_of[id])).or_default().requests.insert(*id);
             }
         }
-        let runs_until_rest = plan.details().until_rest.is_some();
+        let runs_until_rest = plan.details.until_rest.is_some();
         for workflow in all.values_mut() {
             workflow.steps.sort_unstable();
             workflow.obstacle = self.obstacle_of(workflow).or(workflow.obstacle);

@@ -9,7 +9,7 @@ use dacapo_properties::{Judged, Violation};
 use super::{PROPERTY, comparison::Comparison, rules::Deviation, run::Run};
 use crate::{
     judging::properties::ENDS_AS_IN_BASELINE,
-    plan::{Plan, PlanDetails, PlanError, ending::Sought},
+    plan::{Plan, PlanError, ending::Sought},
     run::{End, Outcome, RunOptions, Runner},
     workflows::variants::run_recording,
 };
@@ -19,14 +19,14 @@ const STACK_BYTES: usize = 8 << 20;
 
 impl Plan {
     pub(super) fn seeking(mut self, ending: Option<Sought>) -> Self {
-        self.set_details(&PlanDetails { ending, ..self.details() });
+        self.details.ending = ending;
         self
     }
 
     /// Whether it is the plan of a finding about a workflow.
     #[doc(hidden)]
     pub fn seeks_ending(&self) -> bool {
-        self.details().ending.is_some()
+        self.details.ending.is_some()
     }
 }
 
@@ -37,7 +37,7 @@ pub fn run_seeking(
     options: &RunOptions,
     run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
 ) -> Result<Outcome, PlanError> {
-    let Some(sought) = plan.details().ending else { return run(options) };
+    let Some(sought) = plan.details.ending.clone() else { return run(options) };
     let (mut outcome, records) = run_recording(options, true, run)?;
     if !outcome.passed() {
         return Ok(outcome);

@@ -25,7 +25,6 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::Plan;
 
 use self::{
     frozen::{ENDS_EARLY, FrozenRun, Transcript},
@@ -34,7 +33,7 @@ use self::{
 };
 use crate::{
     run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
-    script::{ParsedPlan, Receipt, trunk},
+    script::{Receipt, trunk},
     sources::node,
 };
 
@@ -156,7 +155,7 @@ impl Branches {
         }
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
         // Receipts are kept for long, and parsed fixtures are large.
-        let request = RunRequest { plan: ParsedPlan::new(Plan::clone(&request.plan)), ..request };
+        let request = RunRequest { plan: request.plan.clone(), ..request };
         let receipt = BranchRecord { request, digest: branch.digest(Audit::None) };
         let needs_check = is_verified || is_sampled || !branch.is_done();
         if !needs_check {
@@ -359,11 +358,8 @@ fn with_hashes(audit: Audit) -> Audit {
 /// Returns the digest of a request, ignoring its audit level and whether its trial is strict.
 fn request_key(request: &RunRequest) -> u64 {
     let mut request = RunRequest { audit: Audit::None, ..request.clone() };
-    if request.plan.trial().is_some_and(|trial| trial.is_strict) {
-        let (mut plan, mut details) = (Plan::clone(&request.plan), request.plan.details().clone());
-        details.trial.iter_mut().for_each(|trial| trial.is_strict = false);
-        plan.set_details(&details);
-        request.plan = ParsedPlan::new(plan);
+    if let Some(trial) = &mut request.plan.details.trial {
+        trial.is_strict = false;
     }
     digest_of(0, &serde_json::to_string(&request).unwrap_or_default())
 }

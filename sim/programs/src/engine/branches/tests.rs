@@ -30,16 +30,14 @@ fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {
         request.path.push(Piece::Text(path.to_owned()));
         trial.requests.push(request);
     }
-    let mut details = plan.details();
-    details.trial = Some(trial);
-    plan.set_details(&details);
+    plan.details.trial = Some(trial);
     if let Some(nth) = writes {
         let host = cast::instance(&service, 0);
         let trigger = Trigger::On { host: host.clone(), point: "write".to_owned(), identity: None, nth };
         let what = Harm::Crash { host, silent: false };
         plan.faults.push(Fault { id: 1, family: Family::CrashInstance, trigger, duration_us: 1_000, what });
     }
-    Some(engine.build_request(ParsedPlan::new(plan), &RunOptions::default()))
+    Some(engine.build_request(plan, &RunOptions::default()))
 }
 
 fn branches(bytes_max: u64, forgets_contents: bool) -> Branches {
@@ -135,7 +133,7 @@ fn workers_with_equal_findings_confirm_one_and_its_strict_story_takes_no_further
         }
     });
     assert_eq!(branches.state().matched.len(), 1);
-    let strict = trials.map(|it| RunRequest { plan: ParsedPlan::new(Plan::clone(&it.plan).with_strict_trial()), ..it });
+    let strict = trials.map(|it| RunRequest { plan: it.plan.clone().with_strict_trial(), ..it });
     assert_eq!(strict.iter().filter_map(|request| branches.cached_run(request)).count(), 1);
 }
 

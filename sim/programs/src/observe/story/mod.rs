@@ -35,7 +35,7 @@ use dacapo_core::{
     NodeName, Timestamp,
     trace::{InProgram, What, history::EntryType},
 };
-use dacapo_harness::cast;
+use dacapo_harness::{Plan, cast};
 use dacapo_picture::{
     detail::{Action, Detail, Effect, Kind, meaning::Frame, tells_of_error},
     words::{grouped, shortened},
@@ -52,7 +52,7 @@ use self::{
     ties::{Source, Thread, Tie, Ties},
 };
 use super::{Observation, files::FileCall, protocols::secrets, session::Peer};
-use crate::{script::ParsedPlan, system::HostSpec};
+use crate::system::HostSpec;
 
 /// At most this many tokens are collected from the URL paths of one run.
 pub(crate) const PATH_TOKENS_MAX: usize = 256;
@@ -115,7 +115,7 @@ pub(crate) struct Observer {
 
 impl Observer {
     /// `given` are the secrets of these hosts.
-    pub(crate) fn new(hosts: &[HostSpec], plan: &ParsedPlan, given: BTreeSet<String>) -> Self {
+    pub(crate) fn new(hosts: &[HostSpec], plan: &Plan, given: BTreeSet<String>) -> Self {
         let peer =
             |it: &HostSpec| Peer { service: it.service.clone(), is_provider: !it.network.public_names.is_empty() };
         let customers = (0..plan.settings.customers).map(cast::customer);
@@ -123,7 +123,7 @@ impl Observer {
             names: hosts.iter().map(|host| host.name.clone()).chain(customers).collect(),
             machines: hosts.iter().map(|host| host.machine.clone()).collect(),
             services: hosts.iter().map(peer).collect(),
-            capture: Capture::new(plan.details().epoch_us()),
+            capture: Capture::new(plan.details.epoch_us()),
             bus: hosts.iter().position(|host| host.is_bus),
             secrets: plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
             racer: plan.trial().map(|_| hosts.len()),

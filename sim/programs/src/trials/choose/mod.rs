@@ -298,7 +298,7 @@ impl Suite {
         let Analyser { runs, blank, model } = &self.analyser;
         let Draft { trial, form } = self.draft(seed)?;
         let mut plan = Plan { seed, ..blank.clone() };
-        let mut details = blank.details();
+        let mut details = blank.details.clone();
         let mut trial = Trial::clone(&trial);
         match form {
             Form::Timing(nth) => {
@@ -335,7 +335,7 @@ impl Suite {
         trial.state_tables = model.state_tables(&trial);
         trial.doubtful_tables = model.doubtful_tables(&trial);
         details.trial = Some(trial);
-        plan.set_details(&details);
+        plan.details = details;
         Ok(plan)
     }
 

@@ -46,8 +46,8 @@ pub(in crate::trials) enum Alteration {
 impl Alteration {
     /// Returns the altered plan. `run` is the trial's own run.
     pub(in crate::trials) fn of(self, plan: &Plan, run: &ScriptRun) -> Plan {
-        let (mut altered, mut details) = (plan.clone(), plan.details());
-        let trial = details.trial.get_or_insert_default();
+        let mut altered = plan.clone();
+        let trial = altered.details.trial.get_or_insert_default();
         // Adds a restart at the `nth` time that the script reaches the stage `Answered`, such as each time that a store is back.
         let mut restart = |host: &NodeName, nth| {
             let id = altered.faults.iter().map(|fault| fault.id).max().unwrap_or_default() + 1;
@@ -64,7 +64,6 @@ impl Alteration {
             (Self::OneReplica, Some(Circumstance::Replicas { service, .. })) => trial.replicas = Some((service, 1)),
             _ => unreachable!("each circumstance asks for its own alteration"),
         }
-        altered.set_details(&details);
         altered
     }
 }

@@ -19,7 +19,7 @@ use super::{
     hosts::{self, Alteration, anomaly, only, patient},
 };
 use crate::{
-    script::{Call, HostRole, ParsedPlan, Part, REST_US, ScriptRun, SendMode, deployment::WITHOUT_CHANGES},
+    script::{Call, HostRole, Part, REST_US, ScriptRun, SendMode, baseline, deployment::WITHOUT_CHANGES},
     trials::{
         choose::crashes,
         compare::Difference,
@@ -121,13 +121,12 @@ pub(in crate::trials) fn may_be_harm(difference: &Difference) -> bool {
 }
 
 /// Returns the plan in which the crashed application instead restarts after the request, when it is idle.
-pub(in crate::trials) fn in_place_of_crash(plan: &ParsedPlan, trial: &Trial, run: &ScriptRun) -> Option<ParsedPlan> {
+pub(in crate::trials) fn in_place_of_crash(plan: &Plan, trial: &Trial, run: &ScriptRun) -> Option<Plan> {
     let fault = plan.faults.first().and_then(crashes::idle_restart)?;
     let host = hosts::report(run, fault.what.hosts().first()?).filter(|host| host.role != HostRole::Store)?;
-    let (mut restart, mut details) = (Plan { faults: vec![fault], ..plan.baseline(trial) }, plan.details().clone());
-    details.trial.as_mut()?.aim = Some(Aim::Circumstance(Circumstance::Restart { host: host.name.clone() }));
-    restart.set_details(&details);
-    Some(ParsedPlan::new(restart))
+    let mut restart = Plan { faults: vec![fault], details: plan.details.clone(), ..baseline(plan, trial) };
+    restart.details.trial.as_mut()?.aim = Some(Aim::Circumstance(Circumstance::Restart { host: host.name.clone() }));
+    Some(restart)
 }
 
 fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Result<Vec<Difference>, String> {

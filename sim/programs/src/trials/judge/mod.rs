@@ -86,7 +86,7 @@ use super::{
 use crate::{
     engine::masking::given_secrets,
     script::{
-        Answer, LONG_REST_US, ParsedPlan, Part, REST_US, RunResponse, Script, ScriptRun, SendMode, races_two_reads,
+        Answer, LONG_REST_US, Part, REST_US, RunResponse, Script, ScriptRun, SendMode, baseline, races_two_reads,
     },
 };
 
@@ -153,28 +153,28 @@ pub(super) struct Judge<'a> {
 }
 
 /// Judges the run of a trial. The error says which baseline has failed.
-pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptRun) -> Result<Option<Story>, String> {
+pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &ScriptRun) -> Result<Option<Story>, String> {
     // The rest that the last repetition of the trial used. That run decides the verdict.
     let waited_us = Cell::new(REST_US);
     let play = &|conditions, mode, rest_us| {
         let script = Script::of(trial, mode, rest_us);
         match conditions {
-            Conditions::Baseline => runs.play_once(&plan.baseline(trial), script),
+            Conditions::Baseline => runs.play_once(&baseline(plan, trial), script),
             Conditions::Altered(alteration) => runs.play_once(&alteration.of(plan, run), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
-            Conditions::Hurried(by_us) => runs.play_once(&plan.baseline(trial), variation::hurried(script, by_us)),
+            Conditions::Hurried(by_us) => runs.play_once(&baseline(plan, trial), variation::hurried(script, by_us)),
             Conditions::Restarted => {
                 let faults = plan.faults.iter().take(1).filter_map(crashes::idle_restart).collect();
-                runs.play_once(&Plan { faults, ..plan.baseline(trial) }, script)
+                runs.play_once(&Plan { faults, ..baseline(plan, trial) }, script)
             }
-            Conditions::Traced => runs.play_once(&plan.baseline(trial), script.traced()),
-            Conditions::Reloaded => runs.play_once(&plan.baseline(trial), sessions::reloading(script, trial)),
+            Conditions::Traced => runs.play_once(&baseline(plan, trial), script.traced()),
+            Conditions::Reloaded => runs.play_once(&baseline(plan, trial), sessions::reloading(script, trial)),
             Conditions::ReloadedTrial => runs.play_once(plan, sessions::reloading(script, trial)),
             Conditions::OfTrial => {
                 waited_us.set(rest_us);
                 runs.play_once(plan, script)
             }
-            Conditions::Timers => runs.play_once(&plan.baseline(trial), Script::for_timers(trial)),
+            Conditions::Timers => runs.play_once(&baseline(plan, trial), Script::for_timers(trial)),
         }
     };
     let judge = || Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
@@ -223,7 +223,7 @@ pub(crate) fn after_power_cut(
 }
 
 /// The finding for a run of a circumstance in which a program ends. None if its baseline fails too.
-pub(crate) fn after_exit(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptRun, how: &str) -> Option<Story> {
+pub(crate) fn after_exit(runs: &Runs, plan: &Plan, trial: &Trial, run: &ScriptRun, how: &str) -> Option<Story> {
     let anomaly = Anomaly::bare(trial.circumstance()?.property());
     runs.play_in_turn(plan, trial).ok()?;
     Some(story::of(plan, trial, run, &anomaly, &BTreeSet::new()).without_outcome().ending(how))

@@ -1,8 +1,10 @@
 //! Checks a crash whose result an idle restart also gives. Such a crash has only lost state, unless the restart itself does harm.
 
+use dacapo_harness::Plan;
+
 use super::{Anomaly, Conditions, ONLY_FIRST, Play, Verdict, judge, story::Story, weight::excess_of};
 use crate::{
-    script::{ParsedPlan, REST_US, Script, ScriptRun, SendMode},
+    script::{REST_US, Script, ScriptRun, SendMode},
     trials::{
         circumstances::restart::{in_place_of_crash, may_be_harm},
         compare::{CallExcess, Difference, Rules},
@@ -21,7 +23,7 @@ pub(super) enum Attribution {
 /// Judges the trial in which the host restarts when it is idle, if the crash may have done more than lose state.
 pub(super) fn examine(
     runs: &Runs,
-    plan: &ParsedPlan,
+    plan: &Plan,
     run: &ScriptRun,
     anomaly: &Anomaly,
     play: Play<'_>,

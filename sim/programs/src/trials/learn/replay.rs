@@ -77,9 +77,8 @@ impl<'a> Replay<'a> {
 
     /// Replays without automatically created folders, which would hide what a crash has left undone. `None` if the test needs them.
     fn with_strict_folders(whole: &Trial, recorded: &[Answer], runs: &'a Runs, blank: &Plan) -> Option<Self> {
-        let (mut strict, mut details) = (blank.clone(), blank.details());
-        details.strict_folders = true;
-        strict.set_details(&details);
+        let mut strict = blank.clone();
+        strict.details.strict_folders = true;
         Self::with(whole, recorded, runs, strict).ok().filter(|replay| replay.mismatches(recorded).is_empty())
     }
 

@@ -12,7 +12,7 @@ use dacapo_testkit::{Scratch, skip};
 use crate::{
     Compose, ProgramScenario,
     engine::Engine,
-    script::{Move, ParsedPlan, Part, Script, ScriptRun, blank},
+    script::{Move, Part, Script, ScriptRun, blank},
     system::SystemSpec,
     trials::{Runs, Test},
 };
@@ -105,10 +105,8 @@ impl RecordedSystem {
             faults: vec![Fault { id: 1, family: Family::PowerCut, trigger, duration_us: 1_000, what }],
             ..blank("")
         };
-        let mut details = plan.details();
-        details.trial = Some(trial);
-        plan.set_details(&details);
-        self.engine.play(ParsedPlan::new(plan), Script(moves)).unwrap()
+        plan.details.trial = Some(trial);
+        self.engine.play(plan, Script(moves)).unwrap()
     }
 
     /// The fixture makes its tables, replaces later rows also under another name, and outlasts a refused one and a power cut.
