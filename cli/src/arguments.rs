@@ -371,7 +371,7 @@ pub(crate) struct EventsArguments {
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
     /// Back up this store; a bus may be using it
-    #[arg(long, alias = "store", value_name = "FILE", conflicts_with = "bus", required_unless_present_any = ["bus", "follow"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "bus", required_unless_present_any = ["bus", "follow"])]
     pub(crate) db: Option<PathBuf>,
     /// Back up the store of this running bus, such as `http://127.0.0.1:7171`, over the network
     #[arg(long, value_name = "URL")]

@@ -12,10 +12,12 @@ use std::{
 
 use dacapo_core::{digest::digest_of, readable::readable};
 use dacapo_harness::{
-    Engines, Outcome, Plan, Runner,
+    Engine, Engines, Outcome, Plan, Runner,
     bugbase::inputs::Inputs,
+    campaign::properties,
+    engine::phases::{self, BEYOND_LIMITS},
     finding::Identity,
-    neighbours::{Nearby, neighbours},
+    neighbours::{Nearby, neighbours, passes_in_other_revision},
 };
 use dacapo_sim::bugbase::KnownBug;
 
@@ -30,6 +32,10 @@ use crate::{
 
 /// A run of programs takes seconds, so all their timings would take minutes.
 const QUICK_TIMINGS_MAX: usize = 6;
+
+/// What to do about a bug that only a new revision of the simulator may have hidden.
+pub(crate) const UNCHANGED_CODE: &str =
+    "its code is unchanged, so look for it with `dacapo sim`, and delete its file if that finds nothing";
 
 /// The verdict of a command that only shows a bug, and saves none. For programs it tries only a few timings.
 pub(crate) fn quick_verdict(
@@ -76,17 +82,33 @@ fn try_timings(
     if changes.env_differs() {
         return Nearby::Passes(0);
     }
-    // Another finding of trials may violate the same property, so a bug with a route is matched by its whole identity.
+    let timings = neighbours(plan).take(limit).collect();
+    try_plans(terminal, runner, &bug.id, timings, bug.engine, &|now| is_same_bug(bug, now))
+}
+
+/// Whether a violation is this bug. Other findings of trials may violate its property, so a bug with a route is matched whole.
+pub(crate) fn is_same_bug(bug: &KnownBug, now: &Identity) -> bool {
     let own = bug.identity();
-    let is_same = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
-    let timings = || neighbours(plan).take(limit);
-    let (id, all, begun) = (&bug.id, timings().count(), AtomicUsize::new(0));
+    if own.route.is_some() { own.is_like(now) } else { own.property == now.property }
+}
+
+/// Runs plans until one has a violation that `counts`, and shows the progress under `name`.
+pub(crate) fn try_plans(
+    terminal: &Terminal,
+    runner: &dyn Runner,
+    name: &str,
+    plans: Vec<Plan>,
+    engine: Engine,
+    counts: &dyn Fn(&Identity) -> bool,
+) -> Nearby {
+    let (all, begun) = (plans.len(), AtomicUsize::new(0));
     let begin_run = |_: &Plan| {
         begun.fetch_add(1, Ordering::Relaxed);
-        bug.engine
+        engine
     };
-    let progress = || Some(format!("{id}: its plan passes; trying timing {} of {all}", begun.load(Ordering::Relaxed)));
-    Activity::show(terminal, &progress, |_| Nearby::among(runner, timings(), &begin_run, &is_same))
+    let progress =
+        || Some(format!("{name}: its plan passes; trying timing {} of {all}", begun.load(Ordering::Relaxed)));
+    Activity::show(terminal, &progress, |_| Nearby::among(runner, plans.into_iter(), &begin_run, counts))
 }
 
 /// Describes the result of the other timings. A plan that fails is written to a file, which the verdict names.
@@ -99,6 +121,11 @@ pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
              decides with new trials",
             strong("undecided")
         )),
+        Nearby::Passes(tried) if changes.is_other_revision => {
+            // The original plan has run before.
+            let has_original = bug.original_of(bug.smallest()).is_some();
+            Ok(changes.old_plan_verdict(&passes_in_other_revision(tried + usize::from(has_original), has_original)))
+        }
         Nearby::Passes(tried) if !changes.may_fix => Ok(format!(
             "{}, with {tried} other timings too, but none of its saved inputs has changed; look for another cause, such as \
              a library or a file of data",
@@ -120,6 +147,17 @@ pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
             ))
         }
     }
+}
+
+/// Says why a run that found nothing shows no fix, if nothing in it has judged the `property` that its plan once violated.
+pub(crate) fn removed_check(subject: &Subject, property: &str, plan: &Plan, outcome: &Outcome) -> Option<String> {
+    if outcome.violation.as_ref().is_some_and(|violation| violation.property != BEYOND_LIMITS) {
+        return None;
+    }
+    // Programs may declare an assertion only when they reach it, so a fix can make its name disappear.
+    let declares_all = !subject.is_programs() || subject.is_programs_on_bus();
+    let is_gone = declares_all && outcome.passed() && !property.is_empty() && !properties::is_judged(property, outcome);
+    plan.details.removed_check.as_deref().or(is_gone.then_some(property)).map(phases::removed_check)
 }
 
 /// A warning if a passing plan no longer reaches its fault. A plan that was not shrunk may have faults that never began.
@@ -149,6 +187,8 @@ pub(crate) struct Changes {
     pub(crate) is_same_code: bool,
     /// Whether something has changed that may be a fix.
     pub(super) may_fix: bool,
+    /// Whether its plans are [of another revision](Plan::is_of_other_revision).
+    pub(super) is_other_revision: bool,
     /// Describes a service that runs a substitute for the image that it asks for, if that differs from when the bug was found.
     substitute: Option<String>,
 }
@@ -184,7 +224,22 @@ impl Changes {
         let may_fix = !is_same_subject || (!is_same_dacapo && !is_only_simulator);
         // The code of a built-in scenario is a part of Dacapo.
         let is_same_code = is_same_subject && (is_same_dacapo || !matches!(subject, Subject::BuiltIn(_)));
-        Self { summary, inputs, saved: saved.unwrap_or_default(), is_same_code, may_fix, substitute }
+        let is_other_revision = subject.scenario().is_ok_and(|scenario| bug.plan.is_of_other_revision(&*scenario));
+        Self { summary, inputs, saved: saved.unwrap_or_default(), is_same_code, may_fix, is_other_revision, substitute }
+    }
+
+    /// Whether only the simulator's revision is known to have changed. A pass then decides nothing.
+    pub(crate) const fn only_revision_differs(&self) -> bool {
+        self.is_other_revision && self.is_same_code
+    }
+
+    /// The verdict on a bug of another revision. `tried` says which plans have passed.
+    fn old_plan_verdict(&self, tried: &str) -> String {
+        if self.only_revision_differs() {
+            format!("{}: {tried}; {UNCHANGED_CODE}", bad("undecided"))
+        } else {
+            format!("{}: {self}; {tried}", good("fixed"))
+        }
     }
 
     /// Whether this shell has other variables, or a substitute image runs. A passing plan then says nothing about the bug.

@@ -6,17 +6,16 @@
 use std::{collections::BTreeMap, fs};
 
 use anyhow::Context as _;
-use dacapo_core::{finding::Finding, readable::readable};
+use dacapo_core::readable::readable;
 use dacapo_harness::{
-    bugbase::KnownBug,
+    bugbase::{KnownBug, Regression},
     finding::{Occurrence, State},
     neighbours::Nearby,
 };
 use dacapo_sim::{
-    BugBase, Engine, Outcome, Plan, RunOptions,
+    BugBase, Outcome, Plan, RunOptions,
     marks::{Needs, marks},
 };
-use serde::Serialize;
 
 use super::{
     PromoteArguments, find_bug, fix_check,
@@ -26,27 +25,10 @@ use crate::{
     exit::{Exit, Usage},
     report::Wording,
     subject::Subject,
-    terminal::{Terminal, good},
+    terminal::{Terminal, bad, good},
 };
 
-/// The contents of a regression file.
-#[derive(Serialize)]
-struct Regression<'a> {
-    story: &'a str,
-    fixed: &'a str,
-    property: &'a str,
-    mark: &'a str,
-    #[serde(skip_serializing_if = "is_default")]
-    engine: Engine,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    finding: Option<Finding>,
-    plan: &'a Plan,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands it over by reference")]
-fn is_default(engine: &Engine) -> bool {
-    *engine == Engine::default()
-}
+const FIX_FIRST: &str = "only a fixed bug can be promoted: fix it first";
 
 /// Promotes a bug.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArguments) -> anyhow::Result<Exit> {
@@ -63,6 +45,10 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
     let plan = bug.smallest();
     let (outcome, violation) =
         Occurrence::in_run(&*runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
+    if let Some(why) = fix_check::removed_check(&subject, &bug.property, plan, &outcome) {
+        terminal.aside(format_args!("{}: {why}", bad("undecided")));
+        return Ok(Exit::Inconclusive);
+    }
     if let Some(violation) = &violation {
         terminal.note(format_args!(
             "{} still breaks {}: {}",
@@ -70,7 +56,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
             violation.identity.property,
             Wording::of_occurrence(violation)
         ));
-        terminal.note("only a fixed bug can be promoted: fix it first");
+        terminal.note(FIX_FIRST);
         return Ok(Exit::Violated);
     }
     let changes = fix_check::Changes::detect(&subject, &bug, &base.path(&bug));
@@ -78,13 +64,22 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.aside(changes.undecided());
         return Ok(Exit::Inconclusive);
     }
+    // A shrunk plan of another revision may miss a bug that its original still shows.
+    if let Some(original) = bug.original_of(plan).filter(|_| changes.is_other_revision)
+        && let Ok((_, Some(now))) = Occurrence::in_run(&*runner, original, &options)
+        && fix_check::is_same_bug(&bug, &now.identity)
+    {
+        terminal.note(format_args!("the original plan of {} still fails: {}", bug.id, Wording::of_occurrence(&now)));
+        terminal.note(FIX_FIRST);
+        return Ok(Exit::Violated);
+    }
     if let nearby @ Nearby::Fails { .. } = fix_check::try_all_timings(terminal, &*runner, &bug, plan, &changes) {
         terminal.aside(fix_check::verdict(&subject, &nearby, &bug, &changes)?);
-        terminal.note("only a fixed bug can be promoted: fix it first");
+        terminal.note(FIX_FIRST);
         return Ok(Exit::Violated);
     }
     if plan.has_trial() && is_found_again(terminal, base, &bug)? {
-        terminal.note("only a fixed bug can be promoted: fix it first");
+        terminal.note(FIX_FIRST);
         return Ok(Exit::Violated);
     }
     let reached: BTreeMap<&str, u64> = outcome.reached.counts().filter(|(_, count)| *count > 0).collect();
@@ -104,14 +99,13 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         })?,
     };
     let regression = Regression {
-        story: arguments.story.as_deref().unwrap_or(&bug.message),
-        fixed: env!("CARGO_PKG_VERSION"),
-        property: &bug.property,
-        mark: &mark,
+        story: arguments.story.as_ref().unwrap_or(&bug.message).clone(),
+        fixed: env!("CARGO_PKG_VERSION").to_owned(),
+        property: bug.property.clone(),
+        mark: mark.clone(),
         engine: bug.engine,
         finding: base.occurrence(&bug).finding,
-        // Version 1 has other names for engines, so the plan gets at least 2. A later version would change how programs are run.
-        plan: &Plan { version: plan.version.max(2), ..plan.clone() },
+        plan: plan.clone(),
     };
     let path = arguments.to.join(format!("{}-{}.json", bug.property, bug.id));
     fs::create_dir_all(&arguments.to)

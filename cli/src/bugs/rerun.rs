@@ -54,6 +54,11 @@ enum RerunResult {
         /// What the property says.
         message: String,
     },
+    /// It violates nothing, but the property is no longer judged.
+    Unjudged {
+        /// Which property that is, and what to do.
+        message: String,
+    },
     /// It violates nothing.
     PassesNow,
 }
@@ -63,7 +68,7 @@ impl RerunResult {
     /// verdict to new trials. So does a different finding, unless the same value is wrong in it.
     fn is_failure(&self, saved: &Identity, is_trial: bool) -> bool {
         match self {
-            Self::PassesNow => false,
+            Self::PassesNow | Self::Unjudged { .. } => false,
             Self::FailsOtherwise { now, .. } => !is_trial || saved.shares_place(&now.identity),
             Self::StillFails { .. } | Self::FailsNearby { .. } => true,
         }
@@ -91,6 +96,7 @@ impl RerunResult {
                 format!("{} {property}: {}", bad("now violates"), Wording::of_occurrence(now))
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
+            Self::Unjudged { .. } => "is not judged".to_owned(),
             Self::PassesNow => good("passes now"),
         }
     }
@@ -196,7 +202,7 @@ fn rerun_bug(
     let (runner, is_trial) = (subject.runner()?, bug.plan.has_trial());
     let changes = fix_check::Changes::detect(&subject, bug, &base.path(bug));
     let saved = base.occurrence(bug);
-    let rerun = |plan| rerun_plan(&*runner, bug, &saved, plan);
+    let rerun = |plan| rerun_plan(&subject, &*runner, bug, &saved, plan);
     // `found` is the result of the original plan, and `small` that of the shrunk one, whose warning takes precedence.
     let (mut found, found_warning) = rerun(&bug.plan)?;
     let (mut small, small_warning) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
@@ -221,11 +227,12 @@ fn rerun_bug(
     {
         save::renew(base, bug.clone(), &subject, &bug.plan, now);
     }
-    let decision = match (&accepted, failing) {
-        (Some(acceptance), _) => Decision::passing(Standing::new(State::Accepted, &acceptance.reason)),
-        (_, Some(plan)) => {
+    let decision = match (&accepted, failing, &found) {
+        (Some(acceptance), ..) => Decision::passing(Standing::new(State::Accepted, &acceptance.reason)),
+        (_, Some(plan), _) => {
             Decision::failing(plan, None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
         }
+        (.., RerunResult::Unjudged { message }) => Decision::passing(Standing::new(State::Undecided, message)),
         // Its plans pass. That proves nothing for a trial, so new trials decide.
         _ if is_trial && !changes.env_differs() => match rechecker.check(terminal, bug, &saved.identity)? {
             Recheck::Fails(now, plan) => {
@@ -310,7 +317,9 @@ impl Decision {
         let summary = fix_check::verdict(subject, &nearby, bug, changes)?;
         let (state, ending) = match nearby {
             Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), summary)),
-            Nearby::Passes(_) if changes.env_differs() => (State::Undecided, Ending::Undecided),
+            Nearby::Passes(_) if changes.env_differs() || changes.only_revision_differs() => {
+                (State::Undecided, Ending::Undecided)
+            }
             Nearby::Passes(_) if changes.may_fix => (State::Fixed, Ending::Passes),
             // Nothing has changed that could have fixed it.
             Nearby::Passes(_) => (State::Undecided, Ending::Passes),
@@ -345,6 +354,7 @@ fn find_acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> an
 
 /// Runs one plan of a bug. Also returns a warning if the plan passes without reaching its fault.
 fn rerun_plan(
+    subject: &Subject,
     runner: &dyn Runner,
     bug: &KnownBug,
     saved: &Occurrence,
@@ -354,6 +364,9 @@ fn rerun_plan(
     let (outcome, now) =
         Occurrence::in_run(runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     let warning = fix_check::missed_fault(&outcome, bug.small.is_some()).filter(|_| outcome.passed());
+    if let Some(message) = fix_check::removed_check(subject, &bug.property, plan, &outcome) {
+        return Ok((RerunResult::Unjudged { message }, None));
+    }
     let result = match now {
         None => RerunResult::PassesNow,
         Some(now) if bug.recurs(saved, runner.scenario(), plan, &now) => {

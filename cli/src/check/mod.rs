@@ -35,7 +35,7 @@ pub(crate) struct CheckArguments {
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Read this store or backup directly; no bus is needed
-    #[arg(long, alias = "store", value_name = "FILE|URL", conflicts_with = "bus", required_unless_present = "bus")]
+    #[arg(long, value_name = "FILE|URL", conflicts_with = "bus", required_unless_present = "bus")]
     db: Option<PathBuf>,
     /// Ask this running bus, such as `http://127.0.0.1:7171`
     #[arg(long, value_name = "URL")]

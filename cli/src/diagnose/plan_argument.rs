@@ -151,21 +151,13 @@ fn from_bug(bug: KnownBug) -> NamedPlan {
 /// Reads the plan in the file of a plan, a saved bug or a regression.
 fn from_file(path: &Path) -> anyhow::Result<NamedPlan> {
     let text = files::read(path, "a plan")?;
-    let value: Option<serde_json::Value> = serde_json::from_str(&text).ok();
-    let field = |name: &str| value.as_ref().and_then(|value| value.get(name));
-    // Only a saved bug has the field `first_seen`, and only a regression has `fixed`.
-    if field("first_seen").is_some() {
+    let is_bug = serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|file| file.get("first_seen").is_some());
+    if is_bug {
         return Ok(from_bug(bugbase::read(path).map_err(|error| Usage::error(error.to_string()))?));
     }
-    let plan = match field("plan") {
-        Some(plan) => Plan::from_json(&plan.to_string()),
-        None => Plan::from_json(&text),
-    };
-    let plan = plan.map_err(|error: PlanError| Usage::error(format!("{}: {error}", path.display())))?;
-    // A regression that names no engine uses the default one. Any other plan uses the engine of its seed.
-    let found_on = field("fixed").map(|_| {
-        let named = field("engine").and_then(|engine| serde_json::from_value::<Engine>(engine.clone()).ok());
-        named.unwrap_or_default().named_in(plan.version)
-    });
-    Ok(NamedPlan { plan, known: None, found_on })
+    let malformed = |error: PlanError| Usage::error(format!("{}: {error}", path.display()));
+    Ok(match bugbase::Regression::from_json(&text).map_err(malformed)? {
+        Some(regression) => NamedPlan { plan: regression.plan, known: None, found_on: Some(regression.engine) },
+        None => NamedPlan { plan: Plan::from_json(&text).map_err(malformed)?, known: None, found_on: None },
+    })
 }

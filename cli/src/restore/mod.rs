@@ -56,7 +56,7 @@ pub(crate) struct RestoreArguments {
     #[arg(value_name = "BACKUP", required_unless_present_any = ["lost", "give_up"])]
     backup: Option<PathBuf>,
     /// The store to replace or create; with --lost the restored one, also a postgres:// address. No bus may be using it
-    #[arg(long, alias = "store", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     db: PathBuf,
     /// Bring back what came after the backup, from the former store or from the output of `dacapo events --json`
     #[arg(long, value_name = "FROM")]

@@ -219,7 +219,7 @@ pub(crate) struct SimArguments {
     #[arg(long)]
     pub(super) strict: bool,
     /// Print the details too: each finding in full, faults by kind, checks by property, coverage marks
-    #[arg(short, long = "stats", alias = "verbose")]
+    #[arg(short, long = "stats")]
     pub(super) verbose: bool,
     /// Write the campaign as a page (index.html) into this directory, with all counters. Each failure comes with its plans,
     /// recording and picture, and the files needed to run it elsewhere
@@ -291,7 +291,7 @@ pub(crate) struct ReplayArguments {
     #[arg(long, conflicts_with = "until")]
     pub(super) view: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks
-    #[arg(short, long = "stats", alias = "verbose")]
+    #[arg(short, long = "stats")]
     pub(super) verbose: bool,
     #[command(flatten)]
     pub(super) plan: PlanArguments,

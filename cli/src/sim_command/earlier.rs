@@ -11,13 +11,12 @@ use std::{
 };
 
 use anyhow::{anyhow, bail, ensure};
-use dacapo_core::finding::Finding;
 use dacapo_harness::{
     BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
-    bugbase::KnownBug,
+    bugbase::{KnownBug, Regression, standing::Standing},
     campaign::{examination::Examination, policy::Needs, result::SeedResult},
-    finding::{Identity, Occurrence},
-    neighbours,
+    finding::{Identity, Occurrence, State},
+    neighbours::{fallbacks, neighbours, passes_in_other_revision},
     recorder::Keep,
     report::{Telling, early},
     simulation::{Acceptance, planned},
@@ -69,7 +68,9 @@ pub(super) enum Replay {
     Unfit(String),
     /// The run decides nothing, for this reason.
     Undecided(String),
-    /// The run passes. The text, if any, says what the plan no longer reaches.
+    /// Dacapo no longer has the check that the plan has violated, as this text says.
+    Unjudged(String),
+    /// The run passes. The text, if any, says why that shows little.
     Passes(Option<String>),
     Accepted(Acceptance),
     /// `is_same` is false if the run shows another finding than the saved bug.
@@ -77,17 +78,6 @@ pub(super) enum Replay {
         result: Box<SeedResult>,
         is_same: bool,
     },
-}
-
-/// The part of a regression that a campaign needs.
-#[derive(Deserialize)]
-struct Regression {
-    story: String,
-    property: String,
-    #[serde(default)]
-    engine: Engine,
-    finding: Option<Finding>,
-    plan: serde_json::Value,
 }
 
 /// Reads the promoted bugs, and those saved in this directory.
@@ -139,14 +129,9 @@ pub(super) fn replay(
         return Ok(());
     }
     let (runner, accepted) = (config.subject.runner()?, accepted::read_all(&config.subject)?);
-    let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
+    let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted, is_over };
     for earlier in all {
         let Some((plan, engine)) = &earlier.plan else { continue };
-        // A saved plan that compares endings runs only if the scenario demands that. Promoting such a plan counts as a demand.
-        let is_promoted = earlier.id.is_none();
-        if !is_promoted && plan.seeks_ending() && !runner.scenario().demands_baseline_endings() {
-            continue;
-        }
         let replay =
             if is_over() { Err(anyhow!("the campaign ended early")) } else { replayer.replay(earlier, plan, *engine) };
         earlier.replay = replay.unwrap_or_else(|why| Replay::Unfit(why.to_string()));
@@ -209,20 +194,26 @@ impl Earlier {
         }
     }
 
+    /// Whether it is a saved bug that new trials decide, or that `bugs rerun` has found to be fixed.
+    fn is_decided_elsewhere(&self, plan: &Plan) -> bool {
+        let is_fixed = || Standing::saved_in(&self.file).is_some_and(|standing| standing.state == State::Fixed);
+        self.id.is_some() && (plan.has_trial() || is_fixed())
+    }
+
     fn read_promoted(file: &Path) -> anyhow::Result<Self> {
         let text = files::read(file, "a regression")?;
         // The directory of a Rust `check` also holds bare plans.
-        let (plan, engine, identity) =
-            if let Ok(Regression { story, property, engine, finding, plan }) = serde_json::from_str(&text) {
-                let plan = Plan::from_json(&plan.to_string())?;
+        let (plan, engine, identity) = match Regression::from_json(&text)? {
+            Some(Regression { story, property, engine, finding, plan, .. }) => {
                 let identity = Occurrence::new(&plan, &property, &story, finding).identity;
-                let engine = engine.named_in(plan.version);
                 (plan, engine, identity)
-            } else {
+            }
+            None => {
                 let plan = Plan::from_json(&text)?;
                 let engine = Engines::of_plan(&plan);
                 (plan, engine, Identity::default())
-            };
+            }
+        };
         Ok(Self { file: file.to_owned(), identity, plan: Some((plan, engine)), ..Self::default() })
     }
 }
@@ -232,6 +223,8 @@ struct Replayer<'a> {
     suite: Option<&'a Suite>,
     runner: &'a dyn Runner,
     accepted: &'a [Acceptance],
+    /// Whether the campaign has ended.
+    is_over: &'a dyn Fn() -> bool,
 }
 
 impl Replayer<'_> {
@@ -240,6 +233,12 @@ impl Replayer<'_> {
         let engine = self.config.subject.engine(engine);
         let plan = self.fit_plan(saved, engine)?;
         let replay = self.run(earlier, &plan, engine)?;
+        if let Replay::Passes(missed) = &replay
+            && plan.is_of_other_revision(self.runner.scenario())
+            && !earlier.is_decided_elsewhere(&plan)
+        {
+            return self.try_fallbacks(earlier, saved, engine, missed.as_deref());
+        }
         // If the test has dropped the trial's route, no new trial covers it. An edit may have moved its step, so neighbours are tried.
         let trial = self.suite.zip(plan.trial());
         let is_dropped = trial.is_some_and(|(suite, trial)| !suite.routes().contains_key(trial.route.as_str()));
@@ -248,6 +247,30 @@ impl Replayer<'_> {
             return Ok(others.find(|other| matches!(other, Replay::Fails { .. })).unwrap_or(replay));
         }
         Ok(replay)
+    }
+
+    /// Tries the original and the neighbours of a plan of another revision, which has passed. `missed` is what it did not reach.
+    fn try_fallbacks(
+        &self,
+        earlier: &Earlier,
+        saved: &Plan,
+        engine: Engine,
+        missed: Option<&str>,
+    ) -> anyhow::Result<Replay> {
+        let original = earlier.bug.as_ref().and_then(|(bug, _)| bug.original_of(saved));
+        let original = original.and_then(|original| self.fit_plan(original, engine).ok());
+        let mut tried = 0;
+        for other in fallbacks(&self.fit_plan(saved, engine)?, original.as_ref()) {
+            ensure!(!(self.is_over)(), "the campaign ended early");
+            match self.run(earlier, &other, engine) {
+                Ok(failure @ Replay::Fails { .. }) => return Ok(failure),
+                Ok(_) => tried += 1,
+                // A neighbour that cannot be run proves nothing.
+                Err(_) => {}
+            }
+        }
+        let missed = missed.map(|missed| format!("; {missed}")).unwrap_or_default();
+        Ok(Replay::Passes(Some(passes_in_other_revision(tried, original.is_some()) + &missed)))
     }
 
     /// Adapts a saved plan to the campaign. An error says why it does not fit.
@@ -306,6 +329,15 @@ impl Replayer<'_> {
         let options = tester.watching(RunOptions { engine, keep, ..RunOptions::default() });
         let examination = Examination { telling, accepted: self.accepted, ..Examination::PLAIN };
         let run = examination.run(self.runner, plan, &options)?;
+        let removed = fix_check::removed_check(&self.config.subject, &earlier.identity.property, plan, &run.outcome);
+        if let Some(why) = removed {
+            // The plan still guards if its property has only been renamed, but not if Dacapo has removed the check.
+            return Ok(if plan.details.removed_check.is_some() {
+                Replay::Unjudged(why)
+            } else {
+                Replay::Undecided(why)
+            });
+        }
         if let Some(why) = run.result.undecided() {
             return Ok(Replay::Undecided(why.lines().next().unwrap_or_default().to_owned()));
         }

@@ -36,6 +36,7 @@ use super::{
     commands::{program, quote, run_flags},
     conclusion::{Outputs, report},
     explore::RunStart,
+    old_plan::{self, Choice},
     picture,
     repeat::PortedPlan,
     review::Review,
@@ -43,7 +44,6 @@ use super::{
 };
 use crate::{
     bugs::{self, fix_check},
-    diagnose::plan_argument::NamedPlan,
     exit::{Exit, Usage},
     programs::Attended,
     provenance::Provenance,
@@ -67,8 +67,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let engine = arguments.plan.engine(&subject, &named);
     // `known` is the saved bug, if the argument names one.
     let known = named.known.clone();
-    let plan = select_plan(arguments, named)?;
     let runner = subject.runner()?;
+    let saved = if arguments.as_found { named.plan } else { named.smallest() };
+    let Choice { plan, tried_in_vain } = old_plan::choose(terminal, &*runner, saved, known.as_ref(), engine);
+    let plan = cut_plan(arguments, plan)?;
     plan.check(runner.scenario()).map_err(|error| Usage::error(error.to_string()))?;
     if arguments.hold.is_some() && !subject.is_programs() {
         return Err(Usage::error("--hold is for programs, and this run has none; stop it with --until STEP"));
@@ -157,6 +159,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     }
     let mut tally = Tally::default();
     tally.add(ran.result);
+    if let Some((changes, bug)) = known.as_ref().filter(|_| is_uncut && ran.outcome.end == End::Passed) {
+        let hidden = tried_in_vain.as_ref().filter(|_| changes.only_revision_differs());
+        let hidden = hidden.map(|tried| format!("{tried}; {}", fix_check::UNCHANGED_CODE));
+        tally.gaps.extend(fix_check::removed_check(&subject, &bug.property, &plan, &ran.outcome).or(hidden));
+    }
     let as_drawn = is_uncut && arguments.plan.what.parse::<Seed>().is_ok();
     // A single plan is not judged by its coverage.
     let verdict = Verdict::of_campaign(&tally, ended, &[], Vec::new(), false);
@@ -190,7 +197,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         terminal.sentence(format_args!("{}: {other_run}", strong("warning")));
     }
     let has_passed = is_uncut && exit == Exit::Passed && !ran_partly && !attended.was_entered();
-    if let Some((changes, bug)) = known.filter(|_| has_passed && !terminal.is_json()) {
+    if let Some(tried) = tried_in_vain.filter(|_| has_passed) {
+        terminal.aside(format_args!("note: {tried}"));
+    } else if let Some((changes, bug)) = known.filter(|_| has_passed && !terminal.is_json()) {
         if let Some(missed) = fix_check::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
             terminal.sentence(format_args!("{}: {missed}", strong("warning")));
         }
@@ -205,7 +214,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         record::record(&path, picture::of_seed(&plan, engine, &info, command, Vec::new())?)?;
         view::show_run(terminal, &path)?;
     }
-    // A run that an older release has saved has no fingerprint, and keeps its exit code.
+    // Without a saved fingerprint, the run keeps its exit code.
     let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
     let fails_for_gaps = Policy::strict_if(is_strict).fails(Needs::GAP);
     let is_other_run = other_run.is_some_and(|it| it.saved_fingerprint.is_some());
@@ -237,7 +246,7 @@ fn announce(
             strong("replay"),
             plan.seed,
             masked_flags(&plan.scenario),
-            &plan.profile,
+            plan.profile,
             subject.engine_words(engine),
             plan.operation_count(),
             plan.faults.len(),
@@ -316,9 +325,8 @@ fn replay_command(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -
     command
 }
 
-/// Returns the plan to run, without the faults and operations that the flags leave out.
-fn select_plan(arguments: &ReplayArguments, named: NamedPlan) -> anyhow::Result<Plan> {
-    let mut plan = if arguments.as_found { named.plan } else { named.smallest() };
+/// Returns the plan without the faults and operations that the flags leave out.
+fn cut_plan(arguments: &ReplayArguments, mut plan: Plan) -> anyhow::Result<Plan> {
     for id in &arguments.without_fault {
         let ids: Vec<u32> = plan.faults.iter().map(|fault| fault.id).collect();
         require_in_plan("fault", id, &ids)?;

@@ -21,7 +21,6 @@ use dacapo_harness::{
         tally::Tally,
     },
     finding::{Identity, State},
-    workflows,
 };
 
 use super::{
@@ -94,6 +93,9 @@ impl Review {
                 review.known.entry(position).or_insert_with(|| is_promoted.then(|| earlier.file.clone()));
                 continue;
             }
+            if let Replay::Unjudged(why) = &earlier.replay {
+                tally.gaps.push(format!("{}: {why}", readable(&earlier.name())));
+            }
             if let Some(warning) = warning_of(earlier, subject) {
                 by_warning.entry(warning).or_default().push(earlier.name());
             }
@@ -114,9 +116,6 @@ impl Review {
     /// Warns of the acceptances that have matched nothing in a complete campaign.
     pub(super) fn warn_of_unused(&mut self, all: &[Earlier], subject: &Subject, tally: &Tally) -> anyhow::Result<()> {
         for acceptance in accepted::read_all(subject)? {
-            if acceptance.property == workflows::PROPERTY && !subject.scenario()?.demands_baseline_endings() {
-                continue;
-            }
             let is_replayed = all.iter().any(|it| matches!(&it.replay, Replay::Accepted(own) if *own == acceptance));
             if !is_replayed && !tally.has_used(&acceptance) {
                 self.warnings.push(format!(
@@ -157,7 +156,7 @@ impl Review {
             }
             (.., Some(retrial)) if !is_hidden => retrial.standing(identity, tally),
             (Replay::Fails { .. }, ..) => Standing::new(State::Undecided, "its plan fails in another way now"),
-            (Replay::Undecided(why), ..) => Standing::new(State::Undecided, why),
+            (Replay::Undecided(why) | Replay::Unjudged(why), ..) => Standing::new(State::Undecided, why),
             _ => Standing::new(State::Undecided, "its plan passes; `dacapo bugs rerun` tells whether it is fixed"),
         };
         // A bug that was fixed stays so, if this campaign cannot decide it.

@@ -50,13 +50,9 @@ impl SavedRun {
     /// Returns the saved run of a plan in a report, or `None` if `file` is in no report or the code has changed.
     pub(super) fn in_report(file: &Path, subject: &Subject, plan: &Plan) -> Option<Self> {
         let inputs = repeat::inputs_beside(file)?;
-        let fingerprint = inputs.fingerprint_of(plan).map(str::to_owned);
-        // Reports have fingerprints for all portable plans, so such a plan without one has been edited.
-        let is_edited = fingerprint.is_none() && plan.behaviour().portable;
-        if is_edited || !Differences::since(&inputs, subject).is_empty() {
-            return None;
-        }
-        Some(Self { fingerprint })
+        // A plan without a fingerprint has been edited, or was converted from an earlier version.
+        let fingerprint = Some(inputs.fingerprint_of(plan)?.to_owned());
+        Differences::since(&inputs, subject).is_empty().then_some(Self { fingerprint })
     }
 
     /// Returns the difference, or `None` if the replay has repeated the saved run, as far as is known.

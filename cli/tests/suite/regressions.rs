@@ -3,25 +3,7 @@
 
 use std::{fs, path::Path};
 
-use dacapo_sim::{Engine, Plan, RunOptions, run};
-
-/// One file of `bank/regressions/`.
-#[derive(serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Regression {
-    /// What went wrong.
-    story: String,
-    /// The version in which it was mended.
-    fixed: String,
-    /// The property that it broke.
-    property: String,
-    /// What carries it out.
-    #[serde(default)]
-    engine: Engine,
-    /// A mark that the plan must still reach.
-    mark: String,
-    plan: Plan,
-}
+use dacapo_sim::{RunOptions, bugbase::Regression, run};
 
 #[test]
 fn what_a_seed_once_found_stays_fixed() {
@@ -37,10 +19,9 @@ fn what_a_seed_once_found_stays_fixed() {
     for file in files {
         let name = file.display();
         let text = fs::read_to_string(&file).expect("it can be read");
-        let Regression { story, fixed, property, engine, mark, plan } =
-            serde_json::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let Regression { story, fixed, property, engine, mark, plan, .. } =
+            Regression::from_json(&text).unwrap_or_else(|error| panic!("{name}: {error}")).expect("is no bare plan");
         assert!(!story.is_empty() && !fixed.is_empty(), "{name} tells its story");
-        let engine = engine.named_in(plan.version);
         let outcome = run(&scenario, &plan, &RunOptions { engine, ..RunOptions::default() })
             .unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(outcome.passed(), "{name} is back ({property}): {:#?}", outcome.violation);

@@ -9,6 +9,7 @@
 mod finding;
 #[doc(hidden)]
 pub mod inputs;
+mod regression;
 #[doc(hidden)]
 pub mod saver;
 #[doc(hidden)]
@@ -24,19 +25,19 @@ use dacapo_core::{digest::digest_of, finding::Finding as TrialFinding, text_file
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
+pub use self::regression::Regression;
 use self::{inputs::Inputs, standing::Standing};
 use crate::{
     engine::Engine,
     finding::{Identity, Occurrence},
-    plan::{ImagePin, Plan, PlanError},
+    plan::{ImagePin, Plan, PlanError, loading::Versioned},
     report::Violated,
     secrets,
     shrink::Minimality,
 };
 
-/// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`; from version 3 on its plans
-/// may have details. It is raised whenever the version of plans is.
-pub const VERSION: u32 = 6;
+/// The version of a bug's JSON form. It is that of its plans.
+pub const VERSION: u32 = crate::plan::VERSION;
 
 /// How a bug's id begins, so that nobody takes it for a seed.
 const ID_PREFIX: &str = "bug-";
@@ -129,6 +130,11 @@ impl KnownBug {
         self.small.as_ref().map_or(&self.plan, |small| &small.plan)
     }
 
+    /// The plan as it was found, unless that is `plan`.
+    pub fn original_of(&self, plan: &Plan) -> Option<&Plan> {
+        Some(&self.plan).filter(|original| *original != plan)
+    }
+
     /// Whether a plan that violates this property with this message fails in the same way as the bug did.
     pub fn is_like(&self, scenario: &dyn Scenario, plan: &Plan, property: &str, message: &str) -> bool {
         self.recurs(&self.occurrence(None), scenario, plan, &Occurrence::new(plan, property, message, None))
@@ -173,7 +179,7 @@ impl KnownBug {
         let found = [Some(&finding.plan), finding.small.as_ref().map(|small| &small.plan)];
         self.property == finding.property
             && self.engine == finding.engine
-            && own.iter().flatten().any(|own| found.iter().flatten().any(|found| own.is_like(found)))
+            && own.iter().flatten().any(|own| found.iter().flatten().any(|found| own == found))
     }
 
     /// The name of the bug's file.
@@ -337,7 +343,7 @@ impl BugBase {
         let is_same = |bug: &KnownBug| {
             bug.property == property
                 && bug.engine == engine
-                && bug.small.as_ref().is_some_and(|small| bug.plan.is_like(plan) || small.plan.is_like(plan))
+                && bug.small.as_ref().is_some_and(|small| bug.plan == *plan || small.plan == *plan)
         };
         Ok(self.contents()?.bugs.iter().any(is_same))
     }
@@ -392,7 +398,7 @@ impl BugBase {
             return Err(BugBaseError::Malformed { path: other.file_name().into(), reason });
         }
         let has_same_plan = |bug: &KnownBug| {
-            bug.property == other.property && bug.engine == other.engine && bug.smallest().is_like(other.smallest())
+            bug.property == other.property && bug.engine == other.engine && bug.smallest() == other.smallest()
         };
         let is_same = |bug: &KnownBug| {
             bug.id == other.id || self.occurrence(bug).identity.is_like(&occurrence.identity) || has_same_plan(bug)
@@ -552,10 +558,6 @@ fn format_id(hash: u64) -> String {
 
 /// Reads a bug's file.
 pub fn read(path: &Path) -> Result<KnownBug, BugBaseError> {
-    #[derive(Deserialize)]
-    struct Versioned {
-        version: u32,
-    }
     let io = |source| BugBaseError::Io { doing: "read", path: path.to_owned(), source };
     let malformed = |reason: String| BugBaseError::Malformed { path: path.to_owned(), reason };
     let text = fs::read(path).and_then(|bytes| Ok(text_file::decode(&bytes)?)).map_err(io)?;

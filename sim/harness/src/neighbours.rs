@@ -1,6 +1,8 @@
 //! The *neighbours* of a plan differ from it only in their timing. A plan that has stopped failing may merely miss the
 //! bug's timing, while the bug remains: any change in the number of messages moves everything after it.
 
+use dacapo_picture::words::count;
+
 use crate::{
     engine::Engine,
     fault::Trigger,
@@ -8,6 +10,9 @@ use crate::{
     plan::{Aim, Plan, Trial},
     run::{Outcome, RunOptions, Runner},
 };
+
+/// Why the pass of an old plan proves little.
+pub const OTHER_REVISION: &str = "its plan is of an older revision of the simulator, and may now miss its bug";
 
 /// How many neighbours have the same operations and faults, with newly drawn latencies.
 const REDRAWN: u64 = 20;
@@ -41,6 +46,19 @@ pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
     let trial = plan.trial().cloned();
     let usual = redrawn.chain(moved).take(if trial.is_some() { 0 } else { NEIGHBOURS_MAX });
     usual.chain(trial.map(|trial| trial_neighbours(plan, trial)).unwrap_or_default())
+}
+
+/// What to try when a plan [of another revision](Plan::is_of_other_revision) passes: the plan from which it was shrunk, and then
+/// its neighbours. Shrinking has left only what failed under that revision, while the original has other chances.
+pub fn fallbacks<'a>(plan: &'a Plan, original: Option<&Plan>) -> impl Iterator<Item = Plan> + use<'a> {
+    original.cloned().into_iter().chain(neighbours(plan))
+}
+
+/// Says that a plan of another revision has passed, and so have `tried` of its [`fallbacks`].
+pub fn passes_in_other_revision(tried: usize, has_original: bool) -> String {
+    let timings = count(tried.saturating_sub(usize::from(has_original)) as u64, "other timing", "other timings");
+    let original = if has_original { "its original plan and " } else { "" };
+    format!("{OTHER_REVISION}; it passes, and {original}{timings} showed nothing either")
 }
 
 /// The neighbours of a trial: a race with each schedule, or a crash at each of the three calls before and after its own.

@@ -15,6 +15,7 @@ mod fixture;
 pub(crate) mod forgettings;
 mod image;
 mod linux;
+pub(crate) mod loading;
 pub(crate) mod planned;
 pub(crate) mod releases;
 pub(crate) mod requests;
@@ -55,9 +56,8 @@ use crate::{
     swarm,
 };
 
-/// The version of the plan's JSON form. Older plans keep their behaviour: the version decides the
-/// [engine](crate::Engines::of_plan), whether [programs are waited for](Plan::ready_within), and how the simulator behaves.
-pub const VERSION: u32 = 6;
+/// The version of the plan's JSON form. A plan of an earlier version is converted when it is read.
+pub const VERSION: u32 = 7;
 
 /// The number of a store's earlier schemas, which are numbered from 1. A run may begin with a file of any of them.
 pub const FORMER_SCHEMAS: i32 = 5;
@@ -284,9 +284,9 @@ fn older_schema(seed: u64, is_needed: bool) -> Option<i32> {
 
 /// What customers do and what goes wrong.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "loading::StoredPlan")]
 pub struct Plan {
-    /// [`VERSION`], or a former one.
+    /// [`VERSION`].
     pub version: u32,
     /// The seed of the run's stateless draws. The plan was also drawn from it, unless it was changed afterwards.
     pub seed: u64,
@@ -297,7 +297,7 @@ pub struct Plan {
     /// Everything else about the run.
     pub settings: Settings,
     /// What only some runs have.
-    #[serde(default, skip_serializing_if = "PlanDetails::is_empty")]
+    #[serde(skip_serializing_if = "PlanDetails::is_empty")]
     pub details: PlanDetails,
     /// Which families of faults were switched on, and how many faults of each were drawn.
     pub mask: BTreeMap<Family, u32>,
@@ -306,7 +306,7 @@ pub struct Plan {
     /// What goes wrong.
     pub faults: Vec<Fault>,
     /// A planted bug, for the harness's own test.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
 
@@ -510,32 +510,9 @@ impl Plan {
         self.with_trial(trial)
     }
 
-    /// Whether both plans are equal apart from their versions.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
-        self == other || Self { version: other.version, ..self.clone() } == *other
-    }
-
     /// The plan as a JSON text for a file.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_else(|error| panic!("plans are plain data: {error}"))
-    }
-
-    /// Reads a plan's JSON text.
-    pub fn from_json(text: &str) -> Result<Self, PlanError> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            version: u32,
-        }
-        let malformed = |error: serde_json::Error| {
-            PlanError::Malformed(format!(
-                "this is not a plan: {error}; use a file that `dacapo sim --report` or `dacapo shrink` has written"
-            ))
-        };
-        let Versioned { version } = serde_json::from_str(text).map_err(malformed)?;
-        if !(1..=VERSION).contains(&version) {
-            return Err(PlanError::Version(version));
-        }
-        serde_json::from_str(text).map_err(malformed)
     }
 
     /// Checks that the plan can be carried out with this scenario.

@@ -11,7 +11,10 @@ use dacapo_core::{
 use dacapo_properties::{Judged, Scenario, Violation};
 
 use crate::{
-    engine::{Branch, Carried, Engine},
+    engine::{
+        Branch, Carried, Engine,
+        phases::{beyond_limits, removed_check},
+    },
     fault::Family,
     judging::properties::LOSS_IS_NOTICED,
     marks::{self, Reached},
@@ -151,6 +154,8 @@ impl Outcome {
             Some(Detection::Unnoticed(violation)) if !carried.panicked => (None, Some(violation)),
             _ => (None, recorded.violation),
         };
+        let undecided = |check| Box::new(beyond_limits(recorded.steps, removed_check(check)));
+        let violation = violation.or_else(|| plan.details.removed_check.as_deref().map(undecided));
         let end = match &violation {
             // The run's violation is the breach of a declared invariant. The run went on after it, and may have ended otherwise.
             Some(_) if recorded.reached.invariants.first.is_some() => End::Violated,

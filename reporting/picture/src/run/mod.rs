@@ -45,7 +45,7 @@ pub use rows::{Life, Open, Row, RowKind, Rows, lanes};
 
 /// The version of a recorded run. In version 1 the engine `stack` was called `turmoil`; version 3 has more kinds of
 /// records, and later ones have plans of their version.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 7;
 /// The manifest's file.
 pub const MANIFEST: &str = "run.json";
 /// The trace's file.

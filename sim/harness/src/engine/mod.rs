@@ -83,15 +83,6 @@ impl Engine {
         if self == Self::Event && plan.is_of_cluster() { Self::Stack } else { self }
     }
 
-    /// The engine that this name means in a file of this version. Up to version 1, the full stack was called `turmoil`.
-    #[must_use]
-    pub const fn named_in(self, version: u32) -> Self {
-        match self {
-            Self::Turmoil if version <= 1 => Self::Stack,
-            engine => engine,
-        }
-    }
-
     /// Its name on the command line.
     pub const fn name(self) -> &'static str {
         match self {

@@ -208,6 +208,14 @@ pub fn panicked(step: u64, message: String) -> Violation {
 /// A pseudo-property for a run that has hit a limit of the simulator, and says nothing about the programs.
 pub const BEYOND_LIMITS: &str = "beyond_limits";
 
+/// Why the run of a saved plan decides nothing, if the check that it has violated no longer exists.
+pub fn removed_check(check: &str) -> String {
+    format!(
+        "its check {check} is gone, so a pass shows no fix; declare what must hold as a workflow or an invariant, run \
+         `dacapo sim`, and delete the plan's file"
+    )
+}
+
 /// The violation for a run that has hit a limit of the simulator. An [`Outcome`](crate::Outcome) has no other way to
 /// report that. Campaigns and checks end as inconclusive.
 pub fn beyond_limits(step: u64, message: String) -> Violation {

@@ -11,7 +11,7 @@ use dacapo_properties::{
 };
 
 use super::policy::{Demand, Needs};
-use crate::outside;
+use crate::{outside, run::Outcome};
 
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
@@ -71,6 +71,11 @@ pub fn all() -> &'static [Row] {
 
 pub fn named(name: &str) -> Option<&'static Row> {
     all().iter().find(|row| row.name == name)
+}
+
+/// Whether a run with this outcome could have violated the property: it is built in, or the scenario has declared it.
+pub fn is_judged(name: &str, outcome: &Outcome) -> bool {
+    named(name).is_some() || outcome.judged.iter().any(|judged| judged.name == name)
 }
 
 /// The default needs of a property. A warning that is not a property never fails a campaign.

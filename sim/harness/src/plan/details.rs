@@ -140,6 +140,9 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub passed_over: Vec<PassedOver>,
+    /// The check that the plan has violated, if Dacapo no longer has it. A run that violates nothing else is undecided.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removed_check: Option<String>,
 }
 
 /// How `dacapo restore --lost` is run.

@@ -12,7 +12,7 @@ use super::{
     demands::Demands,
     error::{CheckError, SetupError},
     part,
-    runs::{Origin, Runs, read},
+    runs::Runs,
     which::{Environment, Which},
     workers, workflows,
 };
@@ -96,7 +96,7 @@ impl Check<'_> {
         // The chained fingerprint of the regressions alone.
         let regressions = tally.chained.0;
         let ran = ran.and_then(|()| match which {
-            Which::Plan(file) => runs.saved(&read(&file)?, Origin::File(&file), &mut tally),
+            Which::Plan(file) => runs.file(&file, &mut tally),
             Which::Seeds(seeds) if seeds.is_empty() => Err(SetupError::NoSeeds.into()),
             Which::Seeds(seeds) if demands_situations && share.is_none() => {
                 runs.seeds(seeds.clone(), None, &mut tally)?;

@@ -38,7 +38,7 @@ use crate::{
     engine::phases::BEYOND_LIMITS,
     explain,
     logs::logged,
-    neighbours::Nearby,
+    neighbours::{Nearby, passes_in_other_revision},
     partition::{Partition, share::Share},
     plan::{Plan, PlanError},
     recorder::Keep,
@@ -63,7 +63,7 @@ const PULSE_EVERY: Duration = Duration::from_secs(30);
 /// After this time, a check in a debug build prints advice on how to make it faster.
 const SLOW_AFTER: Duration = Duration::from_secs(20);
 
-pub(super) fn read(file: &Path) -> Result<Plan, SetupError> {
+fn read(file: &Path) -> Result<Plan, SetupError> {
     let text = fs::read(file).and_then(|bytes| Ok(text_file::decode(&bytes)?));
     let text = text.map_err(|error| SetupError::File { path: file.to_owned(), error })?;
     Plan::from_json(&text).map_err(|error| SetupError::Plan { whose: file.display().to_string(), error })
@@ -84,7 +84,7 @@ pub(super) enum Origin<'a> {
     File(&'a Path),
     /// It is in the folder of regressions.
     Regression(&'a Path),
-    /// It is a regression from that folder, with another timing.
+    /// It is the plan of this file, with another timing.
     Retimed(&'a Path),
 }
 
@@ -301,16 +301,28 @@ impl<'a> Runs<'a> {
         for file in files {
             let plan = read(&file)?;
             self.saved(&plan, Origin::Regression(&file), tally)?;
-            if plan.operations.len() + plan.faults.len() <= RETIMED_ITEMS_MAX {
-                self.retimed(&plan, Origin::Retimed(&file))?;
+            let is_small = plan.operations.len() + plan.faults.len() <= RETIMED_ITEMS_MAX;
+            if is_small || self.is_of_other_revision(&plan) {
+                self.retimed(&plan, &file)?;
             }
             self.regressions += 1;
         }
         Ok(())
     }
 
+    /// Runs the plan that the test names.
+    pub(super) fn file(&mut self, file: &Path, tally: &mut Tally) -> Result<(), CheckError> {
+        let plan = read(file)?;
+        self.saved(&plan, Origin::File(file), tally)?;
+        if self.is_of_other_revision(&plan) { self.retimed(&plan, file) } else { Ok(()) }
+    }
+
+    fn is_of_other_revision(&self, plan: &Plan) -> bool {
+        plan.is_of_other_revision(self.check.runner.scenario())
+    }
+
     /// Runs a saved plan. If an accepted finding cuts it short, it has missed its purpose, and counts as undecided.
-    pub(super) fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
+    fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
         let mut result = self.run_one(plan, origin)?;
         // The plan's own marks decide, however strict the check is.
         result.tested.changed_keys.excuse();
@@ -324,9 +336,19 @@ impl<'a> Runs<'a> {
     }
 
     /// Runs a plan with slightly different timings. It may pass only because a change in the code has shifted its timing.
-    fn retimed(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
+    fn retimed(&mut self, plan: &Plan, file: &Path) -> Result<(), CheckError> {
+        // No timing can show what no check judges. The plan's own run has said so.
+        if plan.details.removed_check.is_some() {
+            return Ok(());
+        }
         let nearby = Nearby::of(self.check.runner, plan, &|other| self.options(other).engine, None);
+        if let Nearby::Passes(tried) = nearby
+            && self.is_of_other_revision(plan)
+        {
+            print_uncaptured(&format!("note: {}: {}", file.display(), passes_in_other_revision(tried, false)));
+        }
         let Nearby::Fails { plan: other, outcome, message } = nearby else { return Ok(()) };
+        let origin = Origin::Retimed(file);
         let property = outcome.violation.as_deref().expect("it has failed").property;
         // An acceptance is matched with a trial's finding, which only an examined run has.
         let may_fit =

@@ -1,0 +1,163 @@
+//! Turns the plan of any release into today's. No other code knows how older plans differ.
+//!
+//! A loaded plan runs with today's behaviour. Its revisions stay as labels, since it may then take another course than the
+//! one in which it has failed.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::planted::Bug;
+use dacapo_properties::{Operation, Scenario};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::{BUS_REVISION, Plan, PlanDetails, PlanError, REVISION, Settings, Trial, VERSION, rest::has_bus};
+use crate::{
+    engine::Engine,
+    fault::{Family, Fault},
+};
+
+/// Members of `details` that versions up to 6 may have, and that mean nothing any more.
+const DROPPED_DETAILS: [&str; 4] = ["couriers_doubt", "one_clock", "states_together", "final_reads"];
+
+/// The member of `details` with which a plan asked for a check, and the name of that check.
+const REMOVED_CHECK: (&str, &str) = ("ending", "ends_as_in_baseline");
+
+/// A plan of any version, as it stands in a file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a plan")]
+pub(super) struct StoredPlan {
+    version: u32,
+    seed: u64,
+    scenario: String,
+    profile: String,
+    settings: Settings,
+    details: Option<Map<String, Value>>,
+    mask: BTreeMap<Family, u32>,
+    operations: Vec<Operation>,
+    faults: Vec<Fault>,
+    bug: Option<Bug>,
+}
+
+impl TryFrom<StoredPlan> for Plan {
+    type Error = String;
+
+    fn try_from(stored: StoredPlan) -> Result<Self, String> {
+        let StoredPlan { version, seed, scenario, profile, settings, details, mask, operations, faults, bug } = stored;
+        check_version(version).map_err(|error| error.to_string())?;
+        let details =
+            load_details(details.unwrap_or_default(), version).map_err(|error| format!("{error}, in `details`"))?;
+        Ok(Self { version: VERSION, seed, scenario, profile, settings, details, mask, operations, faults, bug })
+    }
+}
+
+impl Plan {
+    /// Reads a plan's JSON text, of any version.
+    pub fn from_json(text: &str) -> Result<Self, PlanError> {
+        // The version comes first, since a later one may have members that are unknown here.
+        check_version(serde_json::from_str::<Versioned>(text).map_err(not_a_plan)?.version)?;
+        serde_json::from_str(text).map_err(not_a_plan)
+    }
+
+    /// Whether it was drawn for a simulator or a bus that behaved otherwise. A pass then does not show that its bug is fixed.
+    pub fn is_of_other_revision(&self, scenario: &dyn Scenario) -> bool {
+        let PlanDetails { revision, bus_revision, trial, .. } = &self.details;
+        let revisions = match trial {
+            Some(trial) => vec![(*revision, REVISION), (trial.revision, Trial::REVISION)],
+            None if !has_bus(scenario) => vec![(*revision, REVISION)],
+            None if scenario.has_programs_on_bus() => vec![(*revision, REVISION), (*bus_revision, BUS_REVISION)],
+            None => vec![(*bus_revision, BUS_REVISION)],
+        };
+        revisions.into_iter().any(|(own, today)| own != today)
+    }
+}
+
+impl Engine {
+    /// The engine that this name means in a file of this version. In version 1, `turmoil` names the full stack.
+    #[must_use]
+    pub(crate) const fn named_in(self, version: u32) -> Self {
+        match self {
+            Self::Turmoil if version <= 1 => Self::Stack,
+            engine => engine,
+        }
+    }
+}
+
+/// The version of a plan or a bug, which can be read before the rest.
+#[derive(Deserialize)]
+pub(crate) struct Versioned {
+    pub(crate) version: u32,
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` hands it over by value")]
+pub(crate) fn not_a_plan(error: serde_json::Error) -> PlanError {
+    PlanError::Malformed(format!(
+        "this is not a plan: {error}; use a file that `dacapo sim --report` or `dacapo shrink` has written"
+    ))
+}
+
+pub(crate) fn check_version(version: u32) -> Result<(), PlanError> {
+    if (1..=VERSION).contains(&version) { Ok(()) } else { Err(PlanError::Version(version)) }
+}
+
+fn load_details(mut members: Map<String, Value>, version: u32) -> serde_json::Result<PlanDetails> {
+    members.retain(|name, _| !DROPPED_DETAILS.contains(&name.as_str()));
+    let (member, check) = REMOVED_CHECK;
+    let asks_for_check = members.remove(member).is_some_and(|sought| !sought.is_null());
+    let mut details: PlanDetails = serde_json::from_value(members.into())?;
+    if asks_for_check {
+        details.removed_check = Some(check.to_owned());
+    }
+    // The times of versions 1 and 2 count from the start of the run, and not from when its programs are ready.
+    if version <= 2 {
+        details.ready_within_us.get_or_insert(0);
+    }
+    if let Some(trial) = &mut details.trial {
+        trial.upgrade();
+    }
+    Ok(details)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+
+    use super::*;
+
+    fn load(version: u32, details: &Value) -> Result<Plan, PlanError> {
+        let mut file = json!(Plan::empty("shop", 1, Settings::plain()));
+        (file["version"], file["details"]) = (version.into(), details.clone());
+        Plan::from_json(&file.to_string())
+    }
+
+    #[test]
+    fn a_plan_of_any_version_is_saved_as_one_of_today_and_keeps_its_revision() {
+        for version in 1..=VERSION {
+            let details = json!({ "bus_revision": 1, "couriers_doubt": true, "one_clock": true, "final_reads": [] });
+            let plan = load(version, &details).unwrap();
+            assert_eq!((plan.version, plan.details.bus_revision), (VERSION, 1));
+            assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
+        }
+    }
+
+    #[test]
+    fn the_times_of_the_first_two_versions_count_from_the_start_of_the_run() {
+        let waits = |version| load(version, &Value::Null).unwrap().ready_within() > Duration::ZERO;
+        assert_eq!([1, 2, 3].map(waits), [false, false, true]);
+    }
+
+    #[test]
+    fn a_plan_remembers_that_its_check_is_gone() {
+        let plan = load(6, &json!({ "ending": { "what": "stops after Billed" } })).unwrap();
+        let saved_again = Plan::from_json(&plan.to_json()).unwrap();
+        assert_eq!(saved_again.details.removed_check.as_deref(), Some("ends_as_in_baseline"));
+    }
+
+    #[test]
+    fn an_unknown_member_is_named_unless_the_version_is_a_later_one() {
+        let error = load(VERSION, &json!({ "patience": 5 })).unwrap_err().to_string();
+        assert!(error.contains("unknown field `patience`") && error.contains("in `details`"), "{error}");
+        assert_eq!(load(VERSION + 1, &json!({ "patience": 5 })), Err(PlanError::Version(VERSION + 1)));
+    }
+}
