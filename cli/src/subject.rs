@@ -117,14 +117,6 @@ impl Subject {
         Ok(())
     }
 
-    /// Prints which values of its compose files are not passed on as written. An earlier version of Dacapo may have saved a
-    /// plan with the values as written.
-    pub(crate) fn print_value_notes(&self, terminal: &Terminal) {
-        for note in self.compose_settings().value_notes {
-            terminal.aside(format_args!("note: {}", readable(&note)));
-        }
-    }
-
     /// Whether it is the bank.
     pub(crate) fn is_example(&self) -> bool {
         matches!(self, Self::BuiltIn(name) if name == EXAMPLE)

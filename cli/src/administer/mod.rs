@@ -255,7 +255,7 @@ impl<'a> Target<'a> {
         self.runtime.block_on(self.client.call(method, &path, body)).map_err(cli_error)
     }
 
-    /// Returns `None` if the bus does not report it, as version 0.6.0 does not. That must not prevent giving up a type.
+    /// Returns `None` if the bus refuses to count it. The change itself then says what is wrong.
     fn backlog_of(&self, event_type: &EventType) -> Option<Backlog> {
         self.call(Method::Get, &["backlog", event_type.as_str()], &Value::Null).ok()
     }

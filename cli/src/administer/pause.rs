@@ -46,7 +46,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
     let PositionReply { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
         // The service exists, so it is the route that the bus lacks.
         Err(ClientError::Answered { status: 404, .. }) if open_deliveries(&bus)?.is_some() => {
-            return Err(Usage::error("this bus cannot pause a service; upgrade it to 0.7.0 or later"));
+            return Err(Usage::error("this bus cannot pause a service, since it is older than 0.8.0; upgrade it"));
         }
         Err(ClientError::Answered { status: 404, .. }) => {
             return Err(Usage::error(format!("there is no service {service}; `dacapo why` lists the services")));

@@ -202,7 +202,7 @@ impl Driver<'_> {
             // A proxy may answer 404 while the bus is away, but it does not list the routes of a bus.
             ClientError::Answered { server, status: 404, help, .. } if help.contains("/v1/events") => {
                 return Err(Usage::error(format!(
-                    "the bus at {server} cannot be followed, since it is of release 0.4.0 or before; upgrade it, or \
+                    "the bus at {server} cannot be followed, since it is older than 0.8.0; upgrade it, or \
                      back it up without --follow"
                 )));
             }

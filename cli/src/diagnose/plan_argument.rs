@@ -54,10 +54,6 @@ impl PlanArguments {
             Ok(seed) => self.draw_seed(terminal, seed)?,
             Err(error) => self.with_subject(terminal, self.load_saved(terminal, &error.to_string())?)?,
         };
-        // A saved plan without pinned images may be from an earlier version, which passed compose values on as written.
-        if self.what.parse::<Seed>().is_err() && named.plan.details.images.is_empty() {
-            subject.print_value_notes(terminal);
-        }
         if let Some(bug) = &self.bug {
             named.plan = named.plan.with_bug(planted_bug(bug)?);
         }

@@ -47,8 +47,7 @@ pub(super) struct TargetArguments {
 #[derive(Serialize, Deserialize)]
 pub(super) struct PersonalRules {
     personal: Vec<Rule>,
-    /// The key prefix of each rule. A bus of version 0.7.0 or earlier does not report them.
-    #[serde(default)]
+    /// The key prefix of each rule.
     prefixes: Vec<String>,
     pub(super) forgotten: u64,
 }
@@ -56,9 +55,8 @@ pub(super) struct PersonalRules {
 impl PersonalRules {
     /// The rules, each with its key prefix. A rule whose fields are all covered by rules for all keys is left out.
     pub(super) fn rules(&self) -> Vec<Rule> {
-        let prefix = |index: usize| self.prefixes.get(index).map_or("", String::as_str);
         let all: Vec<Rule> =
-            self.personal.iter().enumerate().map(|(index, rule)| rule.clone().on_prefix(prefix(index))).collect();
+            self.personal.iter().zip(&self.prefixes).map(|(rule, prefix)| rule.clone().on_prefix(prefix)).collect();
         let holds_on_all_keys = |rule: &Rule, field: &String| {
             let mut alike = all.iter().filter(|it| (&it.event_type, &it.about) == (&rule.event_type, &rule.about));
             alike.any(|it| it.prefix().is_empty() && it.fields.contains(field))

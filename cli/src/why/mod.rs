@@ -40,7 +40,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &WhyArguments) -> anyhow::Resu
 pub(crate) async fn overview_of_bus(bus: &Client) -> anyhow::Result<Overview> {
     bus.call(Method::Get, &["v1", "why"], &Value::Null).await.map_err(|error| match error {
         ClientError::Answered { status: 404, .. } => Usage::error(
-            "the overview needs a bus newer than 0.2.0; read its store with `dacapo why --db`, or name a key",
+            "this bus has no overview, since it is older than 0.8.0; upgrade it, or read its store with `dacapo why --db`",
         ),
         error => error.into(),
     })
