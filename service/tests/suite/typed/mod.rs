@@ -12,6 +12,7 @@ mod fixture;
 mod library;
 mod logged;
 mod on_a_bus;
+mod recorded_patch;
 mod releases;
 mod routes;
 mod serde_table;
