@@ -158,6 +158,33 @@ def ages_are_by_the_clock_of_the_bus(world):
 
 
 @rule()
+def a_bus_that_tells_no_time_is_too_old(world):
+    """If a call comes without `dacapodelivered`, make no attempt, end, and say that the bus is too old. But make a call whose
+    attributes have more than 65,000 bytes, since they may have no room for it."""
+    service, outside = begin(world, lambda _: reply(201))
+
+    def deliver_without_time(**more):
+        def change(frame):
+            if frame["kind"] != "deliver" or frame["event"]["type"] != REQUESTED:
+                return frame
+            attributes = {name: it for name, it in frame["event"]["attributes"].items() if name != "dacapodelivered"}
+            return frame | {"event": frame["event"] | {"attributes": attributes | more}}
+
+        service.relay.change = change
+
+    deliver_without_time(padding="é" * 32_500)
+    same(outcomes(world, ["/full"])["/full"]["status"], 201)
+    deliver_without_time()
+    world.publish(told("k", calls=[{"path": "/never"}]))
+    same(service.ended(), 77)
+    service.logs(
+        "the courier accounts.mail cannot make calls: the bus is older than 0.8.0, since it delivered a call without its time; "
+        "upgrade the bus, then start this service again"
+    )
+    same(([it.path for it in outside.requests], service.relay.all("nack"), len(service.relay.all("hello"))), (["/full"], [], 2))
+
+
+@rule()
 def a_connection_that_was_idle_is_not_used_again(world):
     """A gateway may drop a connection without a word. Send no call on one that has been idle for half a second."""
     ended = barrier(world)

@@ -109,19 +109,6 @@ def an_outage_parks_nothing(world):
 
 
 @rule()
-def without_pauses_the_courier_keeps_the_delivery(world):
-    """If the bus grants no pauses, as 0.2.0, keep the delivery between attempts, and `extend` it."""
-    world.serve(failures_max=1, delivery_deadline=3000)
-    outside, relay = world.server(lambda request: reply(503 if request.earlier < 5 else 200)), world.relay()
-    relay.change = lambda frame: frame | {"pauses": False} if frame["kind"] == "hello" else frame
-    world.service(relay=relay, outside=outside.address)
-    same(outcomes(world, ["/"])["/"]["status"], 200)
-    times = [it.time for it in outside.requests]
-    assert all(times[n + 1] - times[n] >= 0.095 * 2**n for n in range(5)), times
-    same(relay.all("nack") + relay.redelivered(), [])
-
-
-@rule()
 def calls_that_pause_hold_nobody_up(world):
     """Calls that pause take no place from other keys, nor do the calls behind them. One that is given up gets its one response."""
     service, outside = begin(world, lambda request: reply(503, retry_after=300) if request.path == "/down" else reply(200))

@@ -75,16 +75,6 @@ def what_the_user_demands_keeps_its_key_whole(world):
 
 
 @rule()
-def a_bus_that_ignores_the_limit_judges_whole_keys(world):
-    """Send the same expectations and guards as without `only`, since a bus up to 0.3.0 ignores it."""
-    world.serve()
-    service = world.service()
-    service.relay.change = lambda frame: {name: it for name, it in frame.items() if name != "only"}
-    same(renewed_despite(world, service, event("Used", "ann")), (1, 9))
-    same(renewed_despite(world, service, deposit(1, "bob")), (1, 10))
-
-
-@rule()
 def the_bus_hears_of_a_handler_that_keeps_losing(world):
     """If a handler loses again and again, send its completions even if you know that they are stale. The bus counts the conflicts."""
     world.serve()

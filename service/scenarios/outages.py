@@ -173,7 +173,7 @@ def a_restart_of_the_bus_loses_no_call_that_is_made_at_most_once(world):
 @rule()
 def a_courier_that_ends_gives_back_what_still_comes(world):
     """After SIGTERM, answer each further `deliver` with `credit` 0, and give its call back. Wait at most a second for the bus to ask for
-    the calls, since one up to 0.6.0 never does."""
+    the calls, since it may hang."""
     answered = barrier(world)
     service, outside = begin(world, lambda _: answered.wait() and reply(200))
     world.publish(call("first"))

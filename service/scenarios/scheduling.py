@@ -32,8 +32,7 @@ def timers_are_the_same_events_in_all_languages(world):
 
 @rule()
 def a_timer_that_cannot_be_set_fails_its_handler(world):
-    """Check a timer's name, type and time before you send it. If the bus still answers `reserved`, say that it must be newer than
-    0.2.0."""
+    """Check a timer's name, type and time before you send it."""
     world.serve(failures_max=1)
     relay = world.service().relay
     wrong = [echo(1, after=1, name=""), echo(1, after=1, type="$Parked"), echo(1, after=10**12), {"cancel": "a\nb"}]
@@ -41,17 +40,10 @@ def a_timer_that_cannot_be_set_fails_its_handler(world):
     relay.until("nack", len(wrong))
     same(relay.all("complete"), [])
 
-    def unknown_to_the_bus(frame):
-        return frame | {"events": [it | {"type": "$Unknown"} for it in frame["events"]]} if frame["kind"] == "complete" else frame
-
-    relay.change = unknown_to_the_bus
-    reason = relay.until("nack", position=world.publish(with_timers("k", echo(1, after=1))))["reason"]
-    assert "newer than 0.2.0" in reason, reason
-
 
 @rule()
 def what_is_scheduled_for_the_past_is_due_at_once(world):
-    """A time in the past is no error. Write a delay below zero, or a time before 1970, as 0, since a bus of 0.3.0 refuses them."""
+    """A time in the past is no error. Write a delay below zero, or a time before 1970, as 0."""
     world.serve()
     world.service()
     times = [{"after": -0.0001}, {"after": -DAY}, {"at": PAST}, {"at": -PAST}]

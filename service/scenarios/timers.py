@@ -134,7 +134,7 @@ def a_tick_that_keeps_starting_again_is_told(world):
 
 @rule()
 def a_refused_tick_is_told(world):
-    """So also of a tick that the bus refuses. Go on if it refuses `$TickFailed` too, as 0.2.0 does."""
+    """So also of a tick that the bus refuses. Go on if it refuses `$TickFailed` too."""
     world.serve()
     relay = world.relay()
 

@@ -3,13 +3,15 @@
 * Each delivery says when the bus has sent it. From there, the monotonic clock counts on.
 * If the courier's own wall clock shows more, either that is wrong, or the delivery is stale, as after a suspension. Where it
   matters, the courier gives the call back. A lead that is still there at its next delivery is a wrong clock.
-* A bus up to 0.5.0 tells no time, so the courier's own wall clock counts.
+* The bus leaves its time out of a call whose attributes are full. Then the courier's own wall clock counts.
 """
 
 import time
 from collections.abc import Mapping
 
 DELIVERED = "dacapodelivered"
+# Attributes up to this size leave room for it.
+ROOMY_BYTES_MAX = 65_000
 # One answer settles all questions, so further ones need not be kept.
 QUESTIONS_MAX = 1024
 
@@ -45,6 +47,11 @@ class BusClock:
         """Notes that this call is given back to learn the time."""
         if len(self._questions) < QUESTIONS_MAX:
             self._questions[position] = time.time() - self.now()
+
+
+def is_from_old_bus(attributes: Mapping[str, str]) -> bool:
+    """Whether a delivered call lacks the bus's time, although its attributes have room for it."""
+    return DELIVERED not in attributes and sum(len((name + value).encode()) for name, value in attributes.items()) <= ROOMY_BYTES_MAX
 
 
 def time_in(attributes: Mapping[str, str], name: str) -> float | None:

@@ -2,7 +2,6 @@
 
 To the bus it is a service of its own, which completes the delivery of a requested call with the outcome. Between attempts it
 pauses the delivery at the bus. So an outside that is down fails no handler, parks no key, and takes no place from other keys.
-A bus of 0.2.0 has no pauses, and the courier then keeps the delivery.
 
 Only attempts and the pauses after them use up a call's deadline. The bus adds to the delivered `deadline_ms` what the call has
 waited there, and the courier adds the wait for its turn.
@@ -18,12 +17,12 @@ from dataclasses import dataclass, field, replace
 from . import calls, ids, key_lifetime
 from .answered import Answered
 from .broken_bodies import BrokenBodies
-from .bus_clock import BusClock
+from .bus_clock import BusClock, is_from_old_bus
 from .call_keys import PLACE
 from .calls import Outcome
 from .definition import Definition
 from .doubt import BusPast, Doubt, is_final
-from .errors import BusError, Lost, log
+from .errors import BusError, Lost, Refused, log
 from .events import Event, Frame, Mark
 from .instance import Instance, Options
 from .key_lifetime import AGE_TO_WARN, KEY_FORGOTTEN, Histories
@@ -96,11 +95,8 @@ class Courier(Instance[None]):
         # The latest attempt of each call outlasts its delivery, since the event may come again.
         self._attempts: dict[Mark, asyncio.Task[Reply | None]] = {}
         self._progress: dict[Mark, _Progress] = {}
-        self._may_pause = False
         self._bus_past, self._recall = BusPast(), Recall()
         self._bus_clock, self._histories, self._answered = BusClock(), Histories(self.page), Answered(self)
-        # The deliveries that are being handled, each with what tells of its end.
-        self._handling: dict[Delivery, asyncio.Event] = {}
 
     async def stop(self) -> None:
         self._recall.leave()
@@ -122,13 +118,8 @@ class Courier(Instance[None]):
                 self._bus_past.note_restore()
 
     async def _drained(self) -> None:
-        if self._may_pause:
-            await self._recall.last_delivery()
-            return await super()._drained()
-        # Only the calls with an attempt end, since this bus takes none back.
-        for delivery, ended in list(self._handling.items()):
-            if Mark.of(delivery.event) in self._attempts:
-                await ended.wait()
+        await self._recall.last_delivery()
+        await super()._drained()
 
     def _hear(self, frame: Frame) -> None:
         if frame.get("request") == GIVE_BACK:
@@ -136,30 +127,29 @@ class Courier(Instance[None]):
         if frame["kind"] == "welcome":
             self._bus_past.note_welcome(frame)
         if frame["kind"] == "deliver":
-            self._bus_clock.hear(frame["event"]["position"], frame["event"].get("attributes", {}))
-            self._recall.note_delivery()
-            if self._is_stopping:
-                # A new session has the credit of its `hello`.
-                self.link.send({"kind": "credit", "credit": 0})
+            self._note_delivery(frame["event"])
         elif frame["kind"] in ("welcome", "events"):
             # The log may be another, or have lost personal values.
             self._histories, self._answered = Histories(self.page), Answered(self)
         if frame.get("request") == PAUSES_GRANTED:
-            self._may_pause, self._bus_past.inherited = True, frame["position"]
+            self._bus_past.inherited = frame["position"]
         else:
             super()._hear(frame)
 
-    def _lose(self) -> None:
-        super()._lose()
-        self._may_pause = False
+    def _note_delivery(self, call: Frame) -> None:
+        attributes = call.get("attributes", {})
+        if is_from_old_bus(attributes):
+            why = "the bus is older than 0.8.0, since it delivered a call without its time"
+            raise Refused("bus_too_old", f"the courier {self.source} cannot make calls: {why}; upgrade the bus, then start this service again")
+        self._bus_clock.hear(call["position"], attributes)
+        self._recall.note_delivery()
+        if self._is_stopping:
+            # A new session has the credit of its `hello`.
+            self.link.send({"kind": "credit", "credit": 0})
 
     async def _handle(self, delivery: Delivery) -> None:
         self._progress_of(delivery.event).doubt.note_delivery(delivery, self._bus_past)
-        self._handling[delivery] = asyncio.Event()
-        try:
-            await super()._handle(delivery)
-        finally:
-            self._handling.pop(delivery).set()
+        await super()._handle(delivery)
         self._attempts.pop(Mark.of(delivery.event), None)
         self._progress.pop(Mark.of(delivery.event), None)
 
@@ -184,9 +174,6 @@ class Courier(Instance[None]):
                 return progress.broken_bodies.first
             if isinstance(interruption, Pause):
                 raise
-        if not self._may_pause:
-            # The delivery is dropped after `bye`, and goes to another instance.
-            await asyncio.Event().wait()
         raise progress.pause(0, "")
 
     async def _call(self, event: Event, progress: _Progress) -> Outcome:
@@ -242,7 +229,7 @@ class Courier(Instance[None]):
         first = key_lifetime.first_possible_effect(event, progress.doubt.may_have_acted, progress.earlier or [])
         forgotten_at = math.inf if lifetime is None else first + key_lifetime.usable_part(lifetime, event)
         expires_at = event.time / 1e6 + float(event.data["call"].get("expiry_ms", math.inf)) / 1000
-        if self._may_pause and now < min(forgotten_at, expires_at) <= self._bus_clock.at_the_latest():
+        if now < min(forgotten_at, expires_at) <= self._bus_clock.at_the_latest():
             self._bus_clock.ask_again(event.position)
             raise progress.pause(0, "the courier asks for the bus's time")
         if lifetime is None and now - first >= AGE_TO_WARN and not progress.has_warned:
@@ -314,7 +301,7 @@ class Courier(Instance[None]):
         return None
 
     async def _pause(self, progress: _Progress, seconds: float, why: str) -> None:
-        if self._may_pause and not progress.broken_bodies.first:
+        if not progress.broken_bodies.first:
             raise progress.pause(seconds, why)
         async with self._recall.interrupting():
             await asyncio.sleep(seconds)
@@ -326,8 +313,7 @@ class Courier(Instance[None]):
             # If the wall clock is wrong, the deadline is still between now and its whole length.
             self._progress[mark] = _Progress(time.monotonic() - self._age(event), 0)
         progress = self._progress[mark]
-        if self._may_pause:
-            progress.failures = max(progress.failures, self._lanes.attempt(event) - 1)
+        progress.failures = max(progress.failures, self._lanes.attempt(event) - 1)
         return progress
 
     def _begin(self, event: Event, progress: _Progress) -> asyncio.Task[Reply | None]:

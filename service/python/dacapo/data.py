@@ -12,7 +12,7 @@ from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints, is_typeddict
 from uuid import UUID
 
-# In the metadata of a field that a released dataclass has gained: while it is false, the data stays as it was.
+# In the metadata of a field that is written only while it is true. Logs hold such data without it.
 ONLY_IF_SET = "dacapo.only_if_set"
 
 _SCALARS = {str, int, float, bool, NoneType, Decimal}

@@ -16,10 +16,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic
 
-from . import call_keys, exact, ids, lineages, schedule
+from . import call_keys, exact, ids, lineages
 from .data import plain
 from .definition import Decision
-from .errors import Declined, Inconsistent, Refused, Unanswered
+from .errors import Declined, Inconsistent, Unanswered
 from .events import Event, NewEvent, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
@@ -140,10 +140,7 @@ class Decisions(Generic[S]):
 
         # All else in the events of a step is derived, or was checked.
         has_valid_names = all(is_name(name) for event in events for name in (event.id, event.type, event.key))
-        try:
-            receipts = await self.instance.publish(events, guards, check, is_well_formed=has_valid_names)
-        except Refused as error:
-            raise schedule.explained(error.reason, str(error), events) from None
+        receipts = await self.instance.publish(events, guards, check, is_well_formed=has_valid_names)
         for event, receipt in zip(events, receipts):
             self.instance.states.moved(event.key, receipt.version, event.type)
         return receipts

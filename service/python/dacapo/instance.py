@@ -9,7 +9,7 @@ import socket
 from dataclasses import dataclass, field
 from typing import Generic
 
-from . import call_keys, fold_report, ids, keyed_facts, lineages, own_events, schedule
+from . import call_keys, fold_report, ids, keyed_facts, lineages, own_events
 from .client import Client
 from .definition import Definition
 from .dropped_types import warn_of_dropped_types
@@ -216,7 +216,7 @@ class Instance(Client, Generic[S]):
                         self._fold_own(delivery, own, produced)
                     return
                 if answer["kind"] != "conflict":
-                    raise schedule.explained(answer.get("reason") or answer["code"], answer["message"], step._events)
+                    raise Refused(answer.get("reason") or answer["code"], answer["message"])
 
     def _fold_own(self, delivery: Delivery, sent: Frame, produced: Frame) -> None:
         """Takes an event of a completion into its key's state, if that is at hand and lacks nothing before it."""

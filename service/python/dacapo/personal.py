@@ -47,7 +47,7 @@ class Personal:
             self._samples[event.type] = max(sample, self._samples.get(event.type, sample))
 
     async def are_values_gone(self) -> bool:
-        """A restore can keep all events and still lose their values. No notice tells of that after a database's own restore, or one by 0.4.0."""
+        """A restore can keep all events and still lose their values. No notice tells of that after a database's own restore."""
         for _, key, version in list(self._samples.values()):
             page = await self._client.link.ask({"kind": "read", "what": {"key": {"key": key, "after": version - 1}}})
             if any("forgotten" in event.get("attributes", ()) for event in page.get("events", ())[:1]):

@@ -203,7 +203,7 @@ class Follower:
                 continue
             reported, position = self._condition(), self._failure.position if self._failure else self._position
             report = {"name": self._spec.name, **self._instance.identity, "condition": reported, "position": position}
-            # A bus of 0.4.0 refuses it.
+            # The read model goes on without its report, as when the bus has no space for it.
             with contextlib.suppress(BusError):
                 await self._instance.publish([NewEvent("$ReadModelReported", f"$read-models/{self._instance.source}", report)], Guards({}))
             await asyncio.sleep(REPORTS_APART)

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
-# A bus up to 0.6.0 never asks.
+# A bus that hangs or is cut off does not ask.
 ASKED_WITHIN = 1.0
 
 

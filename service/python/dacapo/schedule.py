@@ -1,12 +1,10 @@
 """Timers for keys: the data of the events by which a step asks the bus to set or cancel one."""
 
-from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
-from .errors import Refused
-from .events import NAME_RULE, Frame, NewEvent, is_name
+from .events import NAME_RULE, Frame, is_name
 
 SET, CANCELLED = "$TimerSet", "$TimerCancelled"
 # The end of the year 9999, in microseconds. A later time was given in the wrong unit.
@@ -33,15 +31,6 @@ def microseconds(delay: float | timedelta) -> int:
     if not 0 <= seconds <= TIME_MAX / 1e6:
         raise ValueError(f"a delay of {seconds} s is out of range; give 0 or more seconds, to end before the year 10000")
     return round(seconds * 1e6)
-
-
-def explained(reason: str, message: str, events: Iterable[NewEvent]) -> Refused:
-    """The refusal of a step's events. A bus without timers knows only that their types are reserved."""
-    if reason == "reserved":
-        reserved = [event.type for event in events if event.type.startswith("$") or event.key.startswith("$")]
-        if reserved and set(reserved) <= {SET, CANCELLED}:
-            message = f"timers for keys need a bus newer than 0.2.0, with a store that keeps them; this one says: {message}"
-    return Refused(reason, message)
 
 
 def _check_names(**names: str) -> None:

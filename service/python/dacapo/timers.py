@@ -113,6 +113,6 @@ class Ticker(Generic[S]):
         if (now := time.monotonic()) >= self._reported_at + REPORT_EVERY:
             self._reported_at = now
             report = NewEvent("$TickFailed", f"$ticks/{self._instance.source}", {"timer": self.name, "cause": cause})
-            # A bus of 0.2.0 refuses it.
+            # The timer goes on without its report, as when the bus has no space for it.
             with contextlib.suppress(BusError):
                 await self._instance.publish([report], Guards({}))

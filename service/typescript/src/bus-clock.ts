@@ -4,12 +4,14 @@
  * - Each delivery says when the bus has sent it. From there, the monotonic clock counts on.
  * - If the courier's own wall clock shows more, either that is wrong, or the delivery is stale, as after a suspension. Where it
  *   matters, the courier gives the call back. A lead that is still there at its next delivery is a wrong clock.
- * - A bus up to 0.5.0 tells no time, so the courier's own wall clock counts.
+ * - The bus leaves its time out of a call whose attributes are full. Then the courier's own wall clock counts.
  */
 
 import type { Event } from "./events.js";
 
 const DELIVERED = "dacapodelivered";
+// Attributes up to this size leave room for it.
+const ROOMY_BYTES_MAX = 65_000;
 // One answer settles all questions, so further ones need not be kept.
 const QUESTIONS_MAX = 1024;
 
@@ -50,6 +52,11 @@ export class BusClock {
   askAgain({ position }: Event): void {
     if (this.questions.size < QUESTIONS_MAX) this.questions.set(position, Date.now() - this.now());
   }
+}
+
+/** Whether a delivered call lacks the bus's time, although its attributes have room for it. */
+export function isFromOldBus({ attributes = {} }: Event): boolean {
+  return !(DELIVERED in attributes) && Buffer.byteLength(Object.entries(attributes).flat().join("")) <= ROOMY_BYTES_MAX;
 }
 
 export function timeIn({ attributes }: Event, name: string): number | undefined {

@@ -3,7 +3,6 @@
  *
  * To the bus it is a service of its own, which completes the delivery of a requested call with the outcome. Between attempts it
  * pauses the delivery at the bus. So an outside that is down fails no handler, parks no key, and takes no place from other keys.
- * A bus of 0.2.0 has no pauses, and the courier then keeps the delivery.
  *
  * Only attempts and the pauses after them use up a call's deadline. The bus adds to the delivered `deadline_ms` what the call has
  * waited there, and the courier adds the wait for its turn.
@@ -13,12 +12,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Answered } from "./answered.js";
 import { BrokenBodies } from "./broken-bodies.js";
-import { BusClock } from "./bus-clock.js";
+import { BusClock, isFromOldBus } from "./bus-clock.js";
 import { PLACE } from "./call-keys.js";
 import { type Outcome, type Requested, answered, check, withTrace } from "./calls.js";
 import { Definition } from "./definition.js";
 import { BusPast, Doubt, isFinal } from "./doubt.js";
-import { Unanswered } from "./errors.js";
+import { Refused, Unanswered } from "./errors.js";
 import { type Event, markOf } from "./events.js";
 import { type Frame, GIVE_BACK, PAUSES_GRANTED } from "./frames.js";
 import { CALL_REQUESTED, FACT, digest } from "./ids.js";
@@ -99,8 +98,6 @@ export class Courier extends Instance<null> {
   private readonly attempts = new Map<string, Promise<Reply>>();
   private readonly progress = new Map<string, Progress>();
   private readonly pace: Pace;
-  private readonly handling = new Map<Delivery, Promise<void>>();
-  private mayPause = false;
   private readonly recall = new Recall();
   private readonly busPast = new BusPast();
   private readonly busClock = new BusClock();
@@ -141,11 +138,8 @@ export class Courier extends Instance<null> {
   }
 
   protected override async drained(): Promise<void> {
-    if (this.mayPause) return this.recall.lastDelivery().then(() => super.drained());
-    // Only the calls with an attempt end, since this bus takes none back.
-    for (const [{ event }, handled] of this.handling) {
-      if (this.attempts.has(markOf(event).join())) await Promise.allSettled([handled]);
-    }
+    await this.recall.lastDelivery();
+    await super.drained();
   }
 
   protected override hear(frame: Frame): void {
@@ -154,24 +148,21 @@ export class Courier extends Instance<null> {
     if (frame.kind === "deliver") this.noteDelivery(frame.event);
     // The log may be another, or have lost personal values.
     if (frame.kind === "welcome" || frame.kind === "events") [this.histories, this.answeredCalls] = [new Histories(this), new Answered(this)];
-    if (frame.kind === "events" && frame.request === PAUSES_GRANTED) [this.mayPause, this.busPast.inherited] = [true, frame.position];
+    if (frame.kind === "events" && frame.request === PAUSES_GRANTED) this.busPast.inherited = frame.position;
     else super.hear(frame);
-  }
-
-  protected override lose(): void {
-    super.lose();
-    this.mayPause = false;
   }
 
   protected override async handle(delivery: Delivery): Promise<void> {
     this.progressOf(delivery.event).doubt.noteDelivery(delivery, this.busPast);
-    const handled = super.handle(delivery);
-    this.handling.set(delivery, handled);
-    await handled.finally(() => this.handling.delete(delivery));
+    await super.handle(delivery);
     for (const kept of [this.attempts, this.progress]) kept.delete(markOf(delivery.event).join());
   }
 
   private noteDelivery(call: Event): void {
+    if (isFromOldBus(call)) {
+      const why = "the bus is older than 0.8.0, since it delivered a call without its time";
+      throw new Refused("bus_too_old", `the courier ${this.source} cannot make calls: ${why}; upgrade the bus, then start this service again`);
+    }
     this.busClock.hear(call);
     this.recall.noteDelivery();
     // A new session has the credit of its `hello`.
@@ -181,7 +172,7 @@ export class Courier extends Instance<null> {
   private async outcomeOf(event: CallEvent, signal: AbortSignal): Promise<Outcome> {
     const progress = this.progressOf(event);
     progress.deadlineMs = Math.max(progress.deadlineMs, event.data.call.deadline_ms);
-    const last = await this.call(event, progress, signal).catch((error: unknown) => this.interrupted(progress, error, signal));
+    const last = await this.call(event, progress, signal).catch((error: unknown) => this.interrupted(progress, error));
     const outcome = progress.brokenBodies.response(last);
     const in_doubt = progress.doubt.isInDoubt(outcome.status);
     if (outcome.status && outcome.status >= 300) {
@@ -192,12 +183,10 @@ export class Courier extends Instance<null> {
   }
 
   /** Gives the call back, unless it is done. */
-  private async interrupted(progress: Progress, error: unknown, signal: AbortSignal): Promise<Outcome> {
+  private interrupted(progress: Progress, error: unknown): Outcome {
     if (!(error instanceof GiveBack || error instanceof Pause)) throw error;
     if (progress.brokenBodies.first) return progress.brokenBodies.first;
     if (error instanceof Pause) throw error;
-    // The delivery is dropped after `bye`, and goes to another instance.
-    if (!this.mayPause) await unlessAborted(signal, new Promise(() => {}));
     throw progress.pause(0, "");
   }
 
@@ -277,7 +266,7 @@ export class Courier extends Instance<null> {
   }
 
   private async pause(progress: Progress, ms: number, why: string, signal: AbortSignal): Promise<void> {
-    if (this.mayPause && !progress.brokenBodies.first) throw progress.pause(ms, why);
+    if (!progress.brokenBodies.first) throw progress.pause(ms, why);
     await this.recall.interrupting(signal, (either) => sleep(timerMs(ms), undefined, { signal: either }));
   }
 
@@ -286,7 +275,7 @@ export class Courier extends Instance<null> {
     // If the wall clock is wrong, the deadline is still between now and its whole length.
     const progress = this.progress.get(mark) ?? new Progress(performance.now() - this.busClock.ageMs(event));
     if (this.progress.set(mark, progress).size > PROGRESS_KEPT_MAX) this.progress.delete(this.progress.keys().next().value as string);
-    if (this.mayPause) progress.failures = Math.max(progress.failures, this.lanes.attempt(event) - 1);
+    progress.failures = Math.max(progress.failures, this.lanes.attempt(event) - 1);
     return progress;
   }
 
@@ -325,7 +314,7 @@ export class Courier extends Instance<null> {
     const first = firstPossibleEffect(event, progress.doubt.mayHaveActed, progress.earlier ?? []);
     const forgottenAt = first + usablePartMs(keyLifetimeMs ?? Infinity, event);
     const tooLateAt = Math.min(forgottenAt, event.time / 1000 + (event.data.call.expiry_ms ?? Infinity));
-    if (this.mayPause && now < tooLateAt && tooLateAt <= this.busClock.atTheLatest()) {
+    if (now < tooLateAt && tooLateAt <= this.busClock.atTheLatest()) {
       this.busClock.askAgain(event);
       throw progress.pause(0, "the courier asks for the bus's time");
     }

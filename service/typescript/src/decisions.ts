@@ -17,7 +17,7 @@ import { setMaxListeners } from "node:events";
 import { withCallKeys } from "./call-keys.js";
 import type { Decided } from "./decided.js";
 import type { Decision } from "./definition.js";
-import { Declined, Inconsistent, Refused, Unanswered } from "./errors.js";
+import { Declined, Inconsistent, Unanswered } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
 import { asData, keepingNumbers, parse, stringify } from "./exact.js";
 import type { Guards } from "./guards.js";
@@ -25,7 +25,6 @@ import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { withLineages } from "./lineages.js";
 import type { Recorded } from "./recorded.js";
-import { explained } from "./schedule.js";
 import { OpenStep } from "./step.js";
 import { Turn } from "./turns.js";
 import { unlessAborted } from "./waiting.js";
@@ -116,9 +115,7 @@ export class Decisions<State> {
     const check = () => {
       if (era !== this.instance.era) throw new Outdated();
     };
-    const receipts = await this.instance.publish(events, guards, signal, check).catch((error: unknown) => {
-      throw error instanceof Refused ? explained(error, events) : error;
-    });
+    const receipts = await this.instance.publish(events, guards, signal, check);
     events.forEach(({ key, type }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0, type));
     return receipts;
   }

@@ -2,7 +2,7 @@
  * What a batch demands beyond the expectations of its events.
  *
  * A state depends only on the types that are folded, so a step limits its demands to those. A step that has read events may depend on any
- * type, and demands its keys whole. An older bus ignores the limit.
+ * type, and demands its keys whole.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";

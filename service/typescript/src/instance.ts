@@ -23,7 +23,6 @@ import { OldEvents } from "./old-events.js";
 import { asStored, isPredictable } from "./own-events.js";
 import { tellOfPassedOver } from "./passed-over.js";
 import { Personal } from "./personal.js";
-import { explained } from "./schedule.js";
 import { Skips, States } from "./states.js";
 import { type Known, OpenStep } from "./step.js";
 import { DECISIONS_YIELD_AT, HANDLERS_YIELD_AT, Turn, Turns } from "./turns.js";
@@ -209,7 +208,7 @@ export class Instance<State> extends Client {
         }
         delivery.dropped.signal.throwIfAborted();
         if (answer?.kind === "error") throw refusal(answer);
-        if (answer?.kind === "rejected") throw explained(answer, step.events);
+        if (answer?.kind === "rejected") throw new Refused(answer.reason, answer.message);
         if (answer?.kind === "completed") {
           if (!answer.already) answer.produced?.forEach((produced, n) => this.foldOwn(delivery, sent[n] as NewEvent, produced));
           return;

@@ -45,7 +45,7 @@ export class Personal {
     if (position > (this.samples.get(type)?.position ?? 0)) this.samples.set(type, { position, key, version });
   }
 
-  /** A restore can keep all events and still lose their values. No notice tells of that after a database's own restore, or one by 0.4.0. */
+  /** A restore can keep all events and still lose their values. No notice tells of that after a database's own restore. */
   async areValuesGone(): Promise<boolean> {
     for (const { key, version } of this.samples.values()) {
       const { events } = await this.client.link.ask<Page>({ kind: "read", what: { key: { key, after: version - 1 } } });

@@ -223,7 +223,7 @@ export class Follower<State> {
       reported = this.condition;
       const data = { name: this.name, ...this.instance.identity, condition: reported, position: this.failure?.position ?? this.position };
       const report = { id: newId(), type: "$ReadModelReported", key: `$read-models/${this.instance.source}`, data };
-      // A bus of 0.4.0 refuses it.
+      // The read model goes on without its report, as when the bus has no space for it.
       await this.instance.publish([report], { heads: [] }, this.stopped.signal).catch(() => {});
       await this.pause(REPORTS_APART_MS);
     }

@@ -8,7 +8,7 @@
 
 import { Latch, within } from "./waiting.js";
 
-// A bus up to 0.6.0 never asks.
+// A bus that hangs or is cut off does not ask.
 const ASKED_WITHIN_MS = 1000;
 
 /** Ends the work on a call that has no attempt under way. */

@@ -1,7 +1,6 @@
 /** Timers for keys: the data of the events by which a step asks the bus to set or cancel one. */
 
-import { Refused } from "./errors.js";
-import { NAME_RULE, type NewEvent, isName } from "./events.js";
+import { NAME_RULE, isName } from "./events.js";
 
 export const [SET, CANCELLED] = ["$TimerSet", "$TimerCancelled"];
 // The end of the year 9999. A later time was given in the wrong unit.
@@ -37,13 +36,6 @@ export function cancelling(key: string, name: string): { name: string } {
 export function checkedDelay(ms: number): number {
   if (!isInRange(ms)) throw new RangeError(`a delay of ${ms} ms is out of range; give a number of 0 or more, to end before the year 10000`);
   return ms;
-}
-
-/** The refusal of a step's events. A bus without timers knows only that their types are reserved. */
-export function explained({ reason, message }: { reason: string; message: string }, events: NewEvent[]): Refused {
-  const reserved = reason === "reserved" ? events.filter(({ type, key }) => type.startsWith("$") || key.startsWith("$")) : [];
-  if (reserved.length === 0 || reserved.some(({ type }) => type !== SET && type !== CANCELLED)) return new Refused(reason, message);
-  return new Refused(reason, `timers for keys need a bus newer than 0.2.0, with a store that keeps them; this one says: ${message}`);
 }
 
 function checkNames(names: Record<string, string>): void {

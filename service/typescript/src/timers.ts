@@ -118,7 +118,7 @@ export class Ticker<State> {
     if (performance.now() < this.reportedAt + REPORT_EVERY_MS) return;
     this.reportedAt = performance.now();
     const report = { id: newId(), type: "$TickFailed", key: `$ticks/${this.instance.source}`, data: { timer: this.name, cause } };
-    // A bus of 0.2.0 refuses it.
+    // The timer goes on without its report, as when the bus has no space for it.
     await this.instance.publish([report], { heads: [] }, this.stopped.signal).catch(() => {});
   }
 }
