@@ -385,7 +385,7 @@ macro_rules! failures {
     )*};
 }
 
-// A blanket `impl` would conflict with those that services of the first release have for their own errors.
+// A blanket `impl` would conflict with those that services have for their own errors.
 failures! {
     serde_json::Error,
     NameError,
@@ -425,7 +425,7 @@ pub enum HandlerFault {
     Fail(String),
 }
 
-/// An HTTP method. For `PATCH`, see [`Route::patch`].
+/// An HTTP method. The ids of requests hash the index of a variant, so a new one goes last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 #[expect(missing_docs, reason = "they are HTTP's own")]
@@ -434,6 +434,20 @@ pub enum Method {
     Post,
     Put,
     Delete,
+    Patch,
+}
+
+impl Method {
+    /// Its name in HTTP, such as `GET`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Get => "GET",
+            Self::Post => "POST",
+            Self::Put => "PUT",
+            Self::Delete => "DELETE",
+            Self::Patch => "PATCH",
+        }
+    }
 }
 
 /// A route of a service: `GET /accounts/{id}`.
@@ -445,23 +459,17 @@ pub struct Route {
     pub path: &'static str,
 }
 
-/// The prefix of a `PATCH` route's path. [`Method`] is a released API, so it cannot get a variant for `PATCH`.
-const PATCH: &str = "PATCH ";
-
 impl Route {
-    /// A `PATCH` route. It and its requests have the method `Post`, and a path such as `PATCH /accounts/{id}`.
+    /// A `PATCH` route.
     pub fn patch(path: &str) -> Self {
-        Self { method: Method::Post, path: crate::intern::intern(&[PATCH, path].concat()) }
+        Self { method: Method::Patch, path: crate::intern::intern(path) }
     }
+}
 
-    /// The method as HTTP has it.
-    pub fn method_name(&self) -> &'static str {
-        if self.path.starts_with(PATCH) { PATCH.trim_end() } else { crate::driver::routing::method_name(self.method) }
-    }
-
-    /// The path alone, also of a `PATCH` route.
-    pub fn template(&self) -> &'static str {
-        self.path.strip_prefix(PATCH).unwrap_or(self.path)
+/// Writes `GET /accounts/{id}`.
+impl fmt::Display for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method.as_str(), self.path)
     }
 }
 

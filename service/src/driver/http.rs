@@ -108,7 +108,7 @@ impl HttpState {
         };
         let mut outer: Vec<_> = path_params.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         // The route's own parameters come last. Those before them belong to the paths under which it is nested.
-        outer.truncate(outer.len().saturating_sub(placeholders(route.template()).count()));
+        outer.truncate(outer.len().saturating_sub(placeholders(route.path).count()));
         parts.extensions.insert(NestParameters(outer));
         respond(self, &[route], axum::http::Request::from_parts(parts, body), async { ended_response() }).await
     }
@@ -130,7 +130,7 @@ impl NestParameters {
     /// Adds the values. They override query fields of the same name, but not a `{…}` of the route itself.
     fn add_to(&self, parameters: &mut BTreeMap<String, String>, route: &Route) {
         for (name, value) in &self.0 {
-            let is_own = placeholders(route.template()).any(|own| own == name);
+            let is_own = placeholders(route.path).any(|own| own == name);
             if let Some(field) = parameters.get_mut(name).filter(|_| !is_own) {
                 field.clone_from(value);
             }

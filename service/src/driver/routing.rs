@@ -19,30 +19,6 @@ enum RouteMatch {
     Malformed,
 }
 
-/// Why a request reaches no route.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refused {
-    /// The path exists, with these methods.
-    OtherMethods(Vec<Method>),
-    /// Any other reason, with the response to send.
-    Answer(Response),
-}
-
-/// Returns a request's route and its parameters: the values of the path's `{…}` segments, and the query's fields.
-pub fn resolve(
-    routes: &[Route],
-    method: Option<Method>,
-    path: &str,
-    query: &str,
-) -> Result<(Route, BTreeMap<String, String>), Refused> {
-    find(routes, method.map_or("", method_name), path, query).map_err(|Unrouted { response, allowed }| {
-        if allowed.is_empty() {
-            return Refused::Answer(response);
-        }
-        Refused::OtherMethods(allowed.iter().map(|route| route.method).collect())
-    })
-}
-
 /// Why [`find`] has found no route.
 #[doc(hidden)]
 #[derive(Debug)]
@@ -52,7 +28,7 @@ pub struct Unrouted {
     pub(super) allowed: Vec<Route>,
 }
 
-/// Does what [`resolve`] does, for a method of any name.
+/// Returns a request's route and its parameters: the values of the path's `{…}` segments, and the query's fields.
 #[doc(hidden)]
 pub fn find(
     routes: &[Route],
@@ -68,8 +44,7 @@ pub fn find(
         RouteMatch::OtherMethods(allowed) => return Err(Unrouted { response: not_allowed(&allowed), allowed }),
         RouteMatch::Malformed => return refuse(400, "the path is not UTF-8 with valid percent-escapes; encode it"),
         RouteMatch::NotFound => {
-            let known: Vec<String> =
-                routes.iter().map(|route| format!("{} {}", route.method_name(), route.template())).collect();
+            let known: Vec<String> = routes.iter().map(Route::to_string).collect();
             return refuse(404, &format!("there is no such route; there are: {}", known.join(", ")));
         }
     };
@@ -82,30 +57,16 @@ pub fn find(
     Ok((route, parameters))
 }
 
-/// The method's name on the wire.
-pub const fn method_name(method: Method) -> &'static str {
-    match method {
-        Method::Get => "GET",
-        Method::Post => "POST",
-        Method::Put => "PUT",
-        Method::Delete => "DELETE",
-    }
-}
-
 /// The method of this name. For any other name, the one that is most like it: `GET` if it changes nothing, else `POST`.
 #[doc(hidden)]
 pub fn nearest_method(name: &str) -> Method {
     match name {
         "PUT" => Method::Put,
         "DELETE" => Method::Delete,
+        "PATCH" => Method::Patch,
         name if dacapo_core::details::is_safe(name) => Method::Get,
         _ => Method::Post,
     }
-}
-
-/// Returns the 405 response for a path that takes only `methods`.
-pub fn other_methods(methods: &[Method]) -> Response {
-    not_allowed(&methods.iter().map(|&method| Route { method, path: "/" }).collect::<Vec<_>>())
 }
 
 fn not_allowed(allowed: &[Route]) -> Response {
@@ -114,7 +75,7 @@ fn not_allowed(allowed: &[Route]) -> Response {
 
 /// Joins the methods of `routes` with commas.
 pub(super) fn method_list(routes: &[Route]) -> String {
-    routes.iter().map(Route::method_name).collect::<Vec<_>>().join(", ")
+    routes.iter().map(|route| route.method.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 /// The names in the `{…}` of a route's path.
@@ -164,8 +125,8 @@ fn route(routes: &[Route], method: &str, path: &str) -> RouteMatch {
     let Some(segments) = segments_of(path) else { return RouteMatch::Malformed };
     let mut methods = Vec::new();
     for route in routes {
-        let Some(parameters) = match_template(route.template(), path, &segments) else { continue };
-        if route.method_name() == method {
+        let Some(parameters) = match_template(route.path, path, &segments) else { continue };
+        if route.method.as_str() == method {
             return RouteMatch::Found(route.clone(), parameters);
         }
         methods.push(route.clone());

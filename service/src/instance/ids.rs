@@ -4,12 +4,12 @@
 //! digits are two digests of the same content with different seeds. With 128 bits, an accidental collision of two ids
 //! is less likely than a broken disk.
 
-use std::{collections::BTreeMap, hash::Hash};
+use std::{borrow::Cow, collections::BTreeMap, hash::Hash};
 
 use dacapo_core::{CorrelationId, Data, EventId, Key, ServiceName, digest::digest_of};
 
 use super::context::EmittedEvent;
-use crate::service::{Request, Response};
+use crate::service::{Method, Request, Response};
 
 /// A digest of 128 bits, made of two independent ones.
 pub(crate) type Wide = (u64, u64);
@@ -43,9 +43,18 @@ pub(super) fn reported(service: &ServiceName, occasion: &impl Hash) -> EventId {
     EventId::of(derived(service, wide(&("reported", service, occasion))))
 }
 
+/// Returns a request's method and route as they are hashed. Logs hold the ids and digests of each `PATCH` in the form of a
+/// `POST` of `PATCH /path`. With any other form, a retry of such a request would take effect again.
+fn hashed_route(request: &Request) -> (Method, Cow<'static, str>) {
+    match request.method {
+        Method::Patch => (Method::Post, format!("PATCH {}", request.route).into()),
+        method => (method, request.route.into()),
+    }
+}
+
 /// Returns the digest of a request's content.
 pub(super) fn content(request: &Request) -> String {
-    hex(wide(&("content", request.method, request.route, &request.parameters, &request.body)))
+    hex(wide(&("content", hashed_route(request), &request.parameters, &request.body)))
 }
 
 /// What makes two requests the same: the idempotency key within its scope (service, method and route, caller).
@@ -66,7 +75,7 @@ impl RequestIdentity {
     /// Returns `None` if the request has no idempotency key.
     pub(crate) fn of(service: &ServiceName, request: &Request) -> Option<Self> {
         let idempotency_key = request.idempotency_key.as_ref()?;
-        let wide_scope = wide(&("request", service, request.method, request.route, &request.caller, idempotency_key));
+        let wide_scope = wide(&("request", service, hashed_route(request), &request.caller, idempotency_key));
         let correlation = derived(service, wide_scope);
         Some(Self {
             wide: wide_scope,

@@ -24,7 +24,7 @@ use super::{
     vm::{CallError, CallOutcome, Reader, is_old},
 };
 use crate::salt;
-use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
+use crate::service::{Context, Inconsistent, Interrupt, Request, Response, Route};
 use crate::timer::ROUTE_PREFIX;
 
 /// What a call asks of the bus: the events to send, the keys to guard, and the changes of counters.
@@ -198,15 +198,9 @@ impl LuaService {
             for (name, text) in &request.parameters {
                 arguments.raw_set(name.as_str(), text.as_str())?;
             }
-            let method = match request.method {
-                Method::Get => "GET",
-                Method::Post => "POST",
-                Method::Put => "PUT",
-                Method::Delete => "DELETE",
-            };
             let route =
                 if self.is_old { path_of(request.route, &request.parameters) } else { request.route.to_owned() };
-            (method, route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
+            (request.method.as_str(), route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
         let mut returned = outcome.result.map_err(to_interrupt)?;
         let status = returned.pop_front().unwrap_or(LuaValue::Nil);

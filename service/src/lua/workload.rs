@@ -32,11 +32,7 @@ use super::{
     value,
     vm::{CallError, Vm, message_of},
 };
-use crate::{
-    driver::routing::{method_name, nearest_method},
-    outside::MockResponse,
-    service::Method,
-};
+use crate::{driver::routing::nearest_method, outside::MockResponse, service::Method};
 
 /// The script that mocks a system which publishes events, on the request of a workload.
 const PUBLISHER: &str = include_str!("publisher.lua");
@@ -539,7 +535,7 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
     let mut details = RequestDetails::default();
     let Value::Object(fields) = request else { return Ok(details) };
     if let Some(Value::String(method)) = fields.get_mut("method") {
-        let nearest = method_name(nearest_method(method));
+        let nearest = nearest_method(method).as_str();
         let given = std::mem::replace(method, nearest.to_owned());
         details.method = (given != nearest).then_some(given);
     }

@@ -166,7 +166,7 @@ impl Logger {
     /// Logs a response with status 500. Its body has the error, with all its causes.
     fn log_response(&mut self, id: u64, response: &Response) {
         if let Some(route) = self.end_request(id).filter(|_| response.status == 500) {
-            tracing::error!("{} {} fails with 500: {}", route.method_name(), route.template(), response.body);
+            tracing::error!("{route} fails with 500: {}", response.body);
         }
     }
 

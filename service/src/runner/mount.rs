@@ -56,8 +56,8 @@ impl ServiceRunner {
         // To axum, paths that differ only in the names of their `{…}` are in conflict.
         let mut paths = BTreeMap::new();
         for route in routes.iter().cloned() {
-            let path = *paths.entry(shape(route.template())).or_insert(route.template());
-            let method: http::Method = route.method_name().parse().expect("a route has a method of HTTP");
+            let path = *paths.entry(shape(route.path)).or_insert(route.path);
+            let method: http::Method = route.method.as_str().parse().expect("a route has a method of HTTP");
             let method = MethodFilter::try_from(method).expect("axum knows all methods of routes");
             let state = Arc::clone(&self.requests.state);
             let handler = move |request: Request| async move { state.respond_mounted(route, request).await };

@@ -141,7 +141,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// Adds a `PATCH` route, as [`get`](Self::get) does.
     #[track_caller]
     pub fn patch<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
-        self.add_route(Route::patch(path), function)
+        self.add_route(Route { method: Method::Patch, path }, function)
     }
 
     /// Adds a `DELETE` route, as [`get`](Self::get) does.
@@ -330,7 +330,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     #[track_caller]
     fn add_route<A, F: RouteFn<E, C, A>>(mut self, route: Route, function: F) -> Self {
         let index = insertion_index(&self.name, &route, F::PLACEHOLDERS, &self.routes);
-        let (path, added_at) = (route.template(), Location::caller());
+        let (path, added_at) = (route.path, Location::caller());
         self.routes.insert(index, route);
         self.responders.insert(
             index,
@@ -347,17 +347,16 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
 /// `takes` is the number of `{…}` that the route's function takes as arguments.
 #[track_caller]
 fn insertion_index(service: &ServiceName, route: &Route, takes: usize, routes: &[Route]) -> usize {
-    let (method, path) = (route.method_name(), route.template());
-    let has = placeholders(path).count();
+    let has = placeholders(route.path).count();
     assert!(
         takes == 0 || takes == has,
-        "{method} {path} has {has} `{{…}}`, and its function takes {takes}; give it an `Id` or a `Path` for each"
+        "{route} has {has} `{{…}}`, and its function takes {takes}; give it an `Id` or a `Path` for each"
     );
     for other in routes {
-        let is_same = other.method_name() == method && shape(other.template()) == shape(path);
-        assert!(!is_same, "{service} has the route {method} {path} twice; remove one");
+        let is_same = other.method == route.method && shape(other.path) == shape(route.path);
+        assert!(!is_same, "{service} has the route {route} twice; remove one");
     }
-    let kinds = |route: &Route| shape(route.template()).into_iter().map(Segment::kind).collect::<Vec<_>>();
+    let kinds = |route: &Route| shape(route.path).into_iter().map(Segment::kind).collect::<Vec<_>>();
     routes.partition_point(|other| kinds(other) <= kinds(route))
 }
 
