@@ -12,6 +12,7 @@ use super::{
     names::{NamedType, Names},
     state::Live,
 };
+use crate::typed::TypeName;
 
 pub(super) type Step<S> = Arc<dyn Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync>;
 type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
@@ -60,7 +61,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     #[track_caller]
     pub fn on(
         self,
-        event_type: &str,
+        event_type: impl Into<TypeName>,
         step: impl Fn(&mut S, &Observed<'_>) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
         self.on_with_id(event_type, move |state, event, _| step(state, event))
@@ -70,7 +71,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     #[track_caller]
     pub fn on_with_id(
         self,
-        event_type: &str,
+        event_type: impl Into<TypeName>,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
         self.on_without_call(event_type, move |state, event, id| {
@@ -83,12 +84,12 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     #[track_caller]
     pub(crate) fn on_without_call(
         mut self,
-        event_type: &str,
+        event_type: impl Into<TypeName>,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
-        let named = NamedType::parse(event_type);
+        let named = NamedType::new(event_type);
         let is_first = !self.on.iter().any(|(other, _)| other.is_same(&named));
-        assert!(is_first, "{} has two closures for {event_type}; combine them", self.common.name);
+        assert!(is_first, "{} has two closures for {}; combine them", self.common.name, named.name);
         self.on.push((named, Arc::new(step)));
         self
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{Event, EventType, Key};
 
-use crate::typed::{Events, naming, origin::Origin};
+use crate::typed::{Events, TypeName, naming};
 
 /// An event type, as a declaration has named it.
 #[derive(Debug, Clone)]
@@ -24,10 +24,11 @@ pub(super) struct NamedType {
 
 impl NamedType {
     #[track_caller]
-    pub(super) fn parse(text: &str) -> Self {
-        let name = EventType::of(text.to_owned());
-        match Origin::of(text) {
-            Some(origin) => Self { name, prefix: Some(origin.prefix), types: origin.types() },
+    pub(super) fn new(given: impl Into<TypeName>) -> Self {
+        let given = given.into();
+        let name = EventType::of(&*given);
+        match given.origin {
+            Some(origin) => Self { name, prefix: Some(origin.prefix), types: origin.types },
             None => Self { types: vec![name.clone()], name, prefix: None },
         }
     }

@@ -49,7 +49,7 @@ impl From<RuleOutline> for Rule {
         if let Some(route) = route {
             return Self::for_route(route, line, Arc::new(|_, _| Err(stub_error())));
         }
-        let named = types.iter().map(|event_type| NamedType::parse(event_type.as_str())).collect();
+        let named = types.iter().map(|event_type| NamedType::new(event_type.as_str())).collect();
         Self::for_events(name, line, named, Arc::new(|_, _| Err(stub_error())))
     }
 }

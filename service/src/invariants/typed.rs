@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Invariant, Objection, Observed, Workflow, declaration::Common, invariant::Step, names::NamedType};
-use crate::typed::{Entities, Events, Folded, Id};
+use crate::typed::{Entities, Events, Folded, Id, TypeName};
 
 impl Observed<'_> {
     /// Decodes the event in its current form, if it is one of the events `V`.
@@ -85,8 +85,8 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     }
 
     /// Leaves out types that [`on_events`](Self::on_events) has added. Otherwise a campaign warns of those that get no id.
-    pub fn except<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
-        for left_out in types.into_iter().map(NamedType::parse) {
+    pub fn except(mut self, types: impl IntoIterator<Item: Into<TypeName>>) -> Self {
+        for left_out in types.into_iter().map(NamedType::new) {
             self.on.retain_mut(|(named, _)| named.subtract(&left_out));
         }
         self

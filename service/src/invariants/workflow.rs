@@ -19,6 +19,7 @@ use super::{
     declaration::{Common, Logic},
     names::{NamedType, Names},
 };
+use crate::typed::TypeName;
 
 /// The most open cases of one id. A check indexes all of them again in each batch.
 const OPEN_CASES_MAX: usize = 10_000;
@@ -48,10 +49,10 @@ pub struct Workflow {
 impl Workflow {
     /// Each id begins with one of the first types, and ends with one of the others. Neither list may be empty.
     #[track_caller]
-    pub fn new<'a>(
+    pub fn new(
         name: &str,
-        begins: impl IntoIterator<Item = &'a str>,
-        ends: impl IntoIterator<Item = &'a str>,
+        begins: impl IntoIterator<Item: Into<TypeName>>,
+        ends: impl IntoIterator<Item: Into<TypeName>>,
     ) -> Self {
         let (begins, ends) = (named_types(begins), named_types(ends));
         assert!(!begins.is_empty() && !ends.is_empty(), "{name} needs a beginning and an ending");
@@ -74,14 +75,14 @@ impl Workflow {
     }
 
     /// After these steps it may wait for ever, as for a customer. Name the step that ends the wait, too.
-    pub fn waits_after<'a>(mut self, steps: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn waits_after(mut self, steps: impl IntoIterator<Item: Into<TypeName>>) -> Self {
         self.waits_after.extend(named_types(steps));
         self
     }
 
     /// Lists all steps that may follow this one.
-    pub fn next<'a>(mut self, step: &str, followers: impl IntoIterator<Item = &'a str>) -> Self {
-        self.next.push((NamedType::parse(step), named_types(followers)));
+    pub fn next(mut self, step: impl Into<TypeName>, followers: impl IntoIterator<Item: Into<TypeName>>) -> Self {
+        self.next.push((NamedType::new(step), named_types(followers)));
         self
     }
 
@@ -112,8 +113,8 @@ impl From<Workflow> for Declarations {
     }
 }
 
-fn named_types<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<NamedType> {
-    names.into_iter().map(NamedType::parse).collect()
+fn named_types(names: impl IntoIterator<Item: Into<TypeName>>) -> Vec<NamedType> {
+    names.into_iter().map(NamedType::new).collect()
 }
 
 /// The steps of a workflow, and their order.

@@ -63,7 +63,6 @@ mod flaw;
 mod forgotten;
 mod id;
 pub(crate) mod naming;
-pub(crate) mod origin;
 mod probe;
 mod route;
 mod schema;
@@ -72,6 +71,7 @@ mod service;
 mod step;
 mod stop;
 mod subscriptions;
+mod type_name;
 mod variant;
 mod view;
 mod writing;
@@ -85,6 +85,7 @@ pub use self::{
     service::Typed,
     step::Step,
     stop::{Stop, refuse},
+    type_name::TypeName,
     variant::Variant,
     view::View,
 };

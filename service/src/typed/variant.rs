@@ -4,7 +4,7 @@ use std::{fmt, marker::PhantomData, sync::OnceLock};
 
 use dacapo_core::{EventType, details::AwaitedEvent, personal::Rule};
 
-use super::{Events, events::encode, naming, origin, probe};
+use super::{Events, TypeName, events::encode, naming, probe, type_name::types_of};
 
 /// Names a [`Variant`](crate::typed::Variant), whatever its content: `variant!(OrderEvent::Placed)`.
 ///
@@ -21,10 +21,11 @@ macro_rules! variant {
     }};
 }
 
-/// The types of variants, of one enum or several, as an array of texts: `types![OrderEvent::Paid, TicketEvent::Expired]`.
+/// The types of variants, of one enum or several, as an array of [`&TypeName`](crate::typed::TypeName):
+/// `types![OrderEvent::Paid, TicketEvent::Expired]`.
 ///
-/// A [workflow or invariant](crate::invariants) that is given these very texts takes each variant only on the keys of its enum,
-/// and also under its aliases. A copy, such as a `String`, names only the type.
+/// A [workflow or invariant](crate::invariants) takes each of these variants only on the keys of its enum, and also under its
+/// aliases.
 #[macro_export]
 macro_rules! types {
     ($($variant:path),+ $(,)?) => {
@@ -40,8 +41,8 @@ pub struct Variant<V> {
 
 impl<V: Events> Variant<V> {
     /// The type, as the log has it. For invariants it stands for this variant, as with [`types!`](crate::types).
-    pub fn name(self) -> &'static str {
-        origin::intern::<V>(self.name)
+    pub fn name(self) -> &'static TypeName {
+        TypeName::of_variant::<V>(self.name)
     }
 
     /// This event on the key of an id, for a simulated request that waits for it: `variant!(Accepted).of("{order}")`.
@@ -98,7 +99,7 @@ impl<V: Events> Variant<V> {
 
     /// Its type and its aliases.
     pub(super) fn types(self) -> Vec<EventType> {
-        origin::types_of::<V>(self.name)
+        types_of::<V>(self.name)
     }
 
     #[track_caller]

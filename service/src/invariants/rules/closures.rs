@@ -15,7 +15,7 @@ use crate::{
     Request,
     driver::routing::nearest_method,
     invariants::{Invariant, Objection, Observed, names::NamedType, observed::line_of_caller},
-    typed::{Events, Folded, Folds, FromRequest, Id, Path, Seal, Stop, Variant, short_name},
+    typed::{Events, Folded, Folds, FromRequest, Id, Path, Seal, Stop, TypeName, Variant, short_name},
 };
 
 /// The states of all ids of a fold, as a rule reads them. `S` is the state of that fold.
@@ -89,15 +89,20 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     #[track_caller]
     pub fn rule_on(
         mut self,
-        event_type: &str,
+        event_type: impl Into<TypeName>,
         rule: impl Fn(&RuleStates<'_, S>, &Observed<'_>) -> RuleResult + Send + Sync + 'static,
     ) -> Self {
         let function = move |states: &dyn States, event: &Observed<'_>| {
             event.record_call_access();
             Objection::catch_panic(|| rule(&RuleStates { states, state: PhantomData }, event))
         };
-        let named = vec![NamedType::parse(event_type)];
-        self.common.rules.push(Rule::for_events(event_type.to_owned(), line_of_caller(), named, Arc::new(function)));
+        let named = NamedType::new(event_type);
+        self.common.rules.push(Rule::for_events(
+            named.name.to_string(),
+            line_of_caller(),
+            vec![named],
+            Arc::new(function),
+        ));
         self
     }
 
@@ -279,6 +284,13 @@ pub trait RuleType {
 impl RuleType for &str {
     fn event_type(&self, _: Seal) -> RuleResult<EventType> {
         EventType::new((*self).to_owned()).map_err(|error| Objection::mistake(error.to_string()))
+    }
+}
+
+impl RuleType for &TypeName {
+    fn event_type(&self, _: Seal) -> RuleResult<EventType> {
+        let text: &str = self;
+        text.event_type(Seal)
     }
 }
 

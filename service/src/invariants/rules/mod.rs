@@ -77,7 +77,7 @@ impl Rule {
 
     #[cfg(feature = "lua")]
     pub(crate) fn for_type(event_type: &EventType, line: String, function: EventRule) -> Self {
-        Self::for_events(event_type.to_string(), line, vec![NamedType::parse(event_type.as_str())], function)
+        Self::for_events(event_type.to_string(), line, vec![NamedType::new(event_type.as_str())], function)
     }
 
     pub(crate) fn for_route(route: RoutePattern, line: String, function: RouteRule) -> Self {

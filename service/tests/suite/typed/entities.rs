@@ -122,6 +122,16 @@ fn an_alias_counts_as_its_variant_in_declarations() {
 }
 
 #[test]
+fn a_single_name_of_a_variant_keeps_its_enum_unless_it_is_made_a_text() {
+    let cancelled = variant!(OrderEvent::Cancelled).name();
+    let text: &str = cancelled;
+    let log = "Aborted order-1, Cancelled payment-2";
+    assert_eq!(judge(Invariant::new("seen", ()).on(cancelled, |(), _| Ok(())), log), "order-1");
+    assert_eq!(judge(Invariant::new("seen", ()).on(text, |(), _| Ok(())), log), "payment-2");
+    assert_eq!((text, cancelled.to_string().as_str()), ("Cancelled", "Cancelled"));
+}
+
+#[test]
 fn an_id_is_judged_only_if_a_closure_has_run() {
     let orders = || Invariant::new("any", ()).on_events(|(), _: OrderEvent| Ok(()));
     assert_eq!(judge(orders(), "Cancelled payment-1"), "");
