@@ -70,19 +70,6 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     /// Like [`on`](Self::on), for an event that belongs to several ids. The closure also gets the id of the state.
     #[track_caller]
     pub fn on_with_id(
-        self,
-        event_type: impl Into<TypeName>,
-        step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
-    ) -> Self {
-        self.on_without_call(event_type, move |state, event, id| {
-            event.record_call_access();
-            step(state, event, id)
-        })
-    }
-
-    /// Adds a closure that is known not to read `event.call`.
-    #[track_caller]
-    pub(crate) fn on_without_call(
         mut self,
         event_type: impl Into<TypeName>,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
@@ -90,7 +77,11 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         let named = NamedType::new(event_type);
         let is_first = !self.on.iter().any(|(other, _)| other.is_same(&named));
         assert!(is_first, "{} has two closures for {}; combine them", self.common.name, named.name);
-        self.on.push((named, Arc::new(step)));
+        let step: Step<S> = Arc::new(move |state, event, id| {
+            event.record_call_access();
+            step(state, event, id)
+        });
+        self.on.push((named, step));
         self
     }
 

@@ -79,7 +79,7 @@ pub use limits::{INSTRUCTIONS_STEP, LuaLimits};
 pub use machine::LuaMachine;
 pub use old::Meaning;
 #[doc(hidden)]
-pub use registered::{DeclaredActions, TypeRule};
+pub use registered::DeclaredActions;
 pub use script::{Script, ScriptError};
 pub use sent_from::SentFrom;
 pub use service::{LuaService, LuaSettings};

@@ -20,16 +20,6 @@ pub(super) struct Handler {
     pub(super) caller: Caller,
 }
 
-/// An invariant that only names types of events. Later versions may add variants.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-pub enum TypeRule {
-    /// `bus:followed_by`
-    FollowedBy(EventType, Vec<EventType>),
-    /// `bus:at_most_one`
-    AtMostOne(Vec<EventType>),
-}
-
 /// The table of `bus:actions`, as plain data.
 #[doc(hidden)]
 #[derive(Debug)]
@@ -79,8 +69,6 @@ pub(super) struct Registrations {
     pub(super) situations: BTreeMap<String, Handler>,
     /// Workloads only: what must hold when a run is over.
     pub(super) endings: BTreeMap<String, Handler>,
-    /// Workloads only: the invariants without a function, by name.
-    pub(super) type_rules: BTreeMap<String, TypeRule>,
     /// Workloads only: the workflows, and the invariants that are declared by a table.
     pub(super) declared: Vec<super::declared::LuaDeclaration>,
     /// Workloads only: the faults, with their times.
@@ -95,8 +83,6 @@ pub(super) struct Registrations {
     pub(super) publishers: Vec<ServiceName>,
     /// Workloads only: the types and paths that it leaves out on purpose.
     pub(super) untested: Vec<String>,
-    /// Whether `bus:ends_as_in_baseline` was called.
-    pub(super) baseline_endings: bool,
     /// Workloads only: what customers do.
     pub(super) workload: Option<Handler>,
     /// Workloads only: what customers can do.

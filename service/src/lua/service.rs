@@ -95,12 +95,6 @@ impl LuaService {
         let Some(name) = vm.registered.name.clone() else {
             return Err(ScriptError::Nameless(script.file().to_owned()));
         };
-        if let Some(rule) = vm.registered.type_rules.keys().next() {
-            let file = script.file();
-            return Err(ScriptError::Broken(format!(
-                "{file} is a service, but its invariant {rule} belongs into a workload"
-            )));
-        }
         if vm.registered.is_idle() {
             return Err(ScriptError::Idle(script.file().to_owned()));
         }

@@ -27,7 +27,7 @@ use super::{
     LuaSettings, Script, ScriptError, awaited,
     calls::event_json,
     judging::{Objection, call, check, fields_read},
-    registered::{DeclaredActions, Handler, TypeRule},
+    registered::{DeclaredActions, Handler},
     run::{CallKind, Run},
     value,
     vm::{CallError, Vm, message_of},
@@ -145,7 +145,6 @@ impl LuaWorkload {
             (workload.has_failing(), "bus:failing"),
             (!registered.publishers.is_empty(), "bus:publisher"),
             (!registered.declared.is_empty(), "bus:workflow, or bus:invariant with a table"),
-            (!registered.type_rules.is_empty(), "bus:followed_by or bus:at_most_one"),
         ];
         match registered.service_call().or_else(|| event_calls.into_iter().find_map(|(is, call)| is.then_some(call))) {
             None => workload.check_mocks(),
@@ -203,12 +202,6 @@ impl LuaWorkload {
     /// The names of what must hold when a run is over (`bus:at_the_end`).
     pub fn endings(&self) -> Vec<String> {
         self.vm.registered.endings.keys().cloned().collect()
-    }
-
-    /// The invariants that only name types, each with its name.
-    #[doc(hidden)]
-    pub fn type_rules(&self) -> impl Iterator<Item = (&String, &TypeRule)> {
-        self.vm.registered.type_rules.iter()
     }
 
     /// The faults, with their times (`bus:faults`).
@@ -273,12 +266,6 @@ impl LuaWorkload {
     /// Types and paths that it leaves out on purpose (`bus:untested`).
     pub fn untested(&self) -> Vec<String> {
         self.vm.registered.untested.clone()
-    }
-
-    /// Whether it calls `bus:ends_as_in_baseline`.
-    #[doc(hidden)]
-    pub fn demands_baseline_endings(&self) -> bool {
-        self.vm.registered.baseline_endings
     }
 
     /// Whether it lets handlers fail (`bus:failing`).

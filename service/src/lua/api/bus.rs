@@ -151,8 +151,6 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             _ => fail(lua, "the faults are no list; write { { at = 5, crash = \"shop-0\" } }"),
         }),
     )?;
-    method(lua, &bus, "bus:followed_by(name, type, follower, ...)", registering(super::rules::followed_by))?;
-    method(lua, &bus, "bus:at_most_one(name, type, ...)", registering(super::rules::at_most_one))?;
     method(lua, &bus, "bus:time_passes(at, seconds)", registering(time_passes))?;
     method(
         lua,
@@ -182,15 +180,6 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                 Ok(())
             }
             Err(error) => fail(lua, format!("bus:publisher needs a name as services have it: {error}")),
-        }),
-    )?;
-    method(
-        lua,
-        &bus,
-        "bus:ends_as_in_baseline()",
-        registering(|_, _, registered| {
-            registered.baseline_endings = true;
-            Ok(())
         }),
     )?;
     method(

@@ -11,7 +11,6 @@ mod patterns;
 mod personal;
 mod redis;
 mod register;
-mod rules;
 mod sandbox;
 mod schedule;
 

@@ -91,7 +91,6 @@ impl Registrations {
             }
             let functions = [&self.invariants, &self.endings, &self.situations];
             let is_taken = functions.iter().any(|by_name| by_name.contains_key(name))
-                || self.type_rules.contains_key(name)
                 || self.declared[..index].iter().any(|earlier| earlier.name == *name);
             if is_taken {
                 return Err(format!("{line}: there is another invariant {name}; choose another name"));

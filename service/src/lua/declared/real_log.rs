@@ -1,10 +1,8 @@
 //! Extracts the invariants of a script that can judge a real log. They must have storable states, and use only events.
 
-use dacapo_core::EventType;
-
 use crate::{
-    invariants::{Declarations, Invariant},
-    lua::{LuaSettings, LuaWorkload, Script, ScriptError, TypeRule},
+    invariants::Declarations,
+    lua::{LuaSettings, LuaWorkload, Script, ScriptError},
 };
 
 impl LuaWorkload {
@@ -17,15 +15,7 @@ impl LuaWorkload {
     /// Returns the declarations that can judge a real log, and the names of the other invariants.
     #[doc(hidden)]
     pub fn of_real_log(&self) -> (Declarations, Vec<String>) {
-        let (mut declarations, mut others) = (self.declarations(), [self.names(), self.endings()].concat());
-        for (name, rule) in self.type_rules() {
-            match rule {
-                TypeRule::AtMostOne(types) => declarations = declarations.and(self.at_most_one(name, types)),
-                // It has no `within`, so nothing could break it.
-                TypeRule::FollowedBy(..) => others.push(name.clone()),
-            }
-        }
-        (declarations, others)
+        (self.declarations(), [self.names(), self.endings()].concat())
     }
 
     /// The name and the text of the script, and of each module that it may require.
@@ -40,20 +30,5 @@ impl LuaWorkload {
             }
         }
         sources
-    }
-
-    fn at_most_one(&self, name: &str, types: &[EventType]) -> Declarations {
-        let mut invariant = Invariant::new(name, None::<EventType>);
-        for event_type in types.iter().collect::<std::collections::BTreeSet<_>>() {
-            invariant = invariant.on_without_call(event_type.as_str(), |earlier, event, _| {
-                match earlier.replace(event.event_type.clone()) {
-                    Some(earlier) => Err(format!("{} comes after {earlier}", event.event_type).into()),
-                    None => Ok(()),
-                }
-            });
-        }
-        let mut declarations = Declarations::from(invariant);
-        self.script.file().clone_into(&mut declarations.list[0].line);
-        declarations
     }
 }
