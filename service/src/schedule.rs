@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dacapo_core::{
-    Data, EventType, Key, NewEvent, Refusal, WallTime,
+    Data, EventType, Key, WallTime,
     timer::{self, CancelTimer, SetTimer},
 };
 use serde::Serialize;
@@ -98,17 +98,6 @@ pub(crate) fn cancel_event(key: &Key, name: &str) -> Result<(EventType, Data), S
     let cancel = CancelTimer::new(name);
     check_key(key).and(cancel.check()).map_err(|why| format!("the timer cannot be cancelled: {why}"))?;
     Ok((EventType::of(timer::CANCELLED), Data::of(&cancel)))
-}
-
-/// Explains why the bus has refused `events`. A bus that lacks timers says only that their types are reserved.
-pub(crate) fn explain_refusal(reason: Refusal, message: &str, events: &[NewEvent]) -> String {
-    let first_reserved = events.iter().find(|event| event.event_type.is_reserved() || event.key.is_reserved());
-    let is_about_a_timer = first_reserved.is_some_and(|event| timer::is_request(&event.event_type));
-    if reason == Refusal::Reserved && is_about_a_timer {
-        format!("timers for keys need a bus newer than 0.2.0, with a store that keeps them; this one says: {message}")
-    } else {
-        message.to_owned()
-    }
 }
 
 fn check_key(key: &Key) -> Result<(), String> {

@@ -330,8 +330,6 @@ pub struct Contribution {
 }
 
 /// Why a handler ended early. Propagate it with `?`.
-///
-/// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Interrupt {
     /// A state is not in memory yet. The instance fetches it and runs the handler again.

@@ -56,8 +56,6 @@ const ROUNDS_PER_LOG: u32 = 25;
 const YIELDS_PER_REQUEST: u32 = 4;
 
 /// Why a driver ended before it was asked to.
-///
-/// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DriverError {
     /// A simulator stopped the process here.

@@ -30,8 +30,6 @@ use super::{address::BusAddress, connect::Connect};
 const DER_PREFIX: &[u8] = &[0x30, 0x82];
 
 /// Why a bus cannot be reached over TLS.
-///
-/// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// The certificates that are to be trusted cannot be read.

@@ -285,12 +285,7 @@ impl LuaWorkload {
         Ok(!matches!(met.front(), None | Some(LuaValue::Nil | LuaValue::Boolean(false))))
     }
 
-    /// Calls the `bus:at_the_end` with this name on lists of observations. Returns a message if it is violated.
-    pub fn judge_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), String> {
-        Ok(self.ask_at_the_end(name, lists, time)?)
-    }
-
-    /// Like [`judge_end`](Self::judge_end), but distinguishes a mistake in the function from a violation.
+    /// Calls the `bus:at_the_end` with this name on lists of observations. Its objection is a violation, or a mistake in it.
     #[doc(hidden)]
     pub fn ask_at_the_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), Objection> {
         let Some(handler) = self.vm.registered.endings.get(name) else { return Ok(()) };

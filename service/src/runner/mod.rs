@@ -131,7 +131,6 @@ pub struct ServiceRunner {
     instance: Option<String>,
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<ShutdownSignal>,
-    exits_if_refused: bool,
     counts_passed_over: bool,
     /// `None` if only the machine knows the routes, as with a script.
     routes: Option<Vec<Route>>,
@@ -170,7 +169,6 @@ impl ServiceRunner {
             instance: None,
             configure: Vec::new(),
             shutdown: None,
-            exits_if_refused: true,
             counts_passed_over: true,
             routes: None,
             requests: driver::Requests::default(),
@@ -252,14 +250,7 @@ impl ServiceRunner {
         self
     }
 
-    /// Keeps trying when the bus refuses the instance, such as a standby that waits for its name to become free.
-    #[must_use]
-    pub fn keep_trying(mut self) -> Self {
-        self.exits_if_refused = false;
-        self
-    }
-
-    /// Omits the read that counts the events which a start "now" has skipped. Saved plans of hosted scripts depend on each frame.
+    /// Omits the read that counts the events which a start "now" has skipped. A simulation shows no such count.
     #[doc(hidden)]
     #[must_use]
     pub fn without_count_of_passed_over(mut self) -> Self {
@@ -305,10 +296,9 @@ impl ServiceRunner {
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
             let machine = Box::new(LoggingMachine::new(machine, logs_failures, self.counts_passed_over));
             let http = std::mem::take(&mut requests);
-            let gives_up = self.exits_if_refused;
             let (world, ending) = (world.clone(), ending.clone());
             async move {
-                let refused = driver::run_woken(machine, buses, http, world, ending, &wake, gives_up).await?;
+                let refused = driver::run_woken(machine, buses, http, world, ending, &wake, true).await?;
                 refused.map_or(Ok(()), |refusal| Err(RunError::Refused(refusal)))
             }
         });

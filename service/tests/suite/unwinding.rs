@@ -1,4 +1,4 @@
-//! Released types stay unwind safe when they gain private fields. The compiler checks it.
+//! A handler may catch a panic while it holds its context. The compiler checks it.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
