@@ -27,16 +27,12 @@ use super::{
     LuaSettings, Script, ScriptError, awaited,
     calls::event_json,
     judging::{Objection, call, check, fields_read},
-    registered::{DeclaredActions, Handler, TypeRule},
+    registered::{DeclaredActions, Handler},
     run::{CallKind, Run},
     value,
     vm::{CallError, Vm, message_of},
 };
-use crate::{
-    driver::routing::{method_name, nearest_method},
-    outside::MockResponse,
-    service::Method,
-};
+use crate::{driver::routing::nearest_method, outside::MockResponse, service::Method};
 
 /// The script that mocks a system which publishes events, on the request of a workload.
 const PUBLISHER: &str = include_str!("publisher.lua");
@@ -152,7 +148,6 @@ impl LuaWorkload {
             (workload.has_failing(), "bus:failing"),
             (!registered.publishers.is_empty(), "bus:publisher"),
             (!registered.declared.is_empty(), "bus:workflow, or bus:invariant with a table"),
-            (!registered.type_rules.is_empty(), "bus:followed_by or bus:at_most_one"),
         ];
         match registered.service_call().or_else(|| event_calls.into_iter().find_map(|(is, call)| is.then_some(call))) {
             None => workload.check_mocks(),
@@ -210,12 +205,6 @@ impl LuaWorkload {
     /// The names of what must hold when a run is over (`bus:at_the_end`).
     pub fn endings(&self) -> Vec<String> {
         self.vm.registered.endings.keys().cloned().collect()
-    }
-
-    /// The invariants that only name types, each with its name.
-    #[doc(hidden)]
-    pub fn type_rules(&self) -> impl Iterator<Item = (&String, &TypeRule)> {
-        self.vm.registered.type_rules.iter()
     }
 
     /// The faults, with their times (`bus:faults`).
@@ -282,12 +271,6 @@ impl LuaWorkload {
         self.vm.registered.untested.clone()
     }
 
-    /// Whether it calls `bus:ends_as_in_baseline`.
-    #[doc(hidden)]
-    pub fn demands_baseline_endings(&self) -> bool {
-        self.vm.registered.baseline_endings
-    }
-
     /// Whether it lets handlers fail (`bus:failing`).
     pub fn has_failing(&self) -> bool {
         self.vm.registered.failing.is_some()
@@ -305,12 +288,7 @@ impl LuaWorkload {
         Ok(!matches!(met.front(), None | Some(LuaValue::Nil | LuaValue::Boolean(false))))
     }
 
-    /// Calls the `bus:at_the_end` with this name on lists of observations. Returns a message if it is violated.
-    pub fn judge_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), String> {
-        Ok(self.ask_at_the_end(name, lists, time)?)
-    }
-
-    /// Like [`judge_end`](Self::judge_end), but distinguishes a mistake in the function from a violation.
+    /// Calls the `bus:at_the_end` with this name on lists of observations. Its objection is a violation, or a mistake in it.
     #[doc(hidden)]
     pub fn ask_at_the_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), Objection> {
         let Some(handler) = self.vm.registered.endings.get(name) else { return Ok(()) };
@@ -542,7 +520,7 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
     let mut details = RequestDetails::default();
     let Value::Object(fields) = request else { return Ok(details) };
     if let Some(Value::String(method)) = fields.get_mut("method") {
-        let nearest = method_name(nearest_method(method));
+        let nearest = nearest_method(method).as_str();
         let given = std::mem::replace(method, nearest.to_owned());
         details.method = (given != nearest).then_some(given);
     }
