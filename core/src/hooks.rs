@@ -92,36 +92,6 @@ pub trait Hooks: Send + Sync + 'static {
     fn connects(&self, connection: u64, peer: SocketAddr) {
         let _ = (connection, peer);
     }
-
-    /// Whether commits may wait as soon as syncs take 1 ms. In the runs of older plans, the threshold is 2 ms.
-    #[doc(hidden)]
-    fn allows_least_commit_wait(&self) -> bool {
-        true
-    }
-
-    /// Whether the commits of a bus may wait for publishers. In the runs of older plans they do not.
-    #[doc(hidden)]
-    fn allows_commit_wait(&self) -> bool {
-        true
-    }
-
-    /// Whether a bus tells couriers how long a call has waited, and whether it is untried. In the runs of older plans it does not.
-    #[doc(hidden)]
-    fn allows_call_history(&self) -> bool {
-        true
-    }
-
-    /// Whether a bus does all that [`Bus::without_routines`](crate::bus::Bus::without_routines) leaves out for older plans.
-    #[doc(hidden)]
-    fn allows_routines(&self) -> bool {
-        true
-    }
-
-    /// Whether instances limit their guards to the types that they fold. In the runs of older plans they do not.
-    #[doc(hidden)]
-    fn allows_narrow_guards(&self) -> bool {
-        true
-    }
 }
 
 /// The hooks of production, which never interfere.

@@ -198,8 +198,8 @@ async fn serve_loop(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Re
         shared.phase.set(if full_disk.is_some() { Phase::Full } else { Phase::Recovering });
         let recovering = async {
             // A bus that has taken a term must renew the records of untried calls, so a shutdown does not interrupt its recovery.
-            // That does not hold in a cluster (`node`), where a standby may wait for ever, nor in a simulation of an older plan.
-            let must_finish = shared.node().is_none() && shared.world.hooks.allows_routines();
+            // That does not hold in a cluster (`node`), where a standby may wait for ever.
+            let must_finish = shared.node().is_none();
             tokio::select! {
                 biased;
                 () = shutdown.requested() => Ok(None),
@@ -323,22 +323,10 @@ async fn serve_loop(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Re
 }
 
 fn new_bus(shared: &Shared, recovered: Recovered, now: dacapo_core::Now) -> Bus {
-    let (mut bus, hooks) = (Bus::new(shared.bus_config(), recovered, now), &shared.world.hooks);
+    let mut bus = Bus::new(shared.bus_config(), recovered, now).with_commit_wait();
     // A simulation must write the same bytes each time.
-    if !hooks.recording() {
+    if !shared.world.hooks.recording() {
         bus = bus.with_salts(crate::personal::salts());
-    }
-    if hooks.allows_commit_wait() {
-        bus = bus.with_commit_wait();
-    }
-    if !hooks.allows_least_commit_wait() {
-        bus = bus.without_least_commit_wait();
-    }
-    if !hooks.allows_call_history() {
-        bus = bus.without_call_history();
-    }
-    if !hooks.allows_routines() {
-        bus = bus.without_routines();
     }
     if shared.access.holds_timers() {
         bus = bus.with_timers_held();

@@ -2,7 +2,7 @@
 //!
 //! * **Time in which no attempt could be made is added to `deadline_ms`**: a stop, a pause of the service, a backlog. Only
 //!   attempts and the pauses after them use the deadline up. An attempt counts for at most its timeout, since a courier may
-//!   hold a call for its rate limit. The existing field is changed, so that couriers of 0.6.0 benefit too.
+//!   hold a call for its rate limit. The field itself is changed, so that couriers need no code for it.
 //! * **A courier may report that a call is *untried*: no attempt so far can have taken effect.** The next delivery passes
 //!   that on, whoever gets it. A delivery that ends without this report leaves the call in doubt.
 //!
@@ -47,7 +47,7 @@ impl Bus {
         is_first_of_lane: bool,
         is_untried: bool,
     ) {
-        if !self.has_call_history || !is_call_of(&deliver.event.event_type, name) {
+        if !is_call_of(&deliver.event.event_type, name) {
             return;
         }
         let (now, mut blank) = (self.now.wall, CallHistory::default());

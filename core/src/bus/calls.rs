@@ -103,7 +103,7 @@ impl Bus {
 
     pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, nack: &Nack, pause: Duration) {
         let pause = pause.min(PAUSE_MAX);
-        let gives_back = nack.gives_back() && self.has_call_history;
+        let gives_back = nack.gives_back();
         if !gives_back {
             self.record_attempt(name, key, pause);
         }
@@ -209,7 +209,7 @@ impl Bus {
     pub(super) fn park_for_skip(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.get(name).filter(|service| makes_calls(service)) else { return };
         let Some(lane) = service.lanes.get(key) else { return };
-        // The courier of an older release keeps a failing call open.
+        // A courier that does not ask for pauses keeps a failing call open.
         let is_overdue = lane
             .open
             .front()

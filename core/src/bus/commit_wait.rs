@@ -40,8 +40,6 @@ pub(super) struct CommitWait {
     in_flight: Option<(Timestamp, usize)>,
     /// The round that began with the end of the last commit, unless there is nothing to gain in it.
     round: Option<Round>,
-    /// For older plans: no wait may exceed half a sync, so there is none if a sync is shorter than twice [`WAIT_MIN`].
-    caps_at_half_sync: bool,
 }
 
 /// The time in which the publishers of one commit are expected to publish again.
@@ -86,21 +84,21 @@ impl CommitWait {
         let is_alone = answered + self.next_publishes < 2;
         if answered > 0
             && !is_alone
-            && let Some(wait) = self.wait_duration(sync, has_many_rows)
+            && let Some(wait) = Self::wait_duration(sync, has_many_rows)
         {
             self.round = Some(Round { until: now + wait, answered, returned: 0, has_waited: false });
         }
     }
 
     /// How long a commit may wait, given the time of a sync. After many rows, a short sync may really be work on those rows.
-    fn wait_duration(&self, sync: Duration, has_many_rows: bool) -> Option<Duration> {
-        let sync_min = if self.caps_at_half_sync || has_many_rows { 2 * WAIT_MIN } else { WAIT_MIN };
+    fn wait_duration(sync: Duration, has_many_rows: bool) -> Option<Duration> {
+        let sync_min = if has_many_rows { 2 * WAIT_MIN } else { WAIT_MIN };
         (sync >= sync_min).then(|| (sync / 2).clamp(WAIT_MIN, WAIT_MAX))
     }
 
     /// Hashes its state with times relative to now.
     pub(super) fn digest(&self, now: Timestamp, to: &mut impl Hasher) {
-        let Self { sync_time, score, next_publishes, in_flight, round, caps_at_half_sync: _ } = self;
+        let Self { sync_time, score, next_publishes, in_flight, round } = self;
         (sync_time, score, next_publishes, in_flight.map(|(submitted, publishes)| (now.since(submitted), publishes)))
             .hash(to);
         round.as_ref().map(|round| (round.until.since(now), round.answered, round.returned)).hash(to);
@@ -115,21 +113,12 @@ fn sync_share(commit: &Commit, took: Duration) -> Duration {
 }
 
 impl Bus {
-    /// Lets commits wait for publishers. Without this, a commit is output as soon as none is in flight.
+    /// Lets commits wait for publishers. Without this, a commit is output as soon as none is in flight, which a driver
+    /// without timers needs.
     #[doc(hidden)]
     #[must_use]
     pub fn with_commit_wait(mut self) -> Self {
         self.commit_wait = Some(CommitWait::default());
-        self
-    }
-
-    /// Lets no commit wait where a sync takes less than 2 ms: for the runs of older plans.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_least_commit_wait(mut self) -> Self {
-        if let Some(wait) = &mut self.commit_wait {
-            wait.caps_at_half_sync = true;
-        }
         self
     }
 
@@ -164,19 +153,10 @@ impl Bus {
 mod tests {
     use super::*;
 
-    fn waits_us(wait: &CommitWait) -> [u128; 6] {
-        let syncs = [999, 1_000, 1_400, 2_000, 5_000, 50_000].map(Duration::from_micros);
-        syncs.map(|sync| wait.wait_duration(sync, false).unwrap_or_default().as_micros())
-    }
-
     #[test]
     fn from_syncs_of_a_millisecond_on_a_wait_may_take_at_least_one() {
-        assert_eq!(waits_us(&CommitWait::default()), [0, 1_000, 1_000, 1_000, 2_500, 10_000]);
-    }
-
-    #[test]
-    fn in_older_plans_waits_begin_at_syncs_of_two_milliseconds() {
-        let older = CommitWait { caps_at_half_sync: true, ..CommitWait::default() };
-        assert_eq!(waits_us(&older), [0, 0, 0, 1_000, 2_500, 10_000]);
+        let syncs = [999, 1_000, 1_400, 2_000, 5_000, 50_000].map(Duration::from_micros);
+        let waits_us = syncs.map(|sync| CommitWait::wait_duration(sync, false).unwrap_or_default().as_micros());
+        assert_eq!(waits_us, [0, 1_000, 1_000, 1_000, 2_500, 10_000]);
     }
 }

@@ -241,9 +241,9 @@ impl Bus {
             if is_redelivery {
                 self.mark(marks::REDELIVERED);
             }
-            let is_untried = self.mark_in_doubt(name, &frame.event) && self.has_routines;
+            let is_untried = self.mark_in_doubt(name, &frame.event);
             let mut frame = self.without_forgotten(frame.into());
-            // A courier up to 0.5.0 would take a changed copy for the sign of another log.
+            // Any other instance would take a changed copy for the sign of another log.
             if let FromBus::Deliver(deliver) = &mut frame
                 && self.conns.get(&conn).is_some_and(|state| state.is_courier)
             {

@@ -58,8 +58,6 @@ impl Bus {
             now,
             stopped,
             draining,
-            has_call_history: _,     // It never changes.
-            has_routines: _,         // Nor does this.
             is_restore_suspected: _, // No search has it.
             pending_untried_records,
             outbox,

@@ -84,9 +84,7 @@ impl Bus {
         if self.config.planted.is(Bug::ForgettingOmitsKey) {
             affected.keys.pop_first();
         }
-        if self.has_routines {
-            forgetting.attributes = affected.attributes(&persons);
-        }
+        forgetting.attributes = affected.attributes(&persons);
     }
 
     /// Puts a lane on the durable list.

@@ -116,7 +116,6 @@ pub struct Config {
 
 /// The state machine of the bus. The module's documentation describes how to drive it.
 #[derive(Debug, Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Bus {
     config: Config,
     term: Term,
@@ -124,10 +123,6 @@ pub struct Bus {
     position_at_start: Position,
     /// Nothing is delivered any more: the process is about to end.
     draining: bool,
-    /// Whether calls are delivered with their history. False only in the runs of older plans; see [`call_history`].
-    has_call_history: bool,
-    /// False only in the runs of older plans; see [`Bus::without_routines`].
-    has_routines: bool,
     /// Its log may have been restored, and nobody has decided yet; see [`pauses`].
     is_restore_suspected: bool,
     /// The couriers whose [record of untried calls](untried_calls) is to be written.
@@ -187,8 +182,6 @@ impl Bus {
             now,
             stopped: false,
             draining: false,
-            has_call_history: true,
-            has_routines: true,
             is_restore_suspected: false,
             pending_untried_records: BTreeSet::new(),
             outbox: Outbox::default(),
@@ -230,21 +223,6 @@ impl Bus {
         bus.read_untried_calls();
         bus.run_until_idle();
         bus
-    }
-
-    /// Makes the bus deliver calls as they are in the log: for the runs of older plans.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_call_history(self) -> Self {
-        Self { has_call_history: false, ..self }
-    }
-
-    /// For the runs of older plans: the bus then records no untried calls, names no keys in a forgetting, and does not
-    /// probe after an ordinary success.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_routines(self) -> Self {
-        Self { has_routines: false, ..self }
     }
 
     /// Takes one input. Drain [`poll_output`](Self::poll_output) afterwards.

@@ -117,7 +117,7 @@ impl Bus {
     /// Records that an ordinary delivery, not a probe, has completed.
     pub(super) fn record_success(&mut self, name: &ServiceName) {
         let Some(Service { probing, .. }) = self.services.existing_mut(name) else { return };
-        if probing.next_at.is_some() && !probing.has_success && self.has_routines {
+        if probing.next_at.is_some() && !probing.has_success {
             probing.has_success = true;
             self.arm_probe(name);
         }

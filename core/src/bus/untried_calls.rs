@@ -76,9 +76,6 @@ impl Bus {
     /// Stops all deliveries, because the process is shutting down.
     pub(super) fn drain(&mut self) {
         self.draining = true;
-        if !self.has_routines {
-            return;
-        }
         for name in self.services.keys().cloned().collect::<Vec<_>>() {
             self.recall_calls(&name);
             self.schedule_untried_record(&name);
@@ -125,7 +122,7 @@ impl Bus {
     fn build_untried_record(&mut self, name: &ServiceName) -> Option<UntriedCalls> {
         let service = self.services.existing_mut(name)?;
         let is_stopped = self.draining || service.is_paused;
-        if !self.has_routines || !is_stopped || !makes_calls(service) || service.in_doubt.awaits_record {
+        if !is_stopped || !makes_calls(service) || service.in_doubt.awaits_record {
             return None;
         }
         if service.lanes.is_empty() && service.loaded == self.knowledge.durable {

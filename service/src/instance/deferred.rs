@@ -8,14 +8,9 @@ use dacapo_core::{Event, Position, wire::ToBus};
 use super::{AnyInstance, Waiter, handling::nack_of, session::Link};
 
 impl AnyInstance {
-    /// Sets whether the instance's `hello` asks for pauses.
-    pub(crate) fn ask_for_pauses(&mut self, wants_pauses: bool) {
-        self.connection.wants_pauses = wants_pauses;
-    }
-
-    /// Sets whether the instance's `hello` is that of a courier.
-    pub(crate) fn greet_as_courier(&mut self, is_courier: bool) {
-        self.connection.is_courier = is_courier;
+    /// Makes the instance's `hello` that of a courier, which also asks for pauses.
+    pub(crate) fn greet_as_courier(&mut self) {
+        self.connection.is_courier = true;
     }
 
     pub(super) fn on_pauses_granted(&mut self) {

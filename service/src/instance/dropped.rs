@@ -46,7 +46,7 @@ impl AnyInstance {
     /// Reads which types the service has taken, if that is needed, and then continues opening the session.
     pub(super) fn read_taken_types(&mut self) {
         let DroppedTypeCheck { known, is_read, .. } = &self.dropped;
-        if *is_read || !known.is_strict || !known.has_states() || self.behaves_as_0_6 {
+        if *is_read || !known.is_strict || !known.has_states() {
             return self.verify_log();
         }
         let request = self.questions.ask(Purpose::TakenTypes, self.now.monotonic);

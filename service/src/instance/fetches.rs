@@ -44,8 +44,6 @@ pub(super) struct Fetches {
     queue: VecDeque<Key>,
     /// For each waiter for many states, the keys that have not arrived yet.
     awaited: BTreeMap<Waiter, BTreeSet<Key>>,
-    /// Whether each state wakes its waiters, however many states they wait for. Older plans run this way.
-    pub(super) wakes_for_each: bool,
 }
 
 impl Fetches {
@@ -62,7 +60,7 @@ impl Fetches {
         for key in keys {
             self.want(key, Some(waiter));
         }
-        if keys.len() > WAKING_EACH_MAX && !self.wakes_for_each {
+        if keys.len() > WAKING_EACH_MAX {
             self.awaited.insert(waiter, keys.clone());
         }
     }
@@ -183,13 +181,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_of_many_states_wakes_a_waiter_and_in_older_plans_each_does() {
+    fn the_last_of_many_states_wakes_a_waiter() {
         let keys = BTreeSet::from(["a", "b", "c", "d", "e"].map(Key::of));
-        for (wakes_for_each, expected) in [(false, [0, 0, 0, 0, 1]), (true, [1; 5])] {
-            let mut fetches = Fetches { wakes_for_each, ..Fetches::default() };
-            fetches.want_all(&keys, Waiter::Request(1));
-            let woken: Vec<usize> = keys.iter().map(|key| fetches.end(key).len()).collect();
-            assert_eq!(woken, expected);
-        }
+        let mut fetches = Fetches::default();
+        fetches.want_all(&keys, Waiter::Request(1));
+        let woken: Vec<usize> = keys.iter().map(|key| fetches.end(key).len()).collect();
+        assert_eq!(woken, [0, 0, 0, 0, 1]);
     }
 }

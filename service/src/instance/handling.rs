@@ -1,6 +1,6 @@
 //! Handles deliveries: applies the event to its key's state, runs the handler, sends the completion, and processes the reply.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, Timestamp, Version,
@@ -210,10 +210,7 @@ impl AnyInstance {
         let came = open.arrived;
         let mut others = ran.reads.clone();
         others.remove(&event.key);
-        let mut stale = BTreeSet::new();
-        if !self.trusts_failures {
-            stale = open.failed_on.unconfirmed(others.clone(), self.input, &self.states);
-        }
+        let mut stale = open.failed_on.unconfirmed(others.clone(), self.input, &self.states);
         stale.extend(others.into_keys().filter(|key| !self.is_fresh(key, came)));
         self.fetches.want_all(&stale, waiter);
         !stale.is_empty()

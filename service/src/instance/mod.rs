@@ -131,7 +131,6 @@ const STATES_CHECKED_EVERY: u64 = 64;
 
 /// One process of any service.
 #[derive(Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct AnyInstance {
     service: Box<dyn AnyService>,
     config: InstanceConfig,
@@ -140,14 +139,8 @@ pub(crate) struct AnyInstance {
     types: Vec<EventType>,
     /// Sorted.
     view_types: Vec<EventType>,
-    narrows_guards: bool,
-    /// These two turn off the rules of `torn`, so that older plans run as they did.
-    trusts_failures: bool,
-    trusts_responses: bool,
     /// See [`Machine::record_times`].
     records_times: bool,
-    /// See [`Machine::behave_as_0_6`].
-    behaves_as_0_6: bool,
     /// The instance was asked to shut down, and is finishing its open requests.
     is_leaving: bool,
     panics: Panics,
@@ -204,7 +197,6 @@ impl AnyInstance {
             service,
             records_times: !config.record,
             config,
-            narrows_guards: false,
             panics: Panics::Unwind,
             now: Now::default(),
             input: 0,
@@ -215,9 +207,6 @@ impl AnyInstance {
             personal: forgetting::Personal { followed: view.position, ..Default::default() },
             questions: Questions::default(),
             fetches: Fetches::default(),
-            trusts_failures: false,
-            trusts_responses: false,
-            behaves_as_0_6: false,
             is_leaving: false,
             forms: Forms::default(),
             queries: Queries::default(),
@@ -319,7 +308,7 @@ impl AnyInstance {
         match frame {
             FromBus::Deliver(deliver) => {
                 // The bus adds to the delivered copy of a call, so the log's event differs from it.
-                if self.connection.is_courier && !self.behaves_as_0_6 {
+                if self.connection.is_courier {
                     self.identity.record_sent(&deliver.event);
                 } else {
                     self.identity.record_seen(&deliver.event);
@@ -577,32 +566,12 @@ impl Machine for AnyInstance {
         self.requests.next_trace = Some((id, trace));
     }
 
-    fn wake_for_each_state(&mut self) {
-        self.fetches.wakes_for_each = true;
-    }
-
-    fn trust_failures(&mut self) {
-        self.trusts_failures = true;
-    }
-
-    fn trust_responses(&mut self) {
-        self.trusts_responses = true;
-    }
-
     fn record_forgettings(&mut self) {
         self.personal.is_recorded = true;
     }
 
     fn record_times(&mut self) {
         self.records_times = true;
-    }
-
-    fn behave_as_0_6(&mut self) {
-        self.behaves_as_0_6 = true;
-    }
-
-    fn allow_narrow_guards(&mut self) {
-        self.narrows_guards = true;
     }
 
     fn catch_panics(&mut self) {

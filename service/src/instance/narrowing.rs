@@ -24,7 +24,7 @@ impl AnyInstance {
     pub(super) fn to_batch(&self, ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>) -> Result<Batch, String> {
         let batch = Batch::of(ran, ids, self.config.planted).check_limits()?;
         let may_know_other_types = !ran.queried.is_empty() || (ran.viewed && ran.narrowing.folded.is_none());
-        if !self.narrows_guards || may_know_other_types || self.dropped.needs_whole_keys() {
+        if may_know_other_types || self.dropped.needs_whole_keys() {
             return Ok(batch);
         }
         let expected =

@@ -50,9 +50,8 @@ impl<S: Service> Machine for Instance<S> {
     forward_to!(inner: poll_timeout, routes, timers, outsides, key_lifetime, header_names, incarnation, catching_up);
     forward_to!(inner: logs_replaced, undeclared, failing_timers, known_types);
     forward_to!(inner: has_read_models, stale_read_model, has_failing_read_model);
-    forward_to!(inner: keep_data_in, allow_early_deliveries, allow_narrow_guards, wake_for_each_state, trust_failures);
-    forward_to!(inner: record_forgettings);
-    forward_to!(inner: trust_responses, behave_as_0_6, record_times, catch_panics, trace_request, check_invariants, digest);
+    forward_to!(inner: keep_data_in, allow_early_deliveries, record_forgettings);
+    forward_to!(inner: record_times, catch_panics, trace_request, check_invariants, digest);
 
     fn handle_input(&mut self, now: Now, input: Input) {
         self.inner.handle_input(now, input);

@@ -448,9 +448,9 @@ impl AnyInstance {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         let records = std::mem::take(&mut ran.records);
         // With `state_fresh_for`, the user has chosen not to ask the bus.
-        let confirms_responses = !self.trusts_responses && self.config.state_fresh_for.is_zero();
-        // Against torn reads, a failure and a response have their states confirmed. Only older plans trust them without that.
-        if response.status == 500 && !self.trusts_failures {
+        let confirms_responses = self.config.state_fresh_for.is_zero();
+        // Against torn reads, a failure and a response have their states confirmed.
+        if response.status == 500 {
             stale.extend(open.failure_reads.unconfirmed(ran.reads, self.input, &self.states));
         } else if response.status < 500 && confirms_responses {
             let doubted = open.response_reads.unconfirmed_for_response(ran.guarded_reads(), self.input, &self.states);

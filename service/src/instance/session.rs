@@ -85,9 +85,7 @@ impl Session {
 pub(super) struct Connection {
     /// Its `hello` asks for early deliveries.
     pub(super) is_early: bool,
-    /// Its `hello` asks for pauses.
-    pub(super) wants_pauses: bool,
-    /// Its `hello` says that it is a courier.
+    /// Its `hello` says that it is a courier, and asks for pauses.
     pub(super) is_courier: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
@@ -97,7 +95,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { is_early: false, wants_pauses: false, is_courier: false, link: Link::Idle, attempts: 0, nonce: 0 }
+        Self { is_early: false, is_courier: false, link: Link::Idle, attempts: 0, nonce: 0 }
     }
 
     pub(super) fn session(&self) -> Option<&Session> {
@@ -156,9 +154,9 @@ impl AnyInstance {
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
         };
-        let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
+        let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.is_courier);
         let hello = hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked());
-        self.send(hello.with_list_types(self.dropped.known.has_enums && !self.behaves_as_0_6));
+        self.send(hello.with_list_types(self.dropped.known.has_enums));
     }
 
     pub(super) fn on_disconnected(&mut self) {
@@ -314,8 +312,8 @@ impl AnyInstance {
     }
 
     pub(super) fn begin_shutdown(&mut self) {
-        // A second demand to exit ends the instance at once. In the plans of 0.6.0, so does the first.
-        if std::mem::replace(&mut self.is_leaving, true) || self.behaves_as_0_6 {
+        // A second demand to exit ends the instance at once.
+        if std::mem::replace(&mut self.is_leaving, true) {
             return self.shut_down();
         }
         if !self.connection.is_up() {

@@ -89,7 +89,6 @@ enum SendStatus {
 /// Makes the calls of one service to one outside. [`ServiceRunner`](crate::ServiceRunner) and the simulator start one
 /// beside each instance.
 #[derive(Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Courier<T> {
     instance: Instance<CallService>,
     transport: T,
@@ -112,8 +111,6 @@ pub struct Courier<T> {
     leaving: Option<Leaving>,
     /// The bus has asked for its calls back, and has delivered none since.
     is_recalled: bool,
-    /// See [`Machine::behave_as_0_6`].
-    is_of_0_6: bool,
 }
 
 impl<T: Transport> Courier<T> {
@@ -128,8 +125,7 @@ impl<T: Transport> Courier<T> {
         let answering = CallService { name, takes: event_type, outcomes: BTreeMap::new(), broken, doubts };
         let ignores_key_lifetime = config.planted.is(Bug::CallOutlivesKey);
         let mut instance = Instance::new(answering, config);
-        instance.inner.ask_for_pauses(true);
-        instance.inner.greet_as_courier(true);
+        instance.inner.greet_as_courier();
         let (open, paused) = (BTreeMap::new(), BTreeMap::new());
         Self {
             instance,
@@ -148,7 +144,6 @@ impl<T: Transport> Courier<T> {
             records: Vec::new(),
             leaving: None,
             is_recalled: false,
-            is_of_0_6: false,
         }
     }
 
@@ -163,31 +158,6 @@ impl<T: Transport> Courier<T> {
     #[must_use]
     pub fn with_header_names(self, names: HeaderNames) -> Self {
         Self { header_names: Arc::new(names), ..self }
-    }
-
-    /// Judges ages by its own wall clock, and does not identify itself to the bus as a courier. Older simulator plans need this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn by_own_clock(mut self) -> Self {
-        self.instance.inner.greet_as_courier(false);
-        self
-    }
-
-    /// Keeps its deliveries between attempts, even if the bus supports pauses. Older simulator plans need this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_pauses(mut self) -> Self {
-        self.instance.inner.ask_for_pauses(false);
-        self
-    }
-
-    /// Treats every 409 as final, reports no doubt, ignores jumps of the wall clock, and shuts down within 2 s.
-    /// Older simulator plans need this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_doubt(mut self) -> Self {
-        self.instance.service_mut().doubts = None;
-        self
     }
 
     #[cfg(any(feature = "net", test))]
@@ -273,7 +243,7 @@ impl<T: Transport> Courier<T> {
     fn retries_broken_body(&mut self, attempt: u64, body: &Body) -> bool {
         let Some(open) = self.open.values().find(|open| open.attempt == Some(attempt)) else { return false };
         let (Some((status @ 200..300, _)), Body::BrokenOff(_)) = (open.status, body) else { return false };
-        if !open.call.is_final(status) || !self.is_safe_to_repeat(open) || self.is_of_0_6 {
+        if !open.call.is_final(status) || !self.is_safe_to_repeat(open) {
             return false;
         }
         self.instance.service_mut().broken.record(&open.event, open.outcome(Some(status), body.clone()))
@@ -382,7 +352,7 @@ impl<T: Transport> Courier<T> {
             }
             FromBus::Deliver(deliver) => {
                 self.is_recalled = false;
-                if self.leaving.is_some() && !self.is_of_0_6 {
+                if self.leaving.is_some() {
                     // A new session starts with the credit of its `hello`, so withdraw that again.
                     self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
                 }
@@ -409,7 +379,7 @@ impl<T: Transport> Courier<T> {
         let Entry::Occupied(open) = self.open.entry(position) else { return };
         let pause = pause.min(self.transport.hurries_in().unwrap_or(Duration::MAX));
         let (event, answering) = (&open.get().event, self.instance.service());
-        let is_untried = !self.is_of_0_6 && answering.doubts.as_ref().is_some_and(|doubts| doubts.is_untried(event));
+        let is_untried = answering.doubts.as_ref().is_some_and(|doubts| doubts.is_untried(event));
         if answering.broken.first_of(event).is_some() || !self.instance.inner.pause(event, pause, reason, is_untried) {
             return;
         }
@@ -470,9 +440,7 @@ impl<T: Transport> Machine for Courier<T> {
         if self.leaving.is_none() && !self.is_recalled {
             return self.begin_attempts(bus_now);
         }
-        if !self.is_of_0_6 {
-            self.give_calls_back();
-        }
+        self.give_calls_back();
         self.shut_down_if_done(now);
     }
 
@@ -496,11 +464,6 @@ impl<T: Transport> Machine for Courier<T> {
 
     fn logs_replaced(&self) -> u64 {
         self.instance.logs_replaced()
-    }
-
-    fn behave_as_0_6(&mut self) {
-        self.is_of_0_6 = true;
-        self.instance.behave_as_0_6();
     }
 
     fn check_invariants(&self) {
@@ -532,7 +495,7 @@ struct CallService {
     /// The outcomes of finished calls. Each has the id of its request event, since a replaced log has another at that position.
     outcomes: BTreeMap<Position, (EventId, Outcome)>,
     broken: BrokenResponses,
-    /// `None` in a courier [without doubt](Courier::without_doubt).
+    /// `None` only under the planted bug `conflict-is-final`, where the courier takes every status as certain.
     doubts: Option<Doubts>,
 }
 

@@ -9,7 +9,6 @@ type Act = fn(&mut Context<'_, Sum>, Key);
 /// It has the states of `a` and `b`.
 fn rig() -> Rig {
     let mut rig = Rig::ready();
-    rig.instance.allow_narrow_guards();
     for key in ["a", "b"] {
         let put = rig.put(key, 10);
         rig.deliver(&put);

@@ -17,6 +17,7 @@ use crate::{
 
 /// How long a courier that shuts down waits for its attempts in flight. Kubernetes kills after 30 s by default.
 const GRACE_PERIOD: Duration = Duration::from_secs(20);
+/// The same under the planted bug `conflict-is-final`.
 const GRACE_PERIOD_WITHOUT_DOUBT: Duration = Duration::from_secs(2);
 
 /// The longest wait for the last delivery. A bus up to 0.6.0 never says which delivery is the last.
@@ -50,9 +51,9 @@ impl<T: Transport> Courier<T> {
         }
     }
 
-    /// Giving a call back is a pause. The bus must support that, and the courier must not imitate release 0.6.
+    /// Giving a call back is a pause. The bus must support that.
     fn can_give_calls_back(&self) -> bool {
-        !self.is_of_0_6 && self.instance.inner.may_pause()
+        self.instance.inner.may_pause()
     }
 
     /// Gives the calls that have no attempt in flight back to the bus. A call that has had a 2xx is finished with that instead.
