@@ -3,13 +3,8 @@
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use dacapo_core::{
-    Event, EventId, EventType, InstanceName, ServiceName, Timestamp, WallTime,
-    access::Secret,
-    digest::digest_of,
-    hooks::Entropy as _,
-    store::Query,
-    system::SystemEntropy,
-    wire::{Hello, Start},
+    Event, EventId, EventType, InstanceName, ServiceName, Timestamp, WallTime, access::Secret, digest::digest_of,
+    hooks::Entropy as _, store::Query, system::SystemEntropy, wire::Hello,
 };
 use dacapo_service::{Client, driver::BusConnect};
 use tokio::{runtime::Runtime, time};
@@ -48,7 +43,7 @@ impl Bus {
     /// The first frame of a new incarnation.
     pub(crate) fn hello(&self, service: ServiceName, instance: InstanceName, types: Vec<EventType>) -> Hello {
         let (incarnation, bearer) = (SystemEntropy::new().next_u64(), self.token.clone());
-        Hello { service, instance, incarnation, types, start: Start::Beginning, credit: 0, bearer }
+        Hello { bearer, ..Hello::new(service, instance, incarnation, types, 0) }
     }
 }
 

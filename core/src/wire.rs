@@ -19,7 +19,7 @@ use crate::{
     names::{EventType, Key, Position, Term, Version},
 };
 
-pub use hello::Hello;
+pub use hello::{Capabilities, Hello};
 pub use nack::{GIVE_BACK, Nack, PAUSES_GRANTED};
 pub use only::Only;
 pub use refused::{Asked, Refused};

@@ -83,7 +83,7 @@ impl Known {
             && let ToBus::Hello(hello) = &**frame
         {
             self.declared.record_hello(hello);
-            self.retrying_parked.extend(hello.has_retry_parked().then(|| hello.service.clone()));
+            self.retrying_parked.extend(hello.capabilities.retry_parked.then(|| hello.service.clone()));
         }
         if let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &record.what
             && let FromBus::Deliver(deliver) = &**frame

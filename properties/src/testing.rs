@@ -260,15 +260,13 @@ impl Run {
     pub(crate) fn greet(&mut self, connection: u64, service: &str, instance: &str, incarnation: u64, credit: u32) {
         self.receive(
             connection,
-            wire::Hello {
-                service: ServiceName::of(service),
-                instance: InstanceName::of(instance),
+            wire::Hello::new(
+                ServiceName::of(service),
+                InstanceName::of(instance),
                 incarnation,
-                types: vec![EventType::of("Debit")],
-                start: wire::Start::Beginning,
+                vec![EventType::of("Debit")],
                 credit,
-                bearer: None,
-            },
+            ),
         );
     }
 

@@ -199,12 +199,11 @@ impl FrameReader {
     }
 
     fn hello(&mut self, filter: &ReadFilter<'_>, bus: &Bus, hello: &Hello) -> Judgement {
-        if let Err(denied) = filter.may_name(hello.event_types()) {
+        if let Err(denied) = filter.may_name(&hello.types) {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
-        subscription_refused(filter.access, bus, &hello.service, &hello.event_types().cloned().collect::<Vec<_>>())
-            .map_or(Judgement::Pass, Judgement::End)
+        subscription_refused(filter.access, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
     }
 
     /// Filters a page. If nothing is left, but the key has more events, the reader would not know where to continue.

@@ -64,7 +64,8 @@ pub fn send_out(
     bridge.monitor(if selection.is_copy() { Direction::Copy } else { Direction::Out }, http)?;
     tracing::info!("sending to the topic {} as the service {service}", bridge.topic.name);
 
-    let hello = bridge.bus.hello(service, instance.name.clone(), selection.types()).with_early_deliveries(true);
+    let mut hello = bridge.bus.hello(service, instance.name.clone(), selection.types());
+    hello.capabilities.early = true;
     let mut link = Link::new(bridge.bus.connectors.clone());
     let (privacy, log_start, lanes, restore, partitions) = Default::default();
     let mut outbound = Outbound {
@@ -101,7 +102,8 @@ impl Outbound<'_> {
         }
         (self.partitions, self.pauses_since) = (partitions, None);
         self.restore.run(bridge, &self.partitions, self.selection.is_copy())?;
-        let hello = hello.clone().with_pauses(!self.partitions.leaderless.is_empty());
+        let mut hello = hello.clone();
+        hello.capabilities.pauses = !self.partitions.leaderless.is_empty();
         let joined = bridge.wait_for(link.join(hello, bridge.now()))?;
         let (session, welcome) = joined.map_err(|failure| match failure.refusal {
             Some(refusal) => Error::Refused(refusal.to_string()),

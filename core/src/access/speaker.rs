@@ -274,16 +274,8 @@ mod tests {
     }
 
     fn hello(service: &'static str) -> ToBus {
-        Hello {
-            service: ServiceName::of(service),
-            instance: InstanceName::of("one"),
-            incarnation: 1,
-            types: Vec::new(),
-            start: Start::Now,
-            credit: 1,
-            bearer: None,
-        }
-        .into()
+        Hello { start: Start::Now, ..Hello::new(ServiceName::of(service), InstanceName::of("one"), 1, Vec::new(), 1) }
+            .into()
     }
 
     fn read() -> ToBus {

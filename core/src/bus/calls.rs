@@ -61,7 +61,7 @@ impl Bus {
     pub(super) fn stamp_call_delivery(&self, output: &mut Output) {
         if let Output::Send { conn, frame: FromBus::Deliver(deliver) } = output
             && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
-            && self.conns.get(conn).is_some_and(|state| state.is_courier)
+            && self.conns.get(conn).is_some_and(|state| state.capabilities.courier)
             && let Ok(attributes) = deliver.event.attributes.clone().with(call::DELIVERED, &self.now.wall.0.to_string())
         {
             Arc::make_mut(&mut deliver.event).attributes = attributes;

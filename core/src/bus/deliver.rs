@@ -245,7 +245,7 @@ impl Bus {
             let mut frame = self.without_forgotten(frame.into());
             // Any other instance would take a changed copy for the sign of another log.
             if let FromBus::Deliver(deliver) = &mut frame
-                && self.conns.get(&conn).is_some_and(|state| state.is_courier)
+                && self.conns.get(&conn).is_some_and(|state| state.capabilities.courier)
             {
                 self.add_call_history(name, deliver, index == 0, is_untried);
             }

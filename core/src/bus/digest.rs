@@ -113,11 +113,11 @@ impl Bus {
         let is_cache_tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, is_cache_tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, last_seen, open_reads, is_early, pauses, is_courier, retries_parked, barrier } = conn;
-            if *is_early {
+            let Conn { instance, last_seen, open_reads, capabilities, barrier } = conn;
+            if capabilities.early {
                 barrier.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, open_reads, pauses, is_courier, retries_parked, base.now.since(*last_seen)).hash(to);
+            (id, instance, open_reads, capabilities, base.now.since(*last_seen)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);

@@ -97,7 +97,7 @@ impl Bus {
         let is_released =
             |barrier: Option<u64>| barrier.is_none_or(|sequence| sequence <= self.knowledge.durable_sequence);
         let conn = owner.conn.and_then(|conn| self.conns.get(&conn));
-        let is_conn_clear = conn.is_some_and(|conn| conn.is_early && is_released(conn.barrier));
+        let is_conn_clear = conn.is_some_and(|conn| conn.capabilities.early && is_released(conn.barrier));
         let are_earlier_sent = lane.open.back().is_none_or(|last| is_released(last.held_by));
         let is_first_attempt = lane.pending.get(lane.open.len()).is_some_and(|next| next.attempts == 0);
         // Without this limit, a stalled disk would let a whole backlog pile up, and a crash would repeat all of it.

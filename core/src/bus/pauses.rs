@@ -68,7 +68,7 @@ impl Bus {
 
     /// Asks a courier to give back the calls that it is not attempting. No further delivery follows.
     pub(super) fn ask_to_give_back(&mut self, conn: ConnId) {
-        if self.conns.get(&conn).is_some_and(|state| state.is_courier) {
+        if self.conns.get(&conn).is_some_and(|state| state.capabilities.courier) {
             let position = self.knowledge.position;
             self.send(
                 conn,

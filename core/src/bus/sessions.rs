@@ -15,26 +15,19 @@ use crate::{
     planted::Bug,
     store::{KeyHead, ServiceRecord, Taken},
     time::Timestamp,
-    wire::{Closing, Credit, ErrorCode, Hello, Ping, Pong, Resume, Start, Welcome},
+    wire::{Capabilities, Closing, Credit, ErrorCode, Hello, Ping, Pong, Resume, Start, Welcome},
 };
 
 /// A connection as the bus holds it.
 #[derive(Debug, Clone, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option of `hello`")]
 pub(super) struct Conn {
     /// The instance on this connection, once it has sent `hello`.
     pub(super) instance: Option<(ServiceName, InstanceName)>,
     /// When something was last received on it.
     pub(super) last_seen: Timestamp,
     pub(super) open_reads: usize,
-    /// Its instance has asked for [early](super::early) deliveries.
-    pub(super) is_early: bool,
-    /// Its instance has asked for [pauses](super::calls).
-    pub(super) pauses: bool,
-    /// Its instance has said that it is a [courier](super::calls).
-    pub(super) is_courier: bool,
-    /// Its instance has asked for [probes](super::probes).
-    pub(super) retries_parked: bool,
+    /// What its instance has asked for.
+    pub(super) capabilities: Capabilities,
     /// The commit behind which a frame is held that no delivery may overtake.
     pub(super) barrier: Option<u64>,
 }
@@ -118,16 +111,10 @@ impl Bus {
             self.send_error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
             return;
         }
-        // A `hello` that has waited for a move comes here again, without its options.
-        state.is_early |= hello.has_early_deliveries();
-        state.pauses |= hello.has_pauses();
-        state.is_courier |= hello.is_courier();
-        state.retries_parked |= hello.has_retry_parked();
-        let Conn { pauses, is_courier, retries_parked, .. } = *state;
-        let lists_types = hello.has_list_types();
-        let mut hello = hello.without_options();
-        match self.apply_types(conn, &mut hello) {
-            Ok(true) if lists_types => self.log_types(&hello),
+        let capabilities = hello.capabilities;
+        state.capabilities = capabilities;
+        match self.apply_types(conn, &hello) {
+            Ok(true) if capabilities.list_types => self.log_types(&hello),
             Ok(true) => {}
             Ok(false) => return, // The `hello` waits for a move.
             Err((code, message, help)) => {
@@ -181,9 +168,9 @@ impl Bus {
             self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance_name))
         {
             instance.types = sort_and_dedup(types);
-            instance.pauses = pauses;
-            instance.is_courier = is_courier;
-            instance.retries_parked = retries_parked;
+            instance.pauses = capabilities.pauses;
+            instance.is_courier = capabilities.courier;
+            instance.retries_parked = capabilities.retry_parked;
         }
         if let Some(state) = self.conns.existing_mut(&conn) {
             state.instance = Some((name, instance_name));
@@ -198,15 +185,15 @@ impl Bus {
             credit,
         };
         self.send(conn, welcome);
-        if pauses {
+        if capabilities.pauses {
             self.grant_pauses(conn);
         }
         self.send_book_notice(conn);
     }
 
     /// Makes the service take the types of a `hello`. Returns false while the `hello` waits for a move.
-    fn apply_types(&mut self, conn: ConnId, hello: &mut Hello) -> Result<bool, (ErrorCode, String, String)> {
-        let moves = super::moves::take_requested(hello)?;
+    fn apply_types(&mut self, conn: ConnId, hello: &Hello) -> Result<bool, (ErrorCode, String, String)> {
+        let moves = super::moves::requested(hello)?;
         self.admit_instance(hello).map_err(|(code, message, help)| (code, message, help.to_owned()))?;
         if self.awaits_move(conn, hello, &moves)? {
             return Ok(false);

@@ -23,7 +23,7 @@ pub struct Instead {
 }
 
 impl Instead {
-    /// Fails if the two names do not fit into one [`entry`](Self::entry).
+    /// Fails if the two names do not fit into one entry of the `types` of a `hello`.
     pub fn new(new: EventType, old: EventType) -> Result<Self, NameError> {
         EventType::new(format!("${new}{SEPARATOR}{old}")).map(|_| Self { new, old })
     }
@@ -38,12 +38,12 @@ impl Instead {
     }
 
     /// Its form among the types of a `hello`: `$orders.v2.Placed instead of orders.v1.Placed`.
-    pub fn entry(&self) -> EventType {
+    pub(crate) fn entry(&self) -> EventType {
         EventType::of(format!("${}{SEPARATOR}{}", self.new, self.old))
     }
 
     /// None for an ordinary type.
-    pub fn from_entry(entry: &EventType) -> Option<Self> {
+    pub(crate) fn from_entry(entry: &EventType) -> Option<Self> {
         let (new, old) = entry.as_str().strip_prefix('$')?.split_once(SEPARATOR)?;
         Some(Self { new: new.parse().ok()?, old: old.parse().ok()? })
     }

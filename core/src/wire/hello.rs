@@ -6,19 +6,8 @@ use super::Start;
 use crate::{
     access::Secret,
     names::{EventType, InstanceName, ServiceName},
+    streams::Instead,
 };
-
-/// The entry in `types` that stands for `"early": true`, since a released struct cannot get a field. It is never sent.
-const EARLY: &str = "$early";
-
-/// The entry for `"pauses": true`.
-const PAUSES: &str = "$pauses";
-/// The entry for `"courier": true`.
-const COURIER: &str = "$courier";
-/// The entry for `"retry_parked": true`.
-const RETRY_PARKED: &str = "$retry_parked";
-/// The entry for `"list_types": true`.
-const LIST_TYPES: &str = "$list_types";
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
@@ -31,99 +20,62 @@ pub struct Hello {
     /// Identifies this run of the instance: it is drawn at each start, and kept across reconnects.
     pub incarnation: u64,
     /// The types that this instance takes. Those that are new to its service are added, from now on.
-    /// [`Hello::with_early_deliveries`] and [`Hello::with_pauses`] add entries that are no types.
     pub types: Vec<EventType>,
+    /// Which of them it takes instead of other types.
+    pub moves: Vec<Instead>,
     /// Counts only when the service is registered by this hello.
     pub start: Start,
     /// How many deliveries may be open at once.
     pub credit: u32,
     /// A bearer token, where the bus demands one.
     pub bearer: Option<Secret>,
+    /// The optional features that it asks for.
+    pub capabilities: Capabilities,
 }
 
 impl Hello {
-    /// Asks for deliveries that do not wait for commits which do not concern them. A `deliver` may then
-    /// arrive before the `completed` that gave its credit back.
-    #[must_use]
-    pub fn with_early_deliveries(self, early: bool) -> Self {
-        self.with_entry(EARLY, early)
-    }
-
-    /// Whether it asks for [early deliveries](Self::with_early_deliveries).
-    pub fn has_early_deliveries(&self) -> bool {
-        self.types.iter().any(|entry| entry.as_str() == EARLY)
-    }
-
-    /// Asks whether the instance may [pause](super::Nack::pausing) deliveries. It then gets one delivery of a lane at a
-    /// time, since the others would only wait behind it.
-    #[must_use]
-    pub fn with_pauses(self, pauses: bool) -> Self {
-        self.with_entry(PAUSES, pauses)
-    }
-
-    /// Whether it asks for [pauses](Self::with_pauses).
-    pub fn has_pauses(&self) -> bool {
-        self.types.iter().any(|entry| entry.as_str() == PAUSES)
-    }
-
-    /// Asks the bus to deliver calls with its time, and to record those whose effect is unknown.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_courier(self, is_courier: bool) -> Self {
-        self.with_entry(COURIER, is_courier)
-    }
-
-    pub(crate) fn is_courier(&self) -> bool {
-        self.types.iter().any(|entry| entry.as_str() == COURIER)
-    }
-
-    /// Asks the bus to retry the service's parked keys by itself.
-    #[must_use]
-    pub fn with_retry_parked(self, retry_parked: bool) -> Self {
-        self.with_entry(RETRY_PARKED, retry_parked)
-    }
-
-    /// Whether it asks for [that](Self::with_retry_parked).
-    pub fn has_retry_parked(&self) -> bool {
-        self.types.iter().any(|entry| entry.as_str() == RETRY_PARKED)
-    }
-
-    /// Asks the bus for a `$TypesChanged` if the service has types that this `hello` lacks, and the log does not list them yet.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_list_types(self, list_types: bool) -> Self {
-        self.with_entry(LIST_TYPES, list_types)
-    }
-
-    pub(crate) fn has_list_types(&self) -> bool {
-        self.types.iter().any(|entry| entry.as_str() == LIST_TYPES)
-    }
-
-    /// This `hello` without any option, such as early deliveries or pauses.
-    #[must_use]
-    pub fn without_options(self) -> Self {
-        self.with_early_deliveries(false)
-            .with_pauses(false)
-            .of_courier(false)
-            .with_retry_parked(false)
-            .with_list_types(false)
-    }
-
-    /// Those entries of `types` that are types.
-    pub fn event_types(&self) -> impl Iterator<Item = &EventType> {
-        let is_option =
-            |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES | COURIER | RETRY_PARKED | LIST_TYPES);
-        self.types.iter().filter(move |entry| !is_option(entry) && crate::streams::Instead::from_entry(entry).is_none())
-    }
-
-    fn with_entry(mut self, entry: &'static str, is_there: bool) -> Self {
-        self.types.retain(|other| other.as_str() != entry);
-        self.types.extend(is_there.then(|| EventType::of(entry)));
-        self
+    /// A `hello` that starts at the beginning of the log, and has no token, move or capability.
+    pub fn new(
+        service: ServiceName,
+        instance: InstanceName,
+        incarnation: u64,
+        types: Vec<EventType>,
+        credit: u32,
+    ) -> Self {
+        Self {
+            service,
+            instance,
+            incarnation,
+            types,
+            moves: Vec::new(),
+            start: Start::Beginning,
+            credit,
+            bearer: None,
+            capabilities: Capabilities::default(),
+        }
     }
 }
 
-/// A `hello` as it is on the wire.
+/// The optional features that an instance asks for. Each is off by default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the frame")]
+pub struct Capabilities {
+    /// Deliveries do not wait for commits that do not concern them. A `deliver` may then arrive before the `completed`
+    /// that gave its credit back.
+    pub early: bool,
+    /// The instance may [pause](super::Nack::pausing) deliveries. It then gets one delivery of a lane at a time, since
+    /// the others would only wait behind it.
+    pub pauses: bool,
+    /// The bus delivers calls with its time and their history, and records those whose effect is unknown.
+    pub courier: bool,
+    /// The bus retries the service's parked keys by itself.
+    pub retry_parked: bool,
+    /// The bus writes a `$TypesChanged` if the service has types that this `hello` lacks, and the log does not list them yet.
+    pub list_types: bool,
+}
+
+/// A `hello` as it is on the wire, where each move is an entry of `types`. The capabilities are not flattened, since
+/// serde would then buffer every unknown field, and refuse one that is nested deeply.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Hello")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the frame")]
@@ -151,21 +103,20 @@ struct WireHello {
 
 impl From<WireHello> for Hello {
     fn from(wire: WireHello) -> Self {
-        let WireHello { service, instance, incarnation, types, start, credit, bearer, .. } = wire;
-        Self { service, instance, incarnation, types, start, credit, bearer }
-            .with_early_deliveries(wire.early)
-            .with_pauses(wire.pauses)
-            .of_courier(wire.courier)
-            .with_retry_parked(wire.retry_parked)
-            .with_list_types(wire.list_types)
+        let WireHello { service, instance, incarnation, mut types, start, credit, bearer, .. } = wire;
+        let WireHello { early, pauses, courier, retry_parked, list_types, .. } = wire;
+        let capabilities = Capabilities { early, pauses, courier, retry_parked, list_types };
+        let moves = types.iter().filter_map(Instead::from_entry).collect();
+        types.retain(|entry| Instead::from_entry(entry).is_none());
+        Self { service, instance, incarnation, types, moves, start, credit, bearer, capabilities }
     }
 }
 
 impl From<Hello> for WireHello {
     fn from(hello: Hello) -> Self {
-        let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_courier());
-        let (retry_parked, list_types) = (hello.has_retry_parked(), hello.has_list_types());
-        let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.without_options();
+        let Hello { service, instance, incarnation, mut types, moves, start, credit, bearer, capabilities } = hello;
+        let Capabilities { early, pauses, courier, retry_parked, list_types } = capabilities;
+        types.extend(moves.iter().map(Instead::entry));
         Self {
             service,
             instance,
@@ -187,13 +138,37 @@ impl From<Hello> for WireHello {
 mod tests {
     use super::*;
 
+    const PLAIN: &str =
+        r#"{"service":"s","instance":"i","incarnation":1,"types":["A"],"start":"beginning","credit":2}"#;
+
+    fn plain() -> Hello {
+        Hello::new(ServiceName::of("s"), InstanceName::of("i"), 1, vec![EventType::of("A")], 2)
+    }
+
+    #[track_caller]
+    fn assert_wire_form(hello: &Hello, text: &str) {
+        assert_eq!(serde_json::to_string(hello).expect("is plain data"), text);
+        assert_eq!(serde_json::from_str::<Hello>(text).expect("is one"), *hello);
+    }
+
     #[test]
-    fn early_deliveries_are_a_field_that_an_older_bus_ignores() {
-        let plain = r#"{"service":"s","instance":"i","incarnation":1,"types":["A"],"start":"now","credit":2}"#;
-        for (text, is_early) in [(plain.to_owned(), false), (plain.replace('}', r#","early":true}"#), true)] {
-            let hello: Hello = serde_json::from_str(&text).expect("is one");
-            assert_eq!((hello.has_early_deliveries(), hello.event_types().count()), (is_early, 1));
-            assert_eq!(serde_json::to_string(&hello).expect("is plain data"), text);
+    fn each_capability_is_an_optional_field() {
+        let none = Capabilities::default();
+        assert_wire_form(&plain(), PLAIN);
+        for (field, capabilities) in [
+            ("early", Capabilities { early: true, ..none }),
+            ("pauses", Capabilities { pauses: true, ..none }),
+            ("courier", Capabilities { courier: true, ..none }),
+            ("retry_parked", Capabilities { retry_parked: true, ..none }),
+            ("list_types", Capabilities { list_types: true, ..none }),
+        ] {
+            assert_wire_form(&Hello { capabilities, ..plain() }, &PLAIN.replace('}', &format!(r#","{field}":true}}"#)));
         }
+    }
+
+    #[test]
+    fn a_move_is_an_entry_of_the_types() {
+        let hello = Hello { moves: vec![Instead::of("A", "B")], ..plain() };
+        assert_wire_form(&hello, &PLAIN.replace(r#"["A"]"#, r#"["A","$A instead of B"]"#));
     }
 }

@@ -11,7 +11,6 @@ use dacapo_core::{
     EventType, ServiceName, Timestamp,
     digest::StableHasher,
     store::{Commit, Taken, service_key},
-    streams::Instead,
     trace::{Frame, Record, What},
     wire::{Deliver, ErrorCode, FromBus},
 };
@@ -83,9 +82,8 @@ impl ReleasesWorkSideBySide {
             FromBus::Deliver(deliver) => delivery_flaw(log, who, declared, deliver),
             FromBus::Welcome(_) => {
                 let taken = log.service(service)?;
-                // An entry of the form `A instead of B` declares a move, and is not a type.
-                let mut types = declared.iter().filter(|it| Instead::from_entry(it).is_none());
-                let missing = types.find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
+                let missing =
+                    declared.iter().find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
                 Some(format!("welcomed {instance}, but {service} does not take its type {missing}"))
             }
             FromBus::Error(error) if error.code == ErrorCode::TypesDiffer => {

@@ -120,8 +120,8 @@ impl Model {
         for (other, connection) in &mut self.connections {
             let same = connection.hello.as_ref().is_some_and(|own| own.incarnation == hello.incarnation);
             if *other == conn && connection.hello.is_none() {
-                connection.hello = Some(hello.clone().without_options());
-                connection.is_early = hello.has_early_deliveries();
+                connection.hello = Some(hello.clone());
+                connection.is_early = hello.capabilities.early;
                 connection.since = since;
             } else if *other != conn && connection.is_same_instance(hello) && (same || connection.gone) {
                 // The instance has reconnected, or a new incarnation takes the place of one that is gone.

@@ -155,7 +155,7 @@ pub trait Machine: Send {
     /// Says where its read models keep their files. Drivers call this before [`Input::Started`].
     #[doc(hidden)]
     fn keep_data_in(&mut self, _directory: &crate::read_model::DataDirectory) {}
-    /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
+    /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Capabilities::early), if it can take them.
     /// Drivers call this before [`Input::Started`].
     fn allow_early_deliveries(&mut self) {}
     /// Lets it record when it has obeyed a forgetting. The simulator calls this for plans that forget persons.

@@ -13,8 +13,7 @@ use std::time::Duration;
 use dacapo_core::{
     Timestamp,
     digest::digest_of,
-    streams::Instead,
-    wire::{self, Bye, ErrorCode, FromBus, Hello, Ping, Ready, Welcome},
+    wire::{self, Bye, Capabilities, ErrorCode, FromBus, Hello, Ping, Ready, Welcome},
 };
 
 use super::{AnyInstance, Output};
@@ -149,14 +148,20 @@ impl AnyInstance {
             service: self.name.clone(),
             instance: self.config.name.clone(),
             incarnation: self.config.incarnation,
-            types: self.types.iter().cloned().chain(self.service.instead().iter().map(Instead::entry)).collect(),
+            types: self.types.clone(),
+            moves: self.service.instead(),
             start: self.traced_start(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
+            capabilities: Capabilities {
+                early: self.connection.is_early,
+                pauses: self.connection.is_courier,
+                courier: self.connection.is_courier,
+                retry_parked: self.service.retries_parked(),
+                list_types: self.dropped.known.has_enums,
+            },
         };
-        let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.is_courier);
-        let hello = hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked());
-        self.send(hello.with_list_types(self.dropped.known.has_enums));
+        self.send(hello);
     }
 
     pub(super) fn on_disconnected(&mut self) {

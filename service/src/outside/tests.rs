@@ -68,7 +68,7 @@ impl Rig {
         let courier = Courier::new(&shop, &outsides[0], Scripted { attempt: None, endings }, config);
         let mut rig = Self { courier, event, now: Now::default() };
         rig.input(Input::Started);
-        assert!(matches!(rig.input(Input::Connected), Some(ToBus::Hello(hello)) if hello.has_pauses()));
+        assert!(matches!(rig.input(Input::Connected), Some(ToBus::Hello(hello)) if hello.capabilities.pauses));
         let (term, position, hour_ms) = (Term(1), Position(1), 3_600_000);
         rig.frame(Welcome {
             term,

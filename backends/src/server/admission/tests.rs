@@ -140,13 +140,9 @@ fn publish() -> Publish {
 
 fn hello(bearer: Secret) -> Hello {
     Hello {
-        service: ServiceName::of("accounts"),
-        instance: InstanceName::of("one"),
-        incarnation: 1,
-        types: Vec::new(),
         start: Start::Now,
-        credit: 1,
         bearer: Some(bearer),
+        ..Hello::new(ServiceName::of("accounts"), InstanceName::of("one"), 1, Vec::new(), 1)
     }
 }
 

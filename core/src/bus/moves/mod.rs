@@ -72,10 +72,7 @@ impl Bus {
         if let Some((_, refusal)) = self.moves.refused.remove(&hello.service).filter(|(refused, _)| *refused == to_do) {
             return Err(refusal);
         }
-        // The moves were taken out of the `hello`'s types. They are put back, since it will be handled again.
-        let mut hello = hello.clone();
-        hello.types.extend(requested.iter().map(Instead::entry));
-        self.check_move(conn, hello, to_do);
+        self.check_move(conn, hello.clone(), to_do);
         Ok(true)
     }
 
@@ -156,10 +153,9 @@ impl Bus {
     }
 }
 
-/// Removes the requested moves from the types of a `hello`, and returns them.
-pub(super) fn take_requested(hello: &mut Hello) -> Result<Vec<Instead>, Refusal> {
-    let mut asked: Vec<Instead> = hello.types.iter().filter_map(Instead::from_entry).collect();
-    hello.types.retain(|it| Instead::from_entry(it).is_none());
+/// Checks the moves of a `hello`, and returns them sorted and without repeats.
+pub(super) fn requested(hello: &Hello) -> Result<Vec<Instead>, Refusal> {
+    let mut asked = hello.moves.clone();
     asked.sort();
     asked.dedup();
     if asked.len() > TYPES_PER_SERVICE_MAX {

@@ -6,7 +6,10 @@ use dacapo_core::{
     CorrelationId, Data, EventId, EventType, Expectation, Guard, InstanceName, Key, NewEvent, Position, ServiceName,
     Source, Version,
     bus::{Admin, ConnId, Input, TypesEdit},
-    wire::{Bye, Complete, Credit, Extend, Hello, Nack, Only, Publish, Read, ReadWhat, Ready, Rebuild, Start, Token},
+    wire::{
+        Bye, Capabilities, Complete, Credit, Extend, Hello, Nack, Only, Publish, Read, ReadWhat, Ready, Rebuild, Start,
+        Token,
+    },
 };
 use dacapo_properties::model::{Judged, Speaker};
 
@@ -166,7 +169,10 @@ impl World {
             hello.start = Start::Now;
         }
         // Each service has instances of both kinds.
-        self.frame(conn, hello.with_early_deliveries(slot % 3 != 1))
+        self.frame(
+            conn,
+            Hello { capabilities: Capabilities { early: slot % 3 != 1, ..Capabilities::default() }, ..hello },
+        )
     }
 
     fn release(&mut self, slot: u8, types: u8, credit: u8) -> Judged {
@@ -187,15 +193,13 @@ impl World {
     pub(crate) fn introduction(&self, of: u8, credit: u8) -> Hello {
         let record = self.model.log().services().get(&service(of));
         let types = record.map(|record| record.types.iter().map(|taken| taken.event_type.clone()).collect());
-        Hello {
-            service: service(of),
-            instance: InstanceName::of("healthy"),
-            incarnation: 1,
-            types: types.unwrap_or_else(|| first_types(of, self.system)),
-            start: Start::Beginning,
-            credit: u32::from(credit),
-            bearer: None,
-        }
+        Hello::new(
+            service(of),
+            InstanceName::of("healthy"),
+            1,
+            types.unwrap_or_else(|| first_types(of, self.system)),
+            u32::from(credit),
+        )
     }
 
     pub(crate) fn admin(&mut self, admin: Admin) -> Judged {

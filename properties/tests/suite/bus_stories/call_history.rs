@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId, Input},
     call::UNTRIED,
-    wire::{Bye, Deliver, FromBus, GIVE_BACK, Hello, Nack, Ready, Start},
+    wire::{Bye, Capabilities, Deliver, FromBus, GIVE_BACK, Hello, Nack, Ready},
 };
 use serde_json::{Value, json};
 
@@ -22,16 +22,11 @@ fn name() -> ServiceName {
 fn courier(world: &mut World) -> ConnId {
     let conn = world.connect();
     let (instance, types) = (InstanceName::of("one"), vec![EventType::of(CALL)]);
-    let hello = Hello {
-        service: name(),
-        instance,
-        incarnation: conn.0,
-        types,
-        start: Start::Beginning,
-        credit: 4,
-        bearer: None,
-    };
-    world.say(conn, hello.with_pauses(true).of_courier(true));
+    let hello = Hello::new(name(), instance, conn.0, types, 4);
+    world.say(
+        conn,
+        Hello { capabilities: Capabilities { pauses: true, courier: true, ..Capabilities::default() }, ..hello },
+    );
     world.heard(conn);
     world.say(conn, Ready {});
     conn

@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, EventType, InstanceName, Key, Limits, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId, Input},
     limits::TYPES_PER_KEY_MAX,
-    wire::{Bye, Deliver, FromBus, Hello, Nack, PAUSES_GRANTED, Ready, Start},
+    wire::{Bye, Capabilities, Deliver, FromBus, Hello, Nack, PAUSES_GRANTED, Ready},
 };
 use serde_json::{Value, json};
 
@@ -19,8 +19,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 fn courier(world: &mut World, credit: u32) -> ConnId {
     let conn = world.connect();
     let (service, instance, types) = (ServiceName::of(COURIER), InstanceName::of("one"), vec![EventType::of(CALL)]);
-    let hello = Hello { service, instance, incarnation: conn.0, types, start: Start::Beginning, credit, bearer: None };
-    world.say(conn, hello.with_pauses(true));
+    let hello = Hello::new(service, instance, conn.0, types, credit);
+    world.say(conn, Hello { capabilities: Capabilities { pauses: true, ..Capabilities::default() }, ..hello });
     assert!(
         matches!(&world.heard(conn)[..], [FromBus::Welcome(_), FromBus::Events(it)] if it.request == PAUSES_GRANTED)
     );

@@ -370,13 +370,14 @@ fn the_term_is_checked_again_after_the_same_time() {
 /// A hello that differs from that of everybody else.
 fn hello(service: &str, instance: &str, types: &[&str], start: Start) -> Hello {
     Hello {
-        service: ServiceName::of(service.to_owned()),
-        instance: InstanceName::of(instance.to_owned()),
-        incarnation: 1,
-        types: types.iter().map(|name| EventType::of((*name).to_owned())).collect(),
         start,
-        credit: 8,
-        bearer: None,
+        ..Hello::new(
+            ServiceName::of(service.to_owned()),
+            InstanceName::of(instance.to_owned()),
+            1,
+            types.iter().map(|name| EventType::of((*name).to_owned())).collect(),
+            8,
+        )
     }
 }
 

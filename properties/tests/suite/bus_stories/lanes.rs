@@ -357,13 +357,14 @@ fn a_service_that_registers_late_begins_where_it_asks() {
         world.note("b", "k2");
         let conn = world.connect();
         let hello = dacapo_core::wire::Hello {
-            service: accounts(),
-            instance: dacapo_core::InstanceName::of("one"),
-            incarnation: 1,
-            types: vec![dacapo_core::EventType::of("Noted")],
             start,
-            credit: 8,
-            bearer: None,
+            ..dacapo_core::wire::Hello::new(
+                accounts(),
+                dacapo_core::InstanceName::of("one"),
+                1,
+                vec![dacapo_core::EventType::of("Noted")],
+                8,
+            )
         };
         world.say(conn, hello);
         world.say(conn, dacapo_core::wire::Ready {});
@@ -389,15 +390,7 @@ fn an_added_type_counts_from_the_beginning_when_asked_and_nothing_is_completed_t
     let old = world.instance("accounts", "one", 8);
     assert_eq!(world.delivered(old), [], "it does not take the added type");
     let conn = world.connect();
-    let hello = dacapo_core::wire::Hello {
-        service: accounts(),
-        instance: dacapo_core::InstanceName::of("one"),
-        incarnation: 1,
-        types,
-        start: Start::Beginning,
-        credit: 8,
-        bearer: None,
-    };
+    let hello = dacapo_core::wire::Hello::new(accounts(), dacapo_core::InstanceName::of("one"), 1, types, 8);
     world.say(conn, hello);
     world.say(conn, dacapo_core::wire::Ready {});
     let delivered = world.delivered(conn);

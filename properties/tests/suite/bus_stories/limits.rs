@@ -9,7 +9,7 @@ use dacapo_core::{
         BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX, TYPES_PER_SERVICE_MAX,
         UNATTENDED_PENDING_MAX,
     },
-    wire::{Bye, ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild, Start},
+    wire::{Bye, ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild},
 };
 
 use super::world::{World, at, event, guard, refusal};
@@ -332,15 +332,13 @@ fn types_per_key_max() {
 fn types_per_service_max() {
     let mut world = World::new();
     let conn = world.connect();
-    let hello = Hello {
-        service: ServiceName::of("s"),
-        instance: dacapo_core::InstanceName::of("i"),
-        incarnation: 1,
-        types: (0..=TYPES_PER_SERVICE_MAX).map(|index| EventType::of(format!("T{index}"))).collect(),
-        start: Start::Beginning,
-        credit: 1,
-        bearer: None,
-    };
+    let hello = Hello::new(
+        ServiceName::of("s"),
+        dacapo_core::InstanceName::of("i"),
+        1,
+        (0..=TYPES_PER_SERVICE_MAX).map(|index| EventType::of(format!("T{index}"))).collect(),
+        1,
+    );
     world.say(conn, hello);
     assert_eq!(world.errors(conn), [ErrorCode::LimitReached]);
 }

@@ -4,7 +4,7 @@ use dacapo_core::{
     Attributes, Data, EventType, InstanceName, NewEvent, ServiceName,
     bus::ConnId,
     call::{FACT, PLACE},
-    wire::{Deliver, Hello, Ready, Start},
+    wire::{Deliver, Hello, Ready},
 };
 use dacapo_properties::calls::requested_by;
 use serde_json::json;
@@ -25,10 +25,7 @@ fn emit(world: &mut World, emitter: &str, version: &str) {
 fn billing(world: &mut World) -> ConnId {
     let (conn, service, instance) = (world.connect(), ServiceName::of("billing"), InstanceName::of("one"));
     let types = ["orders.v1.Placed", "orders.v2.Placed"].map(EventType::of).into();
-    world.say(
-        conn,
-        Hello { service, instance, incarnation: 1, types, start: Start::Beginning, credit: 9, bearer: None },
-    );
+    world.say(conn, Hello::new(service, instance, 1, types, 9));
     world.say(conn, Ready {});
     conn
 }

@@ -3,7 +3,7 @@
 use dacapo_core::{
     EventType, InstanceName, Key, ServiceName,
     bus::{Admin, AdminAnswer, ConnId},
-    wire::{Deliver, Hello, Ready, Start},
+    wire::{Capabilities, Deliver, Hello, Ready},
 };
 
 use super::world::World;
@@ -13,9 +13,11 @@ const ACCOUNTS: &str = "accounts";
 fn instance(world: &mut World, retries_parked: bool) -> ConnId {
     let conn = world.connect();
     let (service, instance, types) = (ServiceName::of(ACCOUNTS), InstanceName::of("one"), vec![EventType::of("Noted")]);
-    let hello =
-        Hello { service, instance, incarnation: conn.0, types, start: Start::Beginning, credit: 8, bearer: None };
-    world.say(conn, hello.with_retry_parked(retries_parked));
+    let hello = Hello::new(service, instance, conn.0, types, 8);
+    world.say(
+        conn,
+        Hello { capabilities: Capabilities { retry_parked: retries_parked, ..Capabilities::default() }, ..hello },
+    );
     world.say(conn, Ready {});
     conn
 }

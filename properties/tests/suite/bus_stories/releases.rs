@@ -16,7 +16,7 @@ fn types(names: &str) -> Vec<EventType> {
 fn join(world: &mut World, instance: &str, takes: &str) -> ConnId {
     let (conn, service, instance) = (world.connect(), ServiceName::of("mails"), InstanceName::of(instance));
     let (types, start) = (types(takes), Start::Beginning);
-    world.say(conn, Hello { service, instance, incarnation: 1, types, start, credit: 8, bearer: None });
+    world.say(conn, Hello { start, ..Hello::new(service, instance, 1, types, 8) });
     world.say(conn, Ready {});
     conn
 }

@@ -10,7 +10,9 @@ use dacapo_core::{
     ServiceName, Source, Timestamp, Version, WallTime,
     bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
     store::{Found, Page, StoreError},
-    wire::{Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Ping, Publish, Ready, Receipts, Start, ToBus},
+    wire::{
+        Capabilities, Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Ping, Publish, Ready, Receipts, ToBus,
+    },
 };
 use dacapo_properties::model::Log;
 
@@ -242,16 +244,17 @@ impl World {
     }
 
     pub(crate) fn hello(&mut self, conn: ConnId, service: &str, instance: &str, incarnation: u64, credit: u32) {
-        let hello = Hello {
-            service: ServiceName::of(service.to_owned()),
-            instance: InstanceName::of(instance.to_owned()),
+        let hello = Hello::new(
+            ServiceName::of(service.to_owned()),
+            InstanceName::of(instance.to_owned()),
             incarnation,
-            types: vec![EventType::of("Noted")],
-            start: Start::Beginning,
+            vec![EventType::of("Noted")],
             credit,
-            bearer: None,
-        };
-        self.say(conn, hello.with_early_deliveries(self.asks_early));
+        );
+        self.say(
+            conn,
+            Hello { capabilities: Capabilities { early: self.asks_early, ..Capabilities::default() }, ..hello },
+        );
     }
 
     /// An instance that is ready for deliveries.
