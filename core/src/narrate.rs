@@ -208,7 +208,10 @@ fn describe_to_bus(frame: &ToBus) -> String {
             complete.token.epoch,
             complete.events.len()
         ),
-        ToBus::Nack(nack) => format!("nack of {}: {}", nack.position, nack.reason),
+        ToBus::Nack(nack) => match nack.pause {
+            Some(pause) => format!("pause of {} for {} ms: {}", nack.position, pause.ms, nack.reason),
+            None => format!("nack of {}: {}", nack.position, nack.reason),
+        },
         ToBus::Extend(extend) => format!("extend of {}", extend.position),
         ToBus::Read(read) => match &read.what {
             ReadWhat::Key { key, after, .. } => format!("read {} of {key} after version {after}", read.request),

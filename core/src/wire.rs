@@ -20,7 +20,7 @@ use crate::{
 };
 
 pub use hello::{Capabilities, Hello};
-pub use nack::{GIVE_BACK, Nack, PAUSES_GRANTED};
+pub use nack::{GIVE_BACK, Nack, PAUSES_GRANTED, Pause};
 pub use only::Only;
 pub use refused::{Asked, Refused};
 

@@ -113,7 +113,7 @@ impl Observer for HandlersSucceed {
         let ToBus::Nack(nack) = &**frame else { return Ok(()) };
         let Some(who) = known.connections().introduced(&record.node, *connection) else { return Ok(()) };
         // A pause is no failure.
-        if !is_after_recovery || nack.pause().is_some() {
+        if !is_after_recovery || nack.pause.is_some() {
             return Ok(());
         }
         let (count, reason) = self.failures.entry((who.service.clone(), nack.position)).or_default();

@@ -405,7 +405,7 @@ impl Run {
 
     pub(crate) fn nack(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let token = self.token(connection, epoch, attempt);
-        self.receive(connection, wire::Nack { position: Position(position), token, reason: "it failed".to_owned() });
+        self.receive(connection, wire::Nack::new(Position(position), token, "it failed"));
     }
 
     /// Replaces the store with a backup that was taken after this step.

@@ -138,7 +138,7 @@ impl Lanes {
             Outcome::Refused(_) if !was_alone => self.suspects.push_back(key),
             Outcome::Refused(cause) => {
                 let reason = format!("Kafka refuses version {} of {key}: {cause}", sent.version);
-                let nack = Nack { position, token, reason: reason.clone() };
+                let nack = Nack::new(position, token, reason.clone());
                 // A `nack` has no response, but a repeated one is answered with `fenced`, after all deliveries that it has voided.
                 self.frames.extend([nack.clone().into(), nack.into()]);
                 self.open.remove(&key);
@@ -156,7 +156,7 @@ impl Lanes {
         if let Some(pause) = pause
             && let Some(lane) = self.open.remove(key)
         {
-            let nack = Nack { position: lane[0].event.position, token: lane[0].token, reason };
+            let nack = Nack::new(lane[0].event.position, lane[0].token, reason);
             self.frames.push(nack.pausing(pause).into());
         }
     }

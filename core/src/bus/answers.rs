@@ -210,11 +210,11 @@ impl Bus {
             self.send_out_of_turn(conn, position, "an earlier delivery of this lane is open", help);
             return;
         }
-        if let Some(pause) = nack.pause() {
-            return self.pause_lane(&service, &key, nack, pause);
+        if let Some(pause) = nack.pause {
+            return self.pause_lane(&service, &key, nack, pause.duration());
         }
         self.mark(marks::NACKED);
-        self.fail_lane(&service, &key, nack.text());
+        self.fail_lane(&service, &key, &nack.reason);
     }
 
     pub(super) fn handle_extend(&mut self, conn: ConnId, extend: &Extend) {

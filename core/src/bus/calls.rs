@@ -117,7 +117,7 @@ impl Bus {
             return self.enqueue(name, key);
         }
         let Some(lane) = self.lane_mut(name, key) else { return };
-        let reason = lane.pending.front().map(|first| crate::personal::redacted(nack.text(), &first.event));
+        let reason = lane.pending.front().map(|first| crate::personal::redacted(&nack.reason, &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
         lane.disconnects = 0;
         self.start_backoff(name, key, pause);

@@ -7,13 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::Token;
 use crate::names::Position;
 
-/// In memory, this separates the reason from the milliseconds of a pause, since a released struct cannot get a field.
-/// It is never sent.
-const PAUSE: &str = "\u{1e}pause_ms=";
-
-/// In memory, this follows those milliseconds for `"untried": true`. It is never sent.
-const UNTRIED: &str = ",untried";
-
 /// The `request` of the empty `events` frame by which a bus says that it supports [pauses](Nack::pausing). It follows the
 /// `welcome` of an instance that has [asked](super::Hello::with_pauses). No earlier bus has delivered an event after
 /// its `position`, so for those events [`Token::attempt`] counts all deliveries.
@@ -31,48 +24,55 @@ pub struct Nack {
     pub position: Position,
     /// As it was delivered.
     pub token: Token,
-    /// A human-readable reason. [`Nack::pausing`] appends to it; [`Nack::text`] returns it without that suffix.
+    /// A human-readable reason.
     pub reason: String,
+    /// With a pause, this counts as no failure.
+    pub pause: Option<Pause>,
+}
+
+/// A wait before an event comes again. Meanwhile its lane takes no credit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Pause {
+    /// How long it lasts, in milliseconds.
+    pub ms: u64,
+    /// No attempt of its call can have taken effect so far. The bus passes that on to the next courier.
+    pub is_untried: bool,
+}
+
+impl Pause {
+    /// How long it lasts.
+    pub fn duration(self) -> Duration {
+        Duration::from_millis(self.ms)
+    }
 }
 
 impl Nack {
-    /// Makes this a pause: it counts as no failure, and the event comes again after this time. Meanwhile its lane takes
-    /// no credit. A bus that has not sent [`PAUSES_GRANTED`] would count a failure.
+    /// Reports a failure.
+    pub fn new(position: Position, token: Token, reason: impl Into<String>) -> Self {
+        Self { position, token, reason: reason.into(), pause: None }
+    }
+
+    /// Makes this a pause of at least this time.
     #[must_use]
     pub fn pausing(self, pause: Duration) -> Self {
-        let pause_ms = u64::try_from(pause.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
-        Self { reason: format!("{}{PAUSE}{pause_ms}", self.text()), ..self }
+        let ms = u64::try_from(pause.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
+        Self { pause: Some(Pause { ms, is_untried: false }), ..self }
     }
 
-    /// Marks a pause: no attempt of its call can have taken effect so far. The bus passes that on to the next courier.
+    /// Marks its pause, if it has one, as that of an [untried](Pause::is_untried) call.
     #[must_use]
     pub fn untried(self) -> Self {
-        if self.pause().is_none() || self.is_untried() { self } else { Self { reason: self.reason + UNTRIED, ..self } }
+        Self { pause: self.pause.map(|pause| Pause { is_untried: true, ..pause }), ..self }
     }
 
-    /// Whether it is a pause of an [untried](Self::untried) call.
+    /// Whether it is a pause of an [untried](Pause::is_untried) call.
     pub fn is_untried(&self) -> bool {
-        self.split_pause().is_some() && self.reason.ends_with(UNTRIED)
+        self.pause.is_some_and(|pause| pause.is_untried)
     }
 
     /// Whether it only gives the delivery back: a pause of 0 ms without a reason.
     pub fn gives_back(&self) -> bool {
-        self.split_pause() == Some(("", 0))
-    }
-
-    /// How long it pauses; none for a failure.
-    pub fn pause(&self) -> Option<Duration> {
-        self.split_pause().map(|(_, pause_ms)| Duration::from_millis(pause_ms))
-    }
-
-    /// The reason, for people.
-    pub fn text(&self) -> &str {
-        self.split_pause().map_or(&self.reason, |(text, _)| text)
-    }
-
-    fn split_pause(&self) -> Option<(&str, u64)> {
-        let (text, pause_ms) = self.reason.rsplit_once(PAUSE)?;
-        Some((text, pause_ms.strip_suffix(UNTRIED).unwrap_or(pause_ms).parse().ok()?))
+        self.reason.is_empty() && self.pause.is_some_and(|pause| pause.ms == 0)
     }
 }
 
@@ -91,20 +91,14 @@ struct WireNack {
 
 impl From<WireNack> for Nack {
     fn from(WireNack { position, token, reason, pause_ms, untried }: WireNack) -> Self {
-        // A reason may quote any text, and must not become a pause by that.
-        let nack = Self { position, token, reason: reason.replace(PAUSE, " pause_ms=") };
-        match pause_ms {
-            Some(pause_ms) if untried => nack.pausing(Duration::from_millis(pause_ms)).untried(),
-            Some(pause_ms) => nack.pausing(Duration::from_millis(pause_ms)),
-            None => nack,
-        }
+        Self { position, token, reason, pause: pause_ms.map(|ms| Pause { ms, is_untried: untried }) }
     }
 }
 
 impl From<Nack> for WireNack {
     fn from(nack: Nack) -> Self {
-        let (pause_ms, untried) = (nack.split_pause().map(|(_, pause_ms)| pause_ms), nack.is_untried());
-        Self { position: nack.position, token: nack.token, reason: nack.text().to_owned(), pause_ms, untried }
+        let (pause_ms, untried) = (nack.pause.map(|pause| pause.ms), nack.is_untried());
+        Self { position: nack.position, token: nack.token, reason: nack.reason, pause_ms, untried }
     }
 }
 
@@ -119,7 +113,7 @@ mod tests {
         let pausing = PLAIN.replace(r#""busy""#, r#""busy","pause_ms":250"#);
         for (text, pause) in [(PLAIN, None), (&pausing, Some(Duration::from_millis(250)))] {
             let nack: Nack = serde_json::from_str(text).expect("is one");
-            assert_eq!((nack.text(), nack.pause()), ("busy", pause));
+            assert_eq!((nack.reason.as_str(), nack.pause.map(Pause::duration)), ("busy", pause));
             assert_eq!(serde_json::to_string(&nack).expect("is plain data"), text);
         }
     }
@@ -134,11 +128,5 @@ mod tests {
             let nack = read(&PLAIN.replace(r#""busy""#, other));
             assert!(!nack.is_untried() && !nack.gives_back(), "{other}");
         }
-    }
-
-    #[test]
-    fn no_reason_makes_a_pause() {
-        let nack: Nack = serde_json::from_str(&PLAIN.replace("busy", r"busy\u001epause_ms=9")).expect("is one");
-        assert_eq!(nack.pause(), None);
     }
 }

@@ -396,11 +396,7 @@ impl AnyInstance {
     }
 }
 
-/// Builds a nack. A pause is encoded after a control character in the reason, so an error that looks like one is sanitised.
+/// Builds a nack, whose reason is cut to its limit.
 pub(super) fn nack_of(position: Position, token: Token, reason: &str) -> Nack {
-    let mut nack = Nack { position, token, reason: reason.chars().take(REASON_CHARS_MAX).collect() };
-    if nack.pause().is_some() {
-        nack.reason = nack.reason.replace(char::is_control, " ");
-    }
-    nack
+    Nack::new(position, token, reason.chars().take(REASON_CHARS_MAX).collect::<String>())
 }

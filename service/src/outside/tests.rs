@@ -117,8 +117,8 @@ fn call() -> Call {
 #[track_caller]
 fn pause_of(frame: Option<ToBus>) -> Duration {
     let Some(ToBus::Nack(nack)) = frame else { panic!("no nack: {frame:?}") };
-    assert_eq!(nack.text(), "status 503");
-    nack.pause().expect("is a pause")
+    assert_eq!(nack.reason, "status 503");
+    nack.pause.expect("is a pause").duration()
 }
 
 #[track_caller]

@@ -148,7 +148,7 @@ impl Metrics {
         self.frames_received.add(1);
         match frame {
             ToBus::Publish(_) => self.publishes.add(1),
-            ToBus::Nack(nack) if nack.pause().is_some() => self.pauses.add(1),
+            ToBus::Nack(nack) if nack.pause.is_some() => self.pauses.add(1),
             ToBus::Nack(_) => self.nacks.add(1),
             ToBus::Rebuild(_) => self.rebuilds.add(1),
             _ => {}

@@ -103,7 +103,7 @@ impl Failure {
 
     /// A nack without a pause is a handler's failure. One with a pause is a failed attempt, unless it only gives the event back.
     fn from_nack(nack: &Nack) -> Option<Self> {
-        match nack.pause() {
+        match nack.pause {
             None => Some(Self::Handler),
             Some(_) => (!nack.gives_back()).then_some(Self::Attempt),
         }

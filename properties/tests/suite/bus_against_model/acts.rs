@@ -63,9 +63,7 @@ impl World {
             T::Resend { slot, pick } => self.resend(*slot, *pick),
             T::Complete { pick, events, guards, flaw } => self.complete(*pick, events, guards, *flaw),
             T::Nack { pick } => match self.picked(*pick) {
-                Some((conn, position, token)) => {
-                    self.frame(conn, Nack { position, token, reason: "does not work".to_owned() })
-                }
+                Some((conn, position, token)) => self.frame(conn, Nack::new(position, token, "does not work")),
                 None => Ok(()),
             },
             T::Extend { pick } => match self.picked(*pick) {

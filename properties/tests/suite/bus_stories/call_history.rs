@@ -48,7 +48,7 @@ fn seconds_added(deliver: &Deliver) -> u64 {
 }
 
 fn pause(deliver: &Deliver, reason: &str, seconds: u64) -> Nack {
-    let nack = Nack { position: deliver.event.position, token: deliver.token, reason: reason.to_owned() };
+    let nack = Nack::new(deliver.event.position, deliver.token, reason);
     nack.pausing(Duration::from_secs(seconds))
 }
 

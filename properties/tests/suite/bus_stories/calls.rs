@@ -41,7 +41,7 @@ fn only(world: &mut World, conn: ConnId, id: &str) -> Deliver {
 }
 
 fn pause(world: &mut World, conn: ConnId, deliver: &Deliver) {
-    let nack = Nack { position: deliver.event.position, token: deliver.token, reason: "status 503".to_owned() };
+    let nack = Nack::new(deliver.event.position, deliver.token, "status 503");
     world.say(conn, nack.pausing(PAUSE));
 }
 

@@ -296,7 +296,7 @@ impl World {
     }
 
     pub(crate) fn nack(&mut self, conn: ConnId, deliver: &Deliver) {
-        let nack = Nack { position: deliver.event.position, token: deliver.token, reason: "it does not work".into() };
+        let nack = Nack::new(deliver.event.position, deliver.token, "it does not work");
         self.say(conn, nack);
     }
 

@@ -338,12 +338,3 @@ fn a_bus_that_does_not_keep_to_the_credit_loses_the_connection() {
     rig.deliver(&event);
     assert_eq!(rig.acts, ["close"]);
 }
-
-#[test]
-fn no_text_of_an_error_reads_as_a_pause() {
-    use crate::instance::handling::nack_of;
-
-    let (position, token) = (Position(1), Rig::ready().token(1));
-    let quoted = nack_of(position, token, "busy").pausing(Duration::from_secs(9)).reason;
-    assert_eq!(nack_of(position, token, &quoted).pause(), None);
-}
