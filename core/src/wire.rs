@@ -6,6 +6,7 @@
 mod frequent;
 mod hello;
 mod nack;
+mod notice;
 mod only;
 mod refused;
 
@@ -20,7 +21,8 @@ use crate::{
 };
 
 pub use hello::{Capabilities, Hello};
-pub use nack::{GIVE_BACK, Nack, PAUSES_GRANTED, Pause};
+pub use nack::{Nack, Pause};
+pub use notice::Notice;
 pub use only::Only;
 pub use refused::{Asked, Refused};
 

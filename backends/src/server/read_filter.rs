@@ -15,7 +15,7 @@ use dacapo_core::{
     personal,
     store::{Query, QueryPage, StoreError},
     streams::{Retirement, has_version},
-    wire::{Error, ErrorCode, Events, Hello, Read, ReadWhat, ToBus},
+    wire::{Error, ErrorCode, Events, Hello, Notice, Read, ReadWhat, ToBus},
 };
 
 use super::{access::Access, shared::Shared};
@@ -215,7 +215,9 @@ impl FrameReader {
             Some(service) => {
                 // Every instance must hear that somebody is forgotten.
                 let is_notice = |event: &Event| {
-                    page.heads.is_empty() && page.request == personal::NOTICE && event.key.as_str() == personal::KEY
+                    page.heads.is_empty()
+                        && page.notice() == Some(Notice::Personal)
+                        && event.key.as_str() == personal::KEY
                 };
                 page.events.retain(|event| filter.shows(event) || is_notice(event));
                 if !self.viewed.is_empty() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Key, personal,
-    wire::{Credit, FromBus, PAUSES_GRANTED, Ping, Ready, Welcome},
+    wire::{Credit, FromBus, Notice, Ping, Ready, Welcome},
 };
 use dacapo_service::driver::{BusConnect, link::Session};
 use futures_util::FutureExt as _;
@@ -98,12 +98,13 @@ impl Outbound<'_> {
         match frame.map_err(|why| disconnected(&why))? {
             FromBus::Deliver(delivery) => self.lanes.on_delivery(delivery),
             FromBus::Fenced(fenced) => self.lanes.on_fenced(&fenced),
-            // The bus also uses `Events` frames for notices: the declarations of personal fields, and that this connection may pause.
-            FromBus::Events(notice) if notice.request == personal::NOTICE => {
+            FromBus::Events(notice) if notice.notice() == Some(Notice::Personal) => {
                 self.privacy = personal::Book::default();
                 self.privacy.extend(&notice.events);
             }
-            FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.pauses_since = Some(self.bridge.now()),
+            FromBus::Events(grant) if grant.notice() == Some(Notice::PausesGranted) => {
+                self.pauses_since = Some(self.bridge.now())
+            }
             FromBus::Error(error) => return Err(disconnected(&error.message)),
             FromBus::Closing(closing) => return Err(disconnected(&closing.reason)),
             _ => {}

@@ -33,7 +33,7 @@ use crate::{
     lineage,
     names::{EventType, InstanceName, Key, Position, ServiceName, TokenName, Version},
     store::{Page, Read, UnhandledEvent},
-    wire::{ErrorCode, Events, FromBus, Nack, PAUSES_GRANTED},
+    wire::{ErrorCode, FromBus, Nack, Notice},
 };
 
 const GIVEN_UP_REASON: &str = "an operator gave it up; an earlier attempt may have taken effect";
@@ -92,13 +92,10 @@ impl Bus {
         self.services.get(name).and_then(|service| service.instances.get(instance)).is_some_and(|it| it.is_courier)
     }
 
-    /// Tells an instance that this bus supports pauses, by an empty page with a reserved request number.
+    /// Tells an instance that it may pause deliveries.
     pub(super) fn grant_pauses(&mut self, conn: ConnId) {
         let position = self.position_at_start;
-        self.send(
-            conn,
-            Events { request: PAUSES_GRANTED, events: Vec::new(), heads: Vec::new(), position, more: false },
-        );
+        self.send(conn, Notice::PausesGranted.frame(position));
     }
 
     pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, nack: &Nack, pause: Duration) {

@@ -9,10 +9,10 @@ use super::{Bus, ConnId, batch::Facts, deliver::WithdrawalReason, moves::UNMATCH
 use crate::{
     event::{Event, NewEvent, Refusal},
     names::{Key, Version},
-    personal::{self, AffectedKeys, Book, Change, NOTICE, Rule, Salts},
+    personal::{self, AffectedKeys, Book, Change, Rule, Salts},
     planted::Bug,
     store::{LaneChange, LaneRecord, Page, Read},
-    wire::{Events, Fenced, FromBus},
+    wire::{Events, Fenced, FromBus, Notice},
 };
 
 /// Replaces the reason of a parked lane in places that a forgetting could not erase.
@@ -129,7 +129,7 @@ impl Bus {
     pub(super) fn send_book_notice(&mut self, conn: ConnId) {
         if !self.personal.book.is_empty() && self.personal.deferred_reads.is_none() {
             let (events, position) = (self.personal.book.notice(), self.knowledge.position);
-            self.send(conn, Events { request: NOTICE, events, heads: Vec::new(), position, more: false });
+            self.send(conn, Events { events, ..Notice::Personal.frame(position) });
         }
     }
 

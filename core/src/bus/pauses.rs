@@ -13,7 +13,7 @@ use super::{
 use crate::{
     names::{ServiceName, TokenName},
     pause::{PAUSED, RESUMED},
-    wire::{Events, GIVE_BACK},
+    wire::Notice,
 };
 
 /// The name that is recorded as the operator when a bus pauses couriers because its log may have been restored.
@@ -70,10 +70,7 @@ impl Bus {
     pub(super) fn ask_to_give_back(&mut self, conn: ConnId) {
         if self.conns.get(&conn).is_some_and(|state| state.capabilities.courier) {
             let position = self.knowledge.position;
-            self.send(
-                conn,
-                Events { request: GIVE_BACK, events: Vec::new(), heads: Vec::new(), position, more: false },
-            );
+            self.send(conn, Notice::GiveBack.frame(position));
         }
     }
 }

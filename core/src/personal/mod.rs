@@ -46,10 +46,6 @@ pub const FORGOTTEN: &str = "forgotten";
 /// The placeholder for a forgotten text.
 pub const STAND_IN: &str = "(forgotten)";
 
-/// The `request` of the `events` frame in which a bus, unasked, sends instances the declarations and the latest
-/// forgetting. It is the largest number that JavaScript reads exactly.
-pub const NOTICE: u64 = (1 << 53) - 1;
-
 /// [`KEY`] as a key.
 pub fn key() -> Key {
     Key::of(KEY)

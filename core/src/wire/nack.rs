@@ -7,15 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::Token;
 use crate::names::Position;
 
-/// The `request` of the empty `events` frame by which a bus says that it supports [pauses](Nack::pausing). It follows the
-/// `welcome` of an instance that has [asked](super::Hello::with_pauses). No earlier bus has delivered an event after
-/// its `position`, so for those events [`Token::attempt`] counts all deliveries.
-pub const PAUSES_GRANTED: u64 = crate::personal::NOTICE - 1;
-
-/// The `request` of the empty `events` frame by which a bus asks a courier to give back the calls that it is not attempting.
-/// It follows all deliveries, when the courier has set its credit to 0, an operator has paused it, or the bus is ending.
-pub const GIVE_BACK: u64 = crate::personal::NOTICE - 2;
-
 /// The handling failed; the event comes again after a back-off. Withdraws later open deliveries of the lane.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "WireNack", into = "WireNack")]

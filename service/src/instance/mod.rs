@@ -88,7 +88,7 @@ use dacapo_core::{
     sizes::SizesTold,
     trace::{How, What},
     underway::{self, Doing},
-    wire::{Events, FromBus, PAUSES_GRANTED, ToBus},
+    wire::{Events, FromBus, Notice, ToBus},
 };
 
 pub(crate) use self::requests::NEEDS_IDEMPOTENCY_KEY;
@@ -319,10 +319,13 @@ impl AnyInstance {
             FromBus::Conflict(conflict) => self.on_conflict(conflict),
             FromBus::Fenced(fenced) => self.on_fenced(&fenced),
             FromBus::Rejected(rejected) => self.on_rejected(&rejected),
-            // These two pages answer no question. The bus sends them by itself, under reserved numbers.
-            FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.on_notice(&page),
-            FromBus::Events(page) if page.request == PAUSES_GRANTED => self.on_pauses_granted(),
-            FromBus::Events(page) => self.on_events(page),
+            FromBus::Events(page) => match page.notice() {
+                Some(Notice::Personal) => self.on_notice(&page),
+                Some(Notice::PausesGranted) => self.on_pauses_granted(),
+                // The courier that wraps this instance acts on it.
+                Some(Notice::GiveBack) => {}
+                None => self.on_events(page),
+            },
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {
                 Some(Purpose::View | Purpose::Probe) => self.on_view_caught_up(rebuilt.request, rebuilt.position),
                 Some(Purpose::Rebuild) => self.on_rebuild_end(rebuilt.request, rebuilt.position),

@@ -23,10 +23,10 @@ use std::{
 use dacapo_core::{
     Event, EventId, EventType, Key, Now, Position, ServiceName, Timestamp, Version,
     digest::digest_of,
-    personal::{FORGOTTEN, NOTICE},
+    personal::FORGOTTEN,
     planted::Bug,
     trace::What,
-    wire::{Credit, Events, FromBus, GIVE_BACK, Read, ReadWhat},
+    wire::{Credit, Events, FromBus, Notice, Read, ReadWhat},
 };
 
 use self::leaving::Leaving;
@@ -344,7 +344,7 @@ impl<T: Transport> Courier<T> {
                 answering.broken.forget(completed.position);
             }
             // The bus asks for the calls that are not being attempted.
-            FromBus::Events(Events { request: GIVE_BACK, .. }) => self.is_recalled = true,
+            FromBus::Events(page) if page.notice() == Some(Notice::GiveBack) => self.is_recalled = true,
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
                 let now = self.clock.now(now);
                 self.receive_history_page(now, page);
@@ -359,14 +359,18 @@ impl<T: Transport> Courier<T> {
                 self.clock.on_delivery(now, &deliver.event);
             }
             // The log may have been replaced, or may have lost personal values.
-            FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => {
-                self.histories.clear();
-                self.used_keys = UsedKeys::default();
-                self.open.values_mut().for_each(|open| open.uses = None);
-            }
+            FromBus::Welcome(_) => self.drop_earlier_calls(),
+            FromBus::Events(page) if page.notice() == Some(Notice::Personal) => self.drop_earlier_calls(),
             _ => {}
         }
         self.instance.handle_input(now, Input::Frame(frame));
+    }
+
+    /// Drops all that was read of earlier calls.
+    fn drop_earlier_calls(&mut self) {
+        self.histories.clear();
+        self.used_keys = UsedKeys::default();
+        self.open.values_mut().for_each(|open| open.uses = None);
     }
 
     /// Gives a call back to the bus until its next attempt. It stays open if the bus takes no pause, or after a broken 2xx.

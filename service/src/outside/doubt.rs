@@ -26,7 +26,7 @@ use std::{collections::BTreeMap, time::Duration};
 use dacapo_core::{
     Event, EventId, Position, Term, Timestamp, Version,
     call::UNTRIED,
-    wire::{Deliver, FromBus, PAUSES_GRANTED, Token},
+    wire::{Deliver, FromBus, Notice, Token},
 };
 
 /// At most this many calls are tracked. A call that is not tracked is in doubt.
@@ -95,7 +95,9 @@ impl Doubts {
                 self.term = welcome.term;
             }
             // This frame follows the welcome, and says up to where earlier buses have delivered events.
-            FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.inherited_up_to = grant.position,
+            FromBus::Events(grant) if grant.notice() == Some(Notice::PausesGranted) => {
+                self.inherited_up_to = grant.position
+            }
             FromBus::Deliver(deliver) => self.record_delivery(now, deliver),
             FromBus::Completed(completed) => drop(self.calls.remove(&completed.position)),
             _ => {}

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use dacapo_core::{
     Attributes, CorrelationId, Event, EventId, EventType, InstanceName, Key, Now, Position, ServiceName, Source, Term,
     Timestamp, Version, WallTime,
-    wire::{Deliver, Events, FromBus, PAUSES_GRANTED, ToBus, Token, Welcome},
+    wire::{Deliver, FromBus, Notice, ToBus, Token, Welcome},
 };
 
 use super::{Attempt, Call, Courier, Effect, Heard, Outcome, Reply, Transport, doubt::Doubts, pace::Pace};
@@ -80,7 +80,7 @@ impl Rig {
         });
         if bus_takes_pauses {
             let position = Position::ZERO;
-            rig.frame(Events { request: PAUSES_GRANTED, events: Vec::new(), heads: Vec::new(), position, more: false });
+            rig.frame(Notice::PausesGranted.frame(position));
         }
         rig
     }

@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId, Input},
     call::UNTRIED,
-    wire::{Bye, Capabilities, Deliver, FromBus, GIVE_BACK, Hello, Nack, Ready},
+    wire::{Bye, Capabilities, Deliver, FromBus, Hello, Nack, Notice, Ready},
 };
 use serde_json::{Value, json};
 
@@ -85,7 +85,7 @@ fn a_call_is_untried_only_if_its_last_delivery_ended_with_that_word() {
         let deliver = world.delivered(conn).remove(0);
         marks.push(deliver.event.attributes.get(UNTRIED).map(str::to_owned));
         world.credit(conn, 0);
-        assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+        assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.notice() == Some(Notice::GiveBack)));
         if says_untried {
             world.say(conn, pause(&deliver, "", 0).untried());
         }
@@ -101,7 +101,7 @@ fn a_paused_courier_is_asked_for_its_calls_which_can_then_be_skipped() {
     call(&mut world);
     let deliver = world.delivered(conn).remove(0);
     world.admin(Admin::Pause { service: name() });
-    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.notice() == Some(Notice::GiveBack)));
     world.say(conn, pause(&deliver, "", 0).untried());
     let skipped = world.admin(Admin::Skip { service: name(), key: Key::of("ann") });
     assert!(matches!(skipped, AdminAnswer::Done(_)), "{skipped:?}");
@@ -124,7 +124,7 @@ fn drained() -> World {
     call_on(&mut world, "held");
     let held = world.delivered(conn).remove(1);
     world.input(Input::Drain);
-    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.notice() == Some(Notice::GiveBack)));
     world.say(conn, pause(&held, "", 0).untried());
     call_on(&mut world, "late");
     world

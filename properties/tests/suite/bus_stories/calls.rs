@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, EventType, InstanceName, Key, Limits, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId, Input},
     limits::TYPES_PER_KEY_MAX,
-    wire::{Bye, Capabilities, Deliver, FromBus, Hello, Nack, PAUSES_GRANTED, Ready},
+    wire::{Bye, Capabilities, Deliver, FromBus, Hello, Nack, Notice, Ready},
 };
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ fn courier(world: &mut World, credit: u32) -> ConnId {
     let hello = Hello::new(service, instance, conn.0, types, credit);
     world.say(conn, Hello { capabilities: Capabilities { pauses: true, ..Capabilities::default() }, ..hello });
     assert!(
-        matches!(&world.heard(conn)[..], [FromBus::Welcome(_), FromBus::Events(it)] if it.request == PAUSES_GRANTED)
+        matches!(&world.heard(conn)[..], [FromBus::Welcome(_), FromBus::Events(it)] if it.notice() == Some(Notice::PausesGranted))
     );
     world.say(conn, Ready {});
     conn

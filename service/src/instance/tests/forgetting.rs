@@ -1,8 +1,8 @@
 //! What was decided or read before a forgetting is not sent after its notice.
 
 use dacapo_core::{
-    personal::{Change, NOTICE},
-    wire::{Pong, Resume},
+    personal::Change,
+    wire::{Notice, Pong, Resume},
 };
 
 use super::*;
@@ -11,7 +11,7 @@ use super::*;
 fn notice(rig: &mut Rig) {
     let said = Change::Forgotten(vec![Key::of("a")]).event(None);
     let event = rig.append(NewEvent::new(EventId::of("forgotten"), said.event_type, said.key, said.data));
-    rig.page(NOTICE, &[event]);
+    rig.page(Notice::Personal as u64, &[event]);
 }
 
 /// Forgets the number that the first event holds.
@@ -22,7 +22,7 @@ fn forget(rig: &mut Rig) {
         rig.append(NewEvent::new(EventId::of(rig.end().to_string()), said.event_type, said.key, said.data))
     });
     Arc::make_mut(&mut rig.log[0]).data = dacapo_core::Data::of(&Put { n: 0 });
-    rig.page(NOTICE, &events);
+    rig.page(Notice::Personal as u64, &events);
 }
 
 /// An instance whose completion is not answered.
