@@ -186,13 +186,6 @@ names! {
     NodeName = "a node name", limits::NAME_BYTES_MAX;
 }
 
-impl Key {
-    /// Creates a key without validation, for the entry that carries [`Only`](crate::wire::Only), which must differ from every key.
-    pub(crate) fn unchecked(text: &str) -> Self {
-        Self(Text::from(text))
-    }
-}
-
 impl From<ServiceName> for Source {
     fn from(service: ServiceName) -> Self {
         Self(service.0)

@@ -64,21 +64,29 @@ pub struct Ready {}
 
 /// A batch of events, accepted whole or not at all. Answered by [`Receipts`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
-#[serde(from = "only::WrittenPublish")]
 pub struct Publish {
     /// An id that the sender chooses. The response repeats it.
     pub request: u64,
     /// In order; expectations see the earlier ones of the batch.
     pub events: Vec<NewEvent>,
-    /// Expectations on keys that were only read. [`Only`] may add an entry that is no guard.
-    #[serde(flatten, serialize_with = "Only::write", skip_serializing_if = "Vec::is_empty")]
+    /// Expectations on keys that were only read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
+    /// Limits the expectations and guards on some keys to some types.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "only::deserialize")]
+    pub only: Option<Only>,
+}
+
+impl Publish {
+    /// A batch without guards.
+    pub fn new(request: u64, events: Vec<NewEvent>) -> Self {
+        Self { request, events, guards: Vec::new(), only: None }
+    }
 }
 
 /// Completes a delivery and publishes what its handling produced, both or neither.
 /// Answered by [`Completed`], [`Conflict`], [`Fenced`] or [`Rejected`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
-#[serde(from = "only::WrittenComplete")]
 pub struct Complete {
     /// The delivered event.
     pub position: Position,
@@ -87,9 +95,19 @@ pub struct Complete {
     /// What the handling produced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<NewEvent>,
-    /// What the handling read. [`Only`] may add an entry that is no guard.
-    #[serde(flatten, serialize_with = "Only::write", skip_serializing_if = "Vec::is_empty")]
+    /// What the handling read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
+    /// Limits the expectations and guards on some keys to some types.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "only::deserialize")]
+    pub only: Option<Only>,
+}
+
+impl Complete {
+    /// A completion without guards.
+    pub fn new(position: Position, token: Token, events: Vec<NewEvent>) -> Self {
+        Self { position, token, events, guards: Vec::new(), only: None }
+    }
 }
 
 /// The handling takes longer; its deadline is renewed.
@@ -559,6 +577,7 @@ mod tests {
                 .with_expectation(crate::event::Expectation::Version(Version(4))),
             ],
             guards: vec![Guard { key: Key::of("acc-4"), version: Version(2) }],
+            only: None,
         });
         let text = frame.encode();
         assert!(text.starts_with(r#"{"kind":"publish","request":7"#), "{text}");

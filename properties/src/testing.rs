@@ -325,7 +325,7 @@ impl Run {
         events: impl Into<Vec<NewEvent>>,
         guards: impl Into<Vec<Guard>>,
     ) {
-        self.receive(connection, wire::Publish { request, events: events.into(), guards: guards.into() });
+        self.receive(connection, wire::Publish { guards: guards.into(), ..wire::Publish::new(request, events.into()) });
     }
 
     pub(crate) fn receipts(&mut self, connection: u64, request: u64, receipts: impl Into<Vec<Receipt>>) {
@@ -358,7 +358,7 @@ impl Run {
         events: impl Into<Vec<NewEvent>>,
     ) {
         let token = self.token(connection, epoch, attempt);
-        let complete = wire::Complete { position: Position(position), token, events: events.into(), guards: vec![] };
+        let complete = wire::Complete::new(Position(position), token, events.into());
         self.receive(connection, complete);
     }
 

@@ -123,7 +123,7 @@ impl Lanes {
             // The record is from an earlier session, perhaps even of another log.
             _ if is_of_other_event => self.ready.push_back(key),
             Outcome::Acknowledged => {
-                self.frames.push(Complete { position, token, events: Vec::new(), guards: Vec::new() }.into());
+                self.frames.push(Complete::new(position, token, Vec::new()).into());
                 lane.pop_front();
                 if lane.is_empty() {
                     self.open.remove(&key);

@@ -270,7 +270,7 @@ mod tests {
 
     fn publish(event_type: &'static str, key: &'static str) -> ToBus {
         let event = NewEvent::new(EventId::of("e-1"), EventType::of(event_type), Key::of(key), Data::null());
-        Publish { request: 7, events: vec![event], guards: Vec::new() }.into()
+        Publish::new(7, vec![event]).into()
     }
 
     fn hello(service: &'static str) -> ToBus {

@@ -17,7 +17,7 @@ use crate::{
     names::{InstanceName, Key, ServiceName},
     planted::Bug,
     store::Ended,
-    wire::{Complete, Completed, Conflict, Extend, Fenced, Head, Nack, Only, Rejected},
+    wire::{Complete, Completed, Conflict, Extend, Fenced, Head, Nack, Rejected},
 };
 
 impl Bus {
@@ -111,7 +111,7 @@ impl Bus {
             });
             return;
         }
-        match self.admit_batch(&complete.events, &complete.guards, facts, &origin) {
+        match self.admit_batch(&complete.events, &complete.guards, complete.only.as_ref(), facts, &origin) {
             Outcome::Accepted(produced) => {
                 if let Some(handled) = &origin.handled {
                     self.record_unknown_effect(service, &instance, handled, &complete.events);
@@ -175,7 +175,7 @@ impl Bus {
             .events
             .iter()
             .map(|event| &event.key)
-            .chain(Only::guards(&complete.guards).iter().map(|guard| &guard.key))
+            .chain(complete.guards.iter().map(|guard| &guard.key))
             .collect();
         let heads: Vec<Head> =
             keys.iter().map(|key| Head { key: (*key).clone(), version: self.head_of(key, facts).version }).collect();
@@ -239,7 +239,7 @@ impl Bus {
             self.send_out_of_turn(conn, position, "this frame was sent before `hello`", "send `hello` first");
             return None;
         };
-        let as_completion = Complete { position, token, events: Vec::new(), guards: Vec::new() };
+        let as_completion = Complete::new(position, token, Vec::new());
         match self.open_delivery(&service, &instance, &as_completion) {
             // A completion for it is being judged, and that judgement will send the response.
             Some(open) if open.judging => None,

@@ -35,7 +35,7 @@ impl Bus {
             attributes: Attributes::default(),
         };
         let bytes = event.data.as_str().len();
-        let publish = Publish { request: 0, events: vec![event], guards: Vec::new() };
+        let publish = Publish::new(0, vec![event]);
         self.wait_for_judgement(conn, Message::Audit { publish, affected }, bytes);
     }
 
@@ -50,7 +50,7 @@ impl Bus {
             self.add_affected_keys(&mut publish.events[0], affected);
         }
         let origin = Origin { service: None, cause: None, handled: None, is_bus: true };
-        let answer = match self.admit_batch(&publish.events, &publish.guards, facts, &origin) {
+        let answer = match self.admit_batch(&publish.events, &publish.guards, publish.only.as_ref(), facts, &origin) {
             Outcome::Accepted(produced) | Outcome::Duplicate(produced) => match produced.first() {
                 Some(event) => AdminAnswer::Done(event.position),
                 None => unreachable!("a batch of one is accepted as one"),

@@ -3,7 +3,7 @@
 //! A batch must be entirely known (a duplicate) or entirely new. One that can never be accepted is refused. One that
 //! expects an old version is answered with the current version. Accepted events go into the next commit.
 
-use std::{cell::LazyCell, collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{Bus, paired_calls::LookUpResults};
 use crate::{
@@ -76,12 +76,12 @@ impl Bus {
 
     /// Whether a key has moved on from the version that was read, but by no event of the types that count for it.
     fn has_only_other_types(&self, only: Option<&Only>, key: &Key, head: &KeyHead, read: Version) -> bool {
-        let Some(only) = only.filter(|only| only.keys.contains(key)) else { return false };
+        let Some(only) = only.filter(|only| only.keys().contains(key)) else { return false };
         let counts = |event_type| {
             if self.config.planted.is(Bug::GuardCountsOneType) {
-                return only.types.first() == Some(event_type);
+                return only.types().first() == Some(event_type);
             }
-            only.types.contains(event_type)
+            only.types().contains(event_type)
         };
         let has_newer_that_counts = || head.by_type.iter().any(|(event_type, last)| *last > read && counts(event_type));
         read < head.version && !has_newer_that_counts()
@@ -92,12 +92,10 @@ impl Bus {
         &mut self,
         events: &[NewEvent],
         guards: &[Guard],
+        only: Option<&Only>,
         facts: &Facts,
         origin: &Origin<'_>,
     ) -> Outcome {
-        // The guards may include an `Only`: for its keys, only events of its types make a version that was read stale.
-        let only = LazyCell::new(|| Only::of(guards));
-        let guards = Only::guards(guards);
         // A completion may have guards and no events, but a publish may not.
         if events.is_empty() && origin.cause.is_none() {
             return refused(Refusal::EmptyBatch, "the batch has no event; send at least one");
@@ -128,9 +126,7 @@ impl Bus {
         }
         for guard in guards {
             let head = self.head_of(&guard.key, facts);
-            if head.version != guard.version
-                && !self.has_only_other_types(only.as_ref(), &guard.key, &head, guard.version)
-            {
+            if head.version != guard.version && !self.has_only_other_types(only, &guard.key, &head, guard.version) {
                 return Outcome::Stale { key: guard.key.clone(), head };
             }
         }
@@ -147,7 +143,7 @@ impl Bus {
                 let before = self.head_of(&event.key, facts);
                 let added_by_batch = head.version.0 - before.version.0;
                 let read = expected.0.checked_sub(added_by_batch).map(Version);
-                if !read.is_some_and(|read| self.has_only_other_types(only.as_ref(), &event.key, &before, read)) {
+                if !read.is_some_and(|read| self.has_only_other_types(only, &event.key, &before, read)) {
                     return Outcome::Stale { key: event.key.clone(), head: before };
                 }
             }
@@ -420,7 +416,7 @@ impl Bus {
                 facts.heads.insert(event.key.clone(), self.head_of(&event.key, &Facts::default()));
             }
             let origin = Origin { service: Some(&service), cause, handled: None, is_bus: false };
-            self.admit_batch(&events, &[], &facts, &origin);
+            self.admit_batch(&events, &[], None, &facts, &origin);
         }
     }
 }

@@ -252,11 +252,11 @@ impl Bus {
         // The response is built again, because a person may have been forgotten meanwhile.
         let response = response_to(&event, &courier).unwrap_or(response);
         let origin = Origin { service: Some(&courier), ..Origin::bus_caused_by(&event) };
-        let mut outcome = self.admit_batch(std::slice::from_ref(&response), &[], facts, &origin);
+        let mut outcome = self.admit_batch(std::slice::from_ref(&response), &[], None, facts, &origin);
         // An import may have taken its id.
         if matches!(outcome, Outcome::Refused(Refusal::IdHasOtherContent, _)) {
             let renamed = NewEvent { id: self.next_system_event_id(), ..response };
-            outcome = self.admit_batch(&[renamed], &[], facts, &origin);
+            outcome = self.admit_batch(&[renamed], &[], None, facts, &origin);
         }
         let action = match &outcome {
             Outcome::Accepted(produced) => Unpark::Skip(produced),

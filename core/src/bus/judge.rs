@@ -23,7 +23,7 @@ use crate::{
     personal::AffectedKeys,
     planted::Bug,
     store::{Found, LookUp},
-    wire::{Complete, Only, Produced, Publish, Receipts},
+    wire::{Complete, Produced, Publish, Receipts},
 };
 
 /// What each event counts for in the queue's bytes, apart from its data and its attributes.
@@ -75,10 +75,8 @@ pub(super) enum Message {
 impl Message {
     fn batch(&self) -> (&[NewEvent], &[Guard]) {
         match self {
-            Self::Publish { publish, .. } | Self::Audit { publish, .. } => {
-                (&publish.events, Only::guards(&publish.guards))
-            }
-            Self::Complete { complete, .. } => (&complete.events, Only::guards(&complete.guards)),
+            Self::Publish { publish, .. } | Self::Audit { publish, .. } => (&publish.events, &publish.guards),
+            Self::Complete { complete, .. } => (&complete.events, &complete.guards),
             Self::Fire(firing) => (std::slice::from_ref(&firing.event), &[]),
             Self::GiveUp(giving_up) => (std::slice::from_ref(&giving_up.response), &[]),
         }
@@ -270,7 +268,7 @@ impl Bus {
 
     fn judge_publish(&mut self, conn: ConnId, speaker: Option<&ServiceName>, publish: &Publish, facts: &Facts) {
         let origin = Origin { service: speaker, cause: None, handled: None, is_bus: false };
-        let receipts = match self.admit_batch(&publish.events, &publish.guards, facts, &origin) {
+        let receipts = match self.admit_batch(&publish.events, &publish.guards, publish.only.as_ref(), facts, &origin) {
             Outcome::Accepted(produced) => {
                 let accepted =
                     |it: Produced| Receipt::Accepted { position: it.position, version: it.version, time: it.time };

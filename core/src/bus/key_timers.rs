@@ -244,7 +244,7 @@ impl Bus {
     /// Appends a timer's event. If the log refuses it, another event ends the timer and says why.
     fn fire(&mut self, Firing { timer, request, event, .. }: Firing, facts: &Facts) {
         let origin = Origin::bus_caused_by(&request);
-        let reason = match self.admit_batch(std::slice::from_ref(&event), &[], facts, &origin) {
+        let reason = match self.admit_batch(std::slice::from_ref(&event), &[], None, facts, &origin) {
             Outcome::Accepted(_) => return,
             Outcome::Refused(_, message) => message,
             Outcome::Duplicate(_) | Outcome::Stale { .. } => "its event is in the log already".to_owned(),
@@ -255,7 +255,7 @@ impl Bus {
             data: Data::of(&serde_json::json!({ "name": timer.name, "reason": reason })),
             ..event
         };
-        let outcome = self.admit_batch(&[failure], &[], facts, &origin);
+        let outcome = self.admit_batch(&[failure], &[], None, facts, &origin);
         debug_assert!(matches!(outcome, Outcome::Accepted(_)), "no limit applies to the failure of a timer");
     }
 }

@@ -162,8 +162,8 @@ impl Observer for ExpectationsHold {
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
         for (first_id, batches) in self.batches.sorted() {
             for batch in batches {
-                let (events, guards) = (batch.events(), batch.guards());
-                (first_id, batch.from, batch.id, events, guards, batch.received.step >= self.recovered).hash(to);
+                let content = (batch.events(), batch.guards(), batch.only());
+                (first_id, batch.from, batch.id, content, batch.received.step >= self.recovered).hash(to);
             }
         }
         for (node, waiting) in &self.waiting {
@@ -278,7 +278,7 @@ impl ExpectationsHold {
                 Ok(()) => {
                     let explicit = batch.events().iter().any(|event| event.expectation != Expectation::Any);
                     self.explicit += u64::from(explicit);
-                    self.guarded += u64::from(!Only::guards(batch.guards()).is_empty());
+                    self.guarded += u64::from(!batch.guards().is_empty());
                     return Ok(batch.events().len());
                 }
                 Err(reason) => {
@@ -328,6 +328,14 @@ impl Batch {
         }
     }
 
+    fn only(&self) -> Option<&Only> {
+        match &*self.frame {
+            ToBus::Publish(publish) => publish.only.as_ref(),
+            ToBus::Complete(complete) => complete.only.as_ref(),
+            _ => None,
+        }
+    }
+
     fn describe(&self) -> String {
         let id = match self.id {
             BatchId::Publish(request) => format!("publish {request}"),
@@ -340,11 +348,11 @@ impl Batch {
     /// `Only` limits the demands on `key` to types that none of them has. The error names one that has such a type.
     /// `unseen` is `None` if the batch expects a version that the key has not reached.
     fn may_ignore(&self, log: &Log, key: &Key, before: Position, unseen: Option<u64>) -> Result<bool, String> {
-        let Some(only) = Only::of(self.guards()).filter(|only| only.keys.contains(key)) else { return Ok(false) };
+        let Some(only) = self.only().filter(|only| only.keys().contains(key)) else { return Ok(false) };
         let head = log.head_at(key, before).0;
         let Some(read) = unseen.and_then(|unseen| head.checked_sub(unseen)) else { return Ok(false) };
         let mut later = (read + 1..=head).filter_map(|version| log.version_of(key, Version(version)));
-        match later.find(|entry| only.types.contains(&entry.event.event_type)) {
+        match later.find(|entry| only.types().contains(&entry.event.event_type)) {
             Some(entry) => Err(format!(
                 "{key} must have no {} after version {read}, but version {} is one",
                 entry.event.event_type, entry.event.version
@@ -381,7 +389,7 @@ impl Batch {
             }
         }
         // A frame's `guards` can also carry its `Only`, which is left out here.
-        for guard in Only::guards(self.guards()) {
+        for guard in self.guards() {
             let head = log.head_at(&guard.key, before);
             if head != guard.version
                 && !self.may_ignore(log, &guard.key, before, head.0.checked_sub(guard.version.0))?
@@ -444,7 +452,7 @@ mod tests {
             ([new_event_at("b", "acc-1", version), new_event_at("c", "acc-1", version + 1)], vec![])
         };
         run.publish(1, 1, [new_event("a", "acc-1")]);
-        run.publish_guarded(1, 2, events, only.with_guards(guards));
+        run.receive(1, dacapo_core::wire::Publish { request: 2, events: events.into(), guards, only });
         run.commit_events([event("a", "acc-1", 1, 1), event("b", "acc-1", 2, 2), event("c", "acc-1", 3, 3)]);
         run
     }

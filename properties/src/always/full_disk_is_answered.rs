@@ -164,7 +164,7 @@ mod tests {
     use crate::testing::{Run, accepted, new_event};
 
     fn received(request: u64) -> What {
-        let frame = ToBus::from(Publish { request, events: vec![new_event("e", "acc-1")], guards: vec![] });
+        let frame = ToBus::from(Publish::new(request, vec![new_event("e", "acc-1")]));
         What::FrameReceived { connection: 1, frame: frame.into() }
     }
 

@@ -261,7 +261,7 @@ mod tests {
     }
 
     fn publish(key: &str) -> What {
-        let frame = ToBus::from(Publish { request: 7, events: vec![new_event("e", key)], guards: vec![] });
+        let frame = ToBus::from(Publish::new(7, vec![new_event("e", key)]));
         What::FrameReceived { connection: 1, frame: frame.into() }
     }
 

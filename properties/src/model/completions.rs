@@ -22,6 +22,7 @@ pub(super) struct Completing {
     token: Token,
     events: Vec<NewEvent>,
     guards: Vec<Guard>,
+    only: Option<Only>,
     /// The end of the log when it arrived.
     since: Position,
     /// The event had been completed, durably, when it arrived.
@@ -71,6 +72,7 @@ impl Model {
             token: complete.token,
             events: complete.events.clone(),
             guards: complete.guards.clone(),
+            only: complete.only.clone(),
             since: self.log.position(),
             matched: false,
             in_doubt: false,
@@ -107,7 +109,9 @@ impl Model {
         let log_ends = before_produced.map_or(self.log.position().0..=after.position().0, |end| end..=end);
         let is_valid = |complete: &Completing| {
             complete.speaker(after).is_some_and(|speaker| {
-                let judged = |end| judge(after, Position(end), &speaker, &complete.events, &complete.guards);
+                let judged = |end| {
+                    judge(after, Position(end), &speaker, &complete.events, &complete.guards, complete.only.as_ref())
+                };
                 log_ends.clone().any(|end| judged(end).accepted)
             })
         };
@@ -252,14 +256,16 @@ impl Model {
     fn may_conflict(&self, index: usize, heads: &[(Key, Version)]) -> bool {
         let complete = &self.completes[index];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
-        let mut keys: Vec<&Key> = Only::guards(&complete.guards).iter().map(|guard| &guard.key).collect();
+        let mut keys: Vec<&Key> = complete.guards.iter().map(|guard| &guard.key).collect();
         keys.extend(complete.events.iter().map(|event| &event.key));
         keys.sort();
         keys.dedup();
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
             let truth = keys.iter().map(|key| ((*key).clone(), self.log.head(key, end).0));
             truth.eq(heads.iter().cloned())
-                && !judge(&self.log, end, &speaker, &complete.events, &complete.guards).inconsistent.is_empty()
+                && !judge(&self.log, end, &speaker, &complete.events, &complete.guards, complete.only.as_ref())
+                    .inconsistent
+                    .is_empty()
         })
     }
 
@@ -268,7 +274,7 @@ impl Model {
         let complete = &self.completes[index];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
-            let allowed = judge(&self.log, end, &speaker, &complete.events, &complete.guards);
+            let allowed = judge(&self.log, end, &speaker, &complete.events, &complete.guards, complete.only.as_ref());
             // A completion may also be rejected if its events are in the log already.
             allowed.refused.contains(&rejected.reason) || allowed.duplicate.is_some_and(|known| !known.is_empty())
         })
@@ -344,14 +350,16 @@ impl Model {
         let previous = &self.deliveries[delivery].conflict;
         let complete = &self.completes[complete];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
-        let guards = Only::guards(&complete.guards).iter().map(|guard| &guard.key);
+        let guards = complete.guards.iter().map(|guard| &guard.key);
         let keys: Vec<&Key> = guards.chain(complete.events.iter().map(|event| &event.key)).collect();
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
             let is_unchanged = |key: &Key| {
                 previous.iter().any(|(earlier_key, head)| earlier_key == key && *head >= self.log.head(key, end).0)
             };
             let conflicts =
-                !judge(&self.log, end, &speaker, &complete.events, &complete.guards).inconsistent.is_empty();
+                !judge(&self.log, end, &speaker, &complete.events, &complete.guards, complete.only.as_ref())
+                    .inconsistent
+                    .is_empty();
             conflicts && keys.iter().copied().all(is_unchanged)
         })
     }

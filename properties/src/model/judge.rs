@@ -108,7 +108,14 @@ fn correlation_of(
 }
 
 /// Judges a batch against the log up to a position.
-pub fn judge(log: &Log, through: Position, speaker: &Speaker, events: &[NewEvent], guards: &[Guard]) -> Allowed {
+pub fn judge(
+    log: &Log,
+    through: Position,
+    speaker: &Speaker,
+    events: &[NewEvent],
+    guards: &[Guard],
+    only: Option<&Only>,
+) -> Allowed {
     let mut refused = refused_always(speaker, events);
     let is_invalid = !refused.is_empty();
     refused.append(&mut refused_causes(log, through, speaker, events));
@@ -128,7 +135,7 @@ pub fn judge(log: &Log, through: Position, speaker: &Speaker, events: &[NewEvent
         allowed.duplicate = Some(known.iter().filter_map(|(_, logged)| Some(logged.as_ref()?.position)).collect());
     } else if known_count == 0 && !is_invalid {
         // A batch whose only flaw is a cause may get either answer, so its expectations are judged too.
-        allowed.inconsistent = inconsistent(log, through, events, guards);
+        allowed.inconsistent = inconsistent(log, through, events, guards, only);
         allowed.accepted = allowed.refused.is_empty() && allowed.inconsistent.is_empty();
     }
     allowed
@@ -197,20 +204,22 @@ fn inconsistent(
     through: Position,
     events: &[NewEvent],
     guards: &[Guard],
+    only: Option<&Only>,
 ) -> Vec<(Key, Version, Option<EventId>)> {
     let head_of = |key: &Key| {
         let (head, event) = log.head(key, through);
         (key.clone(), head, event.map(|event| event.id.clone()))
     };
-    let only = Only::of(guards).unwrap_or_default();
     // `Only` can limit the demands on some keys to some types.
-    let counts = |event: &Event| !only.keys.contains(&event.key) || only.types.contains(&event.event_type);
+    let counts = |event: &Event| {
+        only.is_none_or(|only| !only.keys().contains(&event.key) || only.types().contains(&event.event_type))
+    };
     // Whether the key has reached version `read`, and has no later event that counts.
     let holds = |key: &Key, read: Version| {
         let mut later = log.through(through).iter().filter(|event| event.key == *key && event.version > read);
         read <= log.head(key, through).0 && !later.any(|event| counts(event))
     };
-    let failing = Only::guards(guards).iter().filter(|guard| !holds(&guard.key, guard.version));
+    let failing = guards.iter().filter(|guard| !holds(&guard.key, guard.version));
     let failing: Vec<_> = failing.map(|guard| head_of(&guard.key)).collect();
     if !failing.is_empty() {
         return failing;
@@ -263,7 +272,7 @@ mod tests {
 
     #[track_caller]
     fn check(events: &[NewEvent], guards: &[Guard], expected: &str) {
-        let allowed = judge(&log(), Position(2), &Speaker::Publisher, events, guards);
+        let allowed = judge(&log(), Position(2), &Speaker::Publisher, events, guards, None);
         let text = match &allowed {
             Allowed { accepted: true, .. } => "accepted".to_owned(),
             Allowed { duplicate: Some(positions), .. } => format!("duplicate {positions:?}"),

@@ -7,7 +7,7 @@ use dacapo_core::{
     Event, Guard, NewEvent, Position, Receipt, Refusal,
     bus::ConnId,
     store::Commit,
-    wire::{Error, Publish, Receipts},
+    wire::{Error, Only, Publish, Receipts},
 };
 
 use super::{Broken, Judged, Log, Mark, Model, Speaker, judge, judge::Allowed, must};
@@ -20,6 +20,7 @@ pub(super) struct Publishing {
     speaker: Speaker,
     events: Vec<NewEvent>,
     guards: Vec<Guard>,
+    only: Option<Only>,
     /// Its number in the order of arrival.
     arrival: u64,
     /// The end of the log when it arrived.
@@ -67,6 +68,7 @@ impl Model {
             speaker,
             events: publish.events.clone(),
             guards: publish.guards.clone(),
+            only: publish.only.clone(),
             arrival: self.arrivals,
             since: self.log.position(),
             // While a commit is in flight, a `resume` may be held back until it is durable.
@@ -116,7 +118,8 @@ impl Model {
                 && publish.matched.is_none()
                 && publish.events.first().is_some_and(|event| event.id == first.id)
                 && publish.is_at(after, first.position)
-                && judge(after, before, &publish.speaker, &publish.events, &publish.guards).accepted
+                && judge(after, before, &publish.speaker, &publish.events, &publish.guards, publish.only.as_ref())
+                    .accepted
         });
         // A shorter batch that begins with the same event may be waiting too. Among equal batches, take the oldest.
         let Some(publish) = fitting.max_by_key(|publish| publish.events.len()) else {
@@ -198,7 +201,14 @@ impl Model {
 
     fn check_duplicate(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
         let publish = &self.publishes[index];
-        let allowed = judge(&self.log, self.log.position(), &publish.speaker, &publish.events, &publish.guards);
+        let allowed = judge(
+            &self.log,
+            self.log.position(),
+            &publish.speaker,
+            &publish.events,
+            &publish.guards,
+            publish.only.as_ref(),
+        );
         let events = allowed.duplicate.iter().flatten().filter_map(|position| self.log.event(*position));
         let expected: Vec<_> = events.map(|event| Log::duplicate(event)).collect();
         must!(
@@ -237,7 +247,16 @@ impl Model {
         let publish = &self.publishes[index];
         let moments = publish.since.0..=self.log.position().0;
         let allowed: Vec<Allowed> = moments
-            .map(|end| judge(&self.log, Position(end), &publish.speaker, &publish.events, &publish.guards))
+            .map(|end| {
+                judge(
+                    &self.log,
+                    Position(end),
+                    &publish.speaker,
+                    &publish.events,
+                    &publish.guards,
+                    publish.only.as_ref(),
+                )
+            })
             .collect();
         for receipt in receipts {
             let ok = match receipt {

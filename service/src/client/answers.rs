@@ -14,9 +14,11 @@ pub struct Batch {
     /// In order; at least one.
     pub events: Vec<NewEvent>,
     /// Keys that were only read, with the versions that they must still have.
-    /// [`Only`] limits them, and the expectations, to types.
-    #[serde(flatten, serialize_with = "Only::write")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
+    /// Limits the expectations and guards on some keys to some types.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only: Option<Only>,
 }
 
 impl Batch {
@@ -36,7 +38,7 @@ impl From<NewEvent> for Batch {
 
 impl From<Vec<NewEvent>> for Batch {
     fn from(events: Vec<NewEvent>) -> Self {
-        Self { events, guards: Vec::new() }
+        Self { events, ..Self::default() }
     }
 }
 

@@ -21,6 +21,7 @@ const OVERHEAD_BYTES: usize = 2_048;
 pub(super) struct Batch {
     pub(super) events: Vec<NewEvent>,
     pub(super) guards: Vec<Guard>,
+    pub(super) only: Option<Only>,
 }
 
 impl Batch {
@@ -65,7 +66,7 @@ impl Batch {
         let only_read = |key: &Key| !ran.emitted.iter().any(|emitted| emitted.key == *key);
         let guards =
             reads.into_iter().filter(|(key, _)| only_read(key)).map(|(key, version)| Guard { key, version }).collect();
-        Self { events, guards }
+        Self { events, guards, only: None }
     }
 
     /// Fails if the batch exceeds a limit of the bus. Sending it would only make the bus close the connection.
@@ -85,14 +86,14 @@ impl Batch {
     }
 
     /// Limits the expectations and guards named in `only` to its types, if the frame has room for that.
-    pub(super) fn narrowed(self, only: &Only) -> Self {
-        let names = only.keys.iter().map(Key::as_str).chain(only.types.iter().map(dacapo_core::EventType::as_str));
+    pub(super) fn narrowed(self, only: Only) -> Self {
+        let names = only.keys().iter().map(Key::as_str).chain(only.types().iter().map(dacapo_core::EventType::as_str));
         // Each has quotes and a comma, and each of its bytes may need an escape.
         let bytes: usize = names.map(|name| 2 * name.len() + 3).sum();
         if self.size_bound() + bytes > limits::FRAME_BYTES_MAX {
             return self;
         }
-        Self { guards: only.with_guards(self.guards), ..self }
+        Self { only: Some(only), ..self }
     }
 
     /// Returns an upper bound on the size of the batch's frame.
@@ -104,6 +105,7 @@ impl Batch {
     /// Removes all expectations and guards. Only the planted bug `retry-with-any` uses this.
     pub(super) fn without_checks(mut self) -> Self {
         self.guards.clear();
+        self.only = None;
         self.events.iter_mut().for_each(|event| event.expectation = Expectation::Any);
         self
     }
@@ -111,7 +113,7 @@ impl Batch {
 
 /// Returns the keys that a run has read and whose versions its batch would demand.
 pub(super) fn claims(ran: &HandlerRun, planted: Planted) -> Claims {
-    let Batch { events, guards } = Batch::of(ran, std::iter::repeat(EventId::of("unsent")), planted);
+    let Batch { events, guards, .. } = Batch::of(ran, std::iter::repeat(EventId::of("unsent")), planted);
     let written = events.into_iter().filter(|it| it.expectation != Expectation::Any && ran.reads.contains_key(&it.key));
     let guarded = guards.into_iter().map(|guard| (guard.key, Claim::Guards));
     written.map(|event| (event.key, Claim::Writes)).chain(guarded).collect()

@@ -66,7 +66,7 @@ impl AnyInstance {
         let SystemEvent { key, event_type, data, .. } = Change::Declared(rule).event(None);
         let events = vec![NewEvent::new(ids::declared(&self.name, &data), event_type, key, data)];
         let request = self.questions.ask(Purpose::Declaration(index), self.now.monotonic);
-        self.send(Publish { request, events, guards: Vec::new() });
+        self.send(Publish::new(request, events));
     }
 
     /// Handles the receipt of a declaration. The instance does no work without them, or its values would stay in the log for ever.

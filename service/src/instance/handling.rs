@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Event, Guard, Key, NewEvent, Position, Timestamp, Version,
+    Event, Key, NewEvent, Position, Timestamp, Version,
     invocation::Kind,
     marks::instance as marks,
     planted::Bug,
     trace::{How, What},
-    wire::{Complete, Completed, Conflict, Deliver, Extend, Fenced, Nack, Produced, Rejected, Token},
+    wire::{Complete, Completed, Conflict, Deliver, Extend, Fenced, Nack, Only, Produced, Rejected, Token},
 };
 
 use super::{
@@ -179,11 +179,11 @@ impl AnyInstance {
             Ok(()) => {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
                 match self.to_batch(&ran, ids) {
-                    Ok(Batch { mut events, guards }) => {
+                    Ok(Batch { mut events, guards, only }) => {
                         self.name_emitted(keys::Cause::Event(event), &mut events);
                         let handler = Handler::Event(event.event_type.clone());
                         self.queues.begin_write(waiter, &handler, &events, self.now.monotonic);
-                        self.complete(Complete { position, token, events, guards });
+                        self.complete(Complete { position, token, events, guards, only });
                         "decided".to_owned()
                     }
                     Err(reason) => {
@@ -264,19 +264,19 @@ impl AnyInstance {
         }
         // `already` means that the delivery was completed before, so the events that were sent now did not enter the log.
         if let Some(complete) = ended.decided.filter(|_| !completed.already) {
-            self.apply_committed(&ended.event, complete.events, &complete.guards, &completed.produced);
+            self.apply_committed(&ended.event, complete.events, complete.only.as_ref(), &completed.produced);
         }
         self.wake_lane(&ended.event.key);
     }
 
     /// Applies the events of a committed completion to the states at once.
-    fn apply_committed(&mut self, handled: &Event, sent: Vec<NewEvent>, guards: &[Guard], produced: &[Produced]) {
+    fn apply_committed(&mut self, handled: &Event, sent: Vec<NewEvent>, only: Option<&Only>, produced: &[Produced]) {
         let as_sent = sent.len() == produced.len()
             && sent.iter().zip(produced).all(|(sent, produced)| sent.id == produced.id && sent.key == produced.key);
         if !as_sent {
             return;
         }
-        self.skip_unfolded(&sent, guards, produced.iter().map(|it| it.version));
+        self.skip_unfolded(&sent, only, produced.iter().map(|it| it.version));
         for (sent, produced) in sent.into_iter().zip(produced) {
             self.apply_produced(Event {
                 position: produced.position,
@@ -328,14 +328,14 @@ impl AnyInstance {
             return;
         }
         self.mark(marks::CONFLICT_HANDLED_AGAIN);
-        let Some(Complete { position, token, events, guards }) =
+        let Some(Complete { position, token, events, guards, only }) =
             self.deliveries.reopen(conflict.position, conflict.heads)
         else {
             return;
         };
         if self.config.planted.is(Bug::RetryWithAny) {
-            let Batch { events, guards } = Batch { events, guards }.without_checks();
-            return self.complete(Complete { position, token, events, guards });
+            let Batch { events, guards, only } = Batch { events, guards, only }.without_checks();
+            return self.complete(Complete { position, token, events, guards, only });
         }
         if let Some(half) = self.connection.session().map(|session| session.delivery_deadline() / 2)
             && let Some(open) = self.deliveries.get_mut(conflict.position)

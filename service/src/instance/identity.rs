@@ -16,7 +16,7 @@ use dacapo_core::{
     personal::FORGOTTEN,
     planted::Bug,
     trace::What,
-    wire::{Credit, Events, Only, Read, ReadWhat, Rebuild as RebuildFrame},
+    wire::{Credit, Events, Read, ReadWhat, Rebuild as RebuildFrame},
 };
 
 use super::{
@@ -195,5 +195,5 @@ pub(super) fn demands_known(events: &[NewEvent], guards: &[Guard], is_known: imp
         Expectation::Any => None,
     });
     expected.all(|(key, version)| is_known(key, version))
-        && Only::guards(guards).iter().all(|guard| is_known(&guard.key, guard.version))
+        && guards.iter().all(|guard| is_known(&guard.key, guard.version))
 }

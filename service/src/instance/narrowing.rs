@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::{EventId, EventType, Expectation, Guard, Key, NewEvent, Version, wire::Only};
+use dacapo_core::{EventId, EventType, Expectation, Key, NewEvent, Version, wire::Only};
 
 use super::{AnyInstance, context::HandlerRun, decision::Batch};
 
@@ -36,7 +36,8 @@ impl AnyInstance {
             return Ok(batch);
         }
         let types = ran.narrowing.folded.as_deref().unwrap_or(&self.types);
-        Ok(batch.narrowed(&Only::new(keys, types.iter().cloned())))
+        let Some(only) = Only::new(keys, types.iter().cloned()) else { return Ok(batch) };
+        Ok(batch.narrowed(only))
     }
 
     /// Called when the bus has accepted `events` at `versions`. Any versions that they have jumped over are events of other
@@ -44,7 +45,7 @@ impl AnyInstance {
     pub(super) fn skip_unfolded(
         &mut self,
         events: &[NewEvent],
-        guards: &[Guard],
+        only: Option<&Only>,
         versions: impl Iterator<Item = Version>,
     ) {
         let mut keys = BTreeSet::new();
@@ -54,7 +55,7 @@ impl AnyInstance {
             if let Expectation::Version(read) = event.expectation
                 && read.next() < version
                 && self.states.version(&event.key).is_some_and(|known| known >= read)
-                && Only::of(guards).is_some_and(|only| only.types.iter().eq(&self.types))
+                && only.is_some_and(|only| only.types().iter().eq(&self.types))
             {
                 self.states.advance(&event.key, Version(version.0 - 1));
             }

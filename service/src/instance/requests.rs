@@ -355,9 +355,9 @@ impl AnyInstance {
             }
             (Phase::Publish { batch, sent, .. }, _) if is_up && !*sent && !self.requests.throttled => {
                 *sent = true;
-                let Batch { events, guards } = batch.clone();
+                let Batch { events, guards, only } = batch.clone();
                 let request = self.questions.ask(Purpose::Publish(id), self.now.monotonic);
-                self.send(Publish { request, events, guards });
+                self.send(Publish { request, events, guards, only });
             }
             (Phase::Run, _) => self.run_route(id),
             // It waits for an answer, for a session, or for `resume`.

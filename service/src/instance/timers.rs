@@ -171,7 +171,7 @@ impl AnyInstance {
             let request = self.questions.ask(Purpose::TickReport(index), self.now.monotonic);
             let id = ids::reported(&self.name, &(&self.config.name, self.config.incarnation, self.now.wall, request));
             let events = vec![TickFailed::event(id, &self.name, timer.name(), cause)];
-            self.send(Publish { request, events, guards: Vec::new() });
+            self.send(Publish::new(request, events));
         }
     }
 

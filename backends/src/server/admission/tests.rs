@@ -135,7 +135,7 @@ fn event(data: &str) -> NewEvent {
 }
 
 fn publish() -> Publish {
-    Publish { request: 7, events: vec![event("")], guards: Vec::new() }
+    Publish::new(7, vec![event("")])
 }
 
 fn hello(bearer: Secret) -> Hello {

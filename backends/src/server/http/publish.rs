@@ -138,18 +138,16 @@ pub(super) async fn publish(
             // The format says that a batch may have no events.
             PublishAnswer::Receipts(Receipts { request: 0, receipts: Vec::new() })
         } else {
-            let batch = |events: Vec<NewEvent>| Publish { request: request_of(&events), events, guards: Vec::new() };
+            let batch = |events: Vec<NewEvent>| Publish::new(request_of(&events), events);
             cloudevents::publish(&shared, &permit, &drafts, batch).await?
         }
     } else {
         let mut batch = decode(&text)?;
         drop(text);
-        let mut guards = std::mem::take(&mut batch.guards);
-        if let Some(StrictOnly { keys, types }) = batch.only.take() {
-            guards = Only::new(keys, types).with_guards(guards);
-        }
+        let guards = std::mem::take(&mut batch.guards);
+        let only = batch.only.take().and_then(|StrictOnly { keys, types }| Only::new(keys, types));
         let events = batch.events(&headers);
-        shared.publish(permit, Publish { request: request_of(&events), events, guards }).await?
+        shared.publish(permit, Publish { request: request_of(&events), events, guards, only }).await?
     };
     let receipts = match answer {
         PublishAnswer::Receipts(receipts) => receipts.receipts,

@@ -363,7 +363,7 @@ impl Group {
                 lane.pop_front();
                 self.members.retain(position);
                 self.completing += 1;
-                let complete = Complete { position, token, events: Vec::new(), guards: Vec::new() };
+                let complete = Complete::new(position, token, Vec::new());
                 self.outputs.push(Output::Frame(complete.into()));
             }
             false

@@ -146,7 +146,7 @@ async fn send_receipt(session: &Session, source: &Source, batch: &[NewEvent], re
 async fn publish_with_retries(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, Ending> {
     while session.shared.phase() != Phase::Closing {
         session.check_token().map_err(|denied| Ending(CloseCode::Policy, denied.to_string()))?;
-        let publish = Publish { request: 1, events: events.to_vec(), guards: Vec::new() };
+        let publish = Publish::new(1, events.to_vec());
         match session.shared.publish(session.permit.clone(), publish).await {
             Ok(PublishAnswer::Receipts(it)) if !it.receipts.contains(&Receipt::Throttled) => return Ok(it.receipts),
             Ok(PublishAnswer::Error(error))

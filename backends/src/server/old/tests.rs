@@ -94,7 +94,7 @@ impl Bench {
         self.conns += 1;
         let (conn, id) = (ConnId(self.conns), EventId::of(self.conns.to_string()));
         let event = NewEvent::new(id, EventType::of(event_type), Key::of(key.to_string()), Data::null());
-        let frame = Publish { request: 1, events: vec![event.with_source(Source::of("shop"))], guards: vec![] }.into();
+        let frame = Publish::new(1, vec![event.with_source(Source::of("shop"))]).into();
         self.to_bus.extend([Input::Connected { conn }, Input::Frame { conn, frame }, Input::Disconnected { conn }]);
     }
 

@@ -228,29 +228,30 @@ impl World {
             None if usize::from(slot) < INSTANCES => return Ok(()),
             None => Speaker::Publisher,
         };
-        let (events, guards) = self.batch(&speaker, choices, guards, flaw);
-        self.send_batch(conn, events, guards)
+        let batch = self.batch(&speaker, choices, guards, flaw);
+        self.send_batch(conn, batch)
     }
 
     fn resend(&mut self, slot: u8, pick: u8) -> Judged {
         if self.sent.is_empty() {
             return Ok(());
         }
-        let (events, guards) = self.sent[self.sent.len() - 1 - usize::from(pick) % self.sent.len()].clone();
+        let batch = self.sent[self.sent.len() - 1 - usize::from(pick) % self.sent.len()].clone();
         match self.conn(slot) {
             Some(conn) if usize::from(slot) >= INSTANCES || self.model.connections()[&conn].hello.is_some() => {
-                self.send_batch(conn, events, guards)
+                self.send_batch(conn, batch)
             }
             _ => Ok(()),
         }
     }
 
-    pub(crate) fn send_batch(&mut self, conn: ConnId, events: Vec<NewEvent>, guards: Vec<Guard>) -> Judged {
+    /// Publishes a batch under a new request number.
+    fn send_batch(&mut self, conn: ConnId, batch: Publish) -> Judged {
         let request = self.next_request();
-        if !events.is_empty() {
-            self.sent.push((events.clone(), guards.clone()));
+        if !batch.events.is_empty() {
+            self.sent.push(batch.clone());
         }
-        self.frame(conn, Publish { request, events, guards })
+        self.frame(conn, Publish { request, ..batch })
     }
 
     fn complete(&mut self, pick: Pick, choices: &[Choice], guards: &[GuardChoice], flaw: Option<Flaw>) -> Judged {
@@ -259,8 +260,8 @@ impl World {
         let service = self.model.connections()[&conn].hello.as_ref().map(|hello| hello.service.clone());
         let Some(service) = service else { return Ok(()) };
         let speaker = Speaker::Completion(service, Box::new((*event).clone()));
-        let (events, guards) = self.batch(&speaker, choices, guards, flaw);
-        self.frame(conn, Complete { position, token, events, guards })
+        let Publish { events, guards, only, .. } = self.batch(&speaker, choices, guards, flaw);
+        self.frame(conn, Complete { position, token, events, guards, only })
     }
 
     /// A delivery, and the connection on which it is answered.
@@ -293,13 +294,7 @@ impl World {
     }
 
     /// Makes choices into events: their demands are right, stale or ahead of the log as it is now.
-    fn batch(
-        &mut self,
-        speaker: &Speaker,
-        choices: &[Choice],
-        guards: &[GuardChoice],
-        flaw: Option<Flaw>,
-    ) -> (Vec<NewEvent>, Vec<Guard>) {
+    fn batch(&mut self, speaker: &Speaker, choices: &[Choice], guards: &[GuardChoice], flaw: Option<Flaw>) -> Publish {
         let mut events: Vec<NewEvent> = vec![];
         for choice in choices {
             let event = self.new_event(speaker, *choice, &events);
@@ -315,14 +310,14 @@ impl World {
         });
         // As the log grows, the limit goes through the keys and the types, and is often absent.
         let turn = (self.model.log().position().0 % 12) as u8;
-        let guards = Only::new((0..turn % 4).map(key), [event_type(turn)]).with_guards(guards.collect());
+        let only = Only::new((0..turn % 4).map(key), [event_type(turn)]);
         spoil(&mut events, flaw);
-        (events, guards)
+        Publish { request: 0, events, guards: guards.collect(), only }
     }
 
     fn new_event(&mut self, speaker: &Speaker, choice: Choice, earlier: &[NewEvent]) -> NewEvent {
         let known = |k: u8| {
-            let all: Vec<&NewEvent> = self.sent.iter().flat_map(|(events, _)| events).collect();
+            let all: Vec<&NewEvent> = self.sent.iter().flat_map(|batch| &batch.events).collect();
             let index = all.len().checked_sub(1)?.checked_sub(usize::from(k) % all.len())?;
             Some(all[index].clone())
         };

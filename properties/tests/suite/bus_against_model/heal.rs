@@ -90,8 +90,7 @@ impl World {
             let open = deliveries.filter(|(index, d)| healthy.contains(&d.conn) && self.model.seems_open(*index));
             let open: Vec<_> = open.map(|(_, delivery)| delivery.clone()).collect();
             for delivery in &open {
-                let complete =
-                    Complete { position: delivery.position, token: delivery.token, events: vec![], guards: vec![] };
+                let complete = Complete::new(delivery.position, delivery.token, vec![]);
                 self.frame(delivery.conn, complete)?;
             }
             if open.is_empty() {

@@ -10,11 +10,11 @@ use std::{
 };
 
 use dacapo_core::{
-    Guard, Limits, NewEvent, Now, Position, Timestamp, WallTime,
+    Limits, Now, Position, Timestamp, WallTime,
     bus::{Bus, Config, ConnId, Input, Output},
     planted::Planted,
     store::{Found, LookUp, Page, Read, StoreError},
-    wire::{FromBus, ToBus, Token},
+    wire::{FromBus, Publish, ToBus, Token},
 };
 use dacapo_properties::model::{Broken, Judged, Mark, Marks, Model};
 
@@ -48,7 +48,7 @@ pub(crate) struct World {
     requests: u64,
     pub(crate) fresh: u64,
     /// Every batch ever sent, with its guards.
-    pub(crate) sent: Vec<(Vec<NewEvent>, Vec<Guard>)>,
+    pub(crate) sent: Vec<Publish>,
     /// Every delivery ever received, with the slot.
     pub(crate) received: Vec<(usize, Position, Token)>,
     look_ups: Vec<Open<LookUp, Found>>,

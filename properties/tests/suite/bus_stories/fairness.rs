@@ -44,7 +44,7 @@ fn a_publisher_that_keeps_the_line_full_locks_no_other_out() {
     world.hold_look_ups = true;
     let (busy, quiet) = (world.connect(), world.connect());
     for (request, conn) in (0..).zip([busy; 20].into_iter().chain([quiet])) {
-        world.say(conn, Publish { request, events: vec![event(&format!("e-{request}"), "key")], guards: Vec::new() });
+        world.say(conn, Publish::new(request, vec![event(&format!("e-{request}"), "key")]));
     }
     world.release();
     let ids: Vec<&str> = world.log.events().iter().map(|event| event.id.as_str()).collect();

@@ -128,10 +128,8 @@ fn a_conflict_tells_the_heads_and_keeps_the_delivery_open() {
     let (mut world, conn, deliver) = with_one_delivery();
     world.note("b", "read");
     let complete = Complete {
-        position: deliver.event.position,
-        token: deliver.token,
-        events: vec![produced("c", "k2")],
         guards: vec![guard("read", 0)],
+        ..Complete::new(deliver.event.position, deliver.token, vec![produced("c", "k2")])
     };
     world.heard(conn);
     world.say(conn, complete.clone());

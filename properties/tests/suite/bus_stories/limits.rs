@@ -309,7 +309,7 @@ fn what_one_batch_may_be() {
     let mut large = event("large", "k");
     large.data = Data::of(&"x".repeat(DATA_BYTES_MAX));
     assert_eq!(refusal(&world.publish(vec![large])[0]), Refusal::DataTooLarge);
-    world.say(conn, Publish { request: 99, events: vec![], guards: vec![] });
+    world.say(conn, Publish::new(99, vec![]));
     assert!(world.log.events().is_empty());
 }
 

@@ -155,7 +155,7 @@ fn demands_that_are_limited_to_types_fail_only_at_those_also_after_a_restart() {
             };
             let only = Only::new([Key::of(key)], ["Closed", "Noted"].map(EventType::of));
             let conn = world.connect();
-            match &world.publish_on(conn, events, only.with_guards(guards))[0] {
+            match &world.publish_limited(conn, events, guards, only)[0] {
                 Receipt::Accepted { .. } if holds => {}
                 Receipt::Inconsistent { head: Version(2), .. } if !holds => {}
                 other => panic!("{key} at {read}: {other:?}"),

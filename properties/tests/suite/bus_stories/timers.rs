@@ -73,7 +73,7 @@ fn a_change_that_the_page_cannot_show_still_counts() {
         move_clock(&mut world, if is_read_first { 10 } else { 0 });
         let publisher = world.connect();
         let events = vec![cancel("cancel", "a"), set("later", "b", 500)];
-        world.say(publisher, dacapo_core::wire::Publish { request: 1, events, guards: Vec::new() });
+        world.say(publisher, dacapo_core::wire::Publish::new(1, events));
         move_clock(&mut world, 10);
         world.release();
         assert_eq!(fired(&world), ["kept"]);
@@ -119,10 +119,7 @@ fn a_store_that_keeps_no_timers_takes_none() {
     let mut world = World::new();
     world.hold_reads = true;
     let publisher = world.connect();
-    world.say(
-        publisher,
-        dacapo_core::wire::Publish { request: 1, events: vec![set("s", "sub", 1)], guards: Vec::new() },
-    );
+    world.say(publisher, dacapo_core::wire::Publish::new(1, vec![set("s", "sub", 1)]));
     let page = dacapo_core::store::Page::Undone { events: Vec::new(), through: world.log.position(), more: false };
     world.input(Input::ReadDone { id: 1, page: Ok(page) });
     let heard = format!("{:?}", world.heard(publisher));

@@ -104,12 +104,8 @@ fn a_lane_that_failed_backs_off_and_then_is_parked_with_its_reason() {
 fn a_conflict_names_the_keys_that_moved() {
     let (mut world, conn, deliver) = with_one_delivery();
     world.publish(vec![dacapo_core::NewEvent { event_type: EventType::of("Rated"), ..event("r", "rate") }]);
-    let complete = Complete {
-        position: deliver.event.position,
-        token: deliver.token,
-        events: vec![],
-        guards: vec![guard("rate", 0)],
-    };
+    let complete =
+        Complete { guards: vec![guard("rate", 0)], ..Complete::new(deliver.event.position, deliver.token, vec![]) };
     world.say(conn, complete);
     let conflict = why(&mut world);
     assert_eq!(conflict.cause, Cause::Conflict, "{conflict:?}");

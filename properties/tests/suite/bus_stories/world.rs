@@ -11,7 +11,8 @@ use dacapo_core::{
     bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
     store::{Found, Page, StoreError},
     wire::{
-        Capabilities, Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Ping, Publish, Ready, Receipts, ToBus,
+        Capabilities, Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Only, Ping, Publish, Ready, Receipts,
+        ToBus,
     },
 };
 use dacapo_properties::model::Log;
@@ -267,9 +268,19 @@ impl World {
 
     /// Publishes a batch and tells its receipts, if they came at once.
     pub(crate) fn publish_on(&mut self, conn: ConnId, events: Vec<NewEvent>, guards: Vec<Guard>) -> Vec<Receipt> {
+        self.publish_limited(conn, events, guards, None)
+    }
+
+    pub(crate) fn publish_limited(
+        &mut self,
+        conn: ConnId,
+        events: Vec<NewEvent>,
+        guards: Vec<Guard>,
+        only: Option<Only>,
+    ) -> Vec<Receipt> {
         self.requests += 1;
         let request = self.requests;
-        self.say(conn, Publish { request, events, guards });
+        self.say(conn, Publish { request, events, guards, only });
         let of_request =
             |frame: &FromBus| matches!(frame, FromBus::Receipts(Receipts { request: of, .. }) if *of == request);
         let frames = self.sent.entry(conn).or_default();
@@ -291,7 +302,7 @@ impl World {
     }
 
     pub(crate) fn complete(&mut self, conn: ConnId, deliver: &Deliver, events: Vec<NewEvent>) {
-        let complete = Complete { position: deliver.event.position, token: deliver.token, events, guards: Vec::new() };
+        let complete = Complete::new(deliver.event.position, deliver.token, events);
         self.say(conn, complete);
     }
 

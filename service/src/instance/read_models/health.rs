@@ -106,7 +106,7 @@ impl AnyInstance {
             let id = ids::reported(&self.name, &(instance, incarnation, self.now.wall, request));
             let key = Key::of(format!("$read-models/{}", self.name));
             let events = vec![NewEvent::new(id, EventType::of(REPORTED), key, &report)];
-            self.send(Publish { request, events, guards: Vec::new() });
+            self.send(Publish::new(request, events));
         }
     }
 }

@@ -88,13 +88,13 @@ impl AnyInstance {
         let Phase::Publish { batch, response, sent } = &mut open.phase else { return };
         match receipts.first() {
             Some(Receipt::Accepted { .. } | Receipt::Duplicate { .. }) => {
-                let (Batch { events, guards }, response) = (batch.clone(), response.clone());
+                let (Batch { events, only, .. }, response) = (batch.clone(), response.clone());
                 // The bus has not checked the expectations and guards of a duplicate.
                 let accepted = receipts.iter().map_while(|receipt| match receipt {
                     Receipt::Accepted { version, .. } => Some(*version),
                     _ => None,
                 });
-                self.skip_unfolded(&events, &guards, accepted);
+                self.skip_unfolded(&events, only.as_ref(), accepted);
                 let position = self.adopt_receipts(events, receipts);
                 self.respond(id, Response { position, ..response });
             }

@@ -28,7 +28,7 @@ fn limited_after(act: Act) -> String {
         Ok(())
     });
     let batch = rig.instance.to_batch(&ran, [EventId::of("e")]).expect("fits");
-    Only::of(&batch.guards).unwrap_or_default().keys.iter().map(Key::as_str).collect()
+    batch.only.iter().flat_map(Only::keys).map(Key::as_str).collect()
 }
 
 #[test]
