@@ -13,6 +13,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    hash::{Hash, Hasher},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -25,6 +26,7 @@ use crate::{
     personal::AffectedKeys,
     system_types::wildcard_for,
     time::WallTime,
+    timer::NextTimers,
     wire::Produced,
 };
 
@@ -255,7 +257,7 @@ pub struct Found {
 ///
 /// A page holds at most `limit` events or heads, and never more than [`crate::limits::PAGE_EVENTS_MAX`], which 0 stands for.
 /// It ends early, as if its limit were reached, with the event that brings it to [`crate::limits::PAGE_BYTES_MAX`].
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Read {
     /// Events after a position that the service takes and has not ended. Answered by [`Page::Undone`].
@@ -311,6 +313,26 @@ pub enum Read {
         /// The most heads to return.
         limit: usize,
     },
+    /// The timers that are due next. Answered by [`NextTimers::page`] or [`NextTimers::unsupported`].
+    NextTimers(NextTimers),
+}
+
+/// The simulator draws the duration of a read from its hash. So every value here decides the runs of seeds and saved plans.
+impl Hash for Read {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Undone { service, after, types, limit } => (0_isize, service, after, types, limit).hash(state),
+            Self::Lane { service, key, after, through, types, limit } => {
+                (1_isize, service, key, after, through, types, limit).hash(state)
+            }
+            Self::Key { key, after, types, limit } => (2_isize, key, after, types, limit).hash(state),
+            Self::Log { after, types, limit } => (3_isize, after, types, limit).hash(state),
+            Self::Keys { after, limit } => (4_isize, after, limit).hash(state),
+            Self::NextTimers(NextTimers { until, limit }) => {
+                (0_isize, ServiceName::of("$timers"), until.0, 0_usize, limit).hash(state)
+            }
+        }
+    }
 }
 
 /// An event that a service has not ended, with the previous version of its types on the key.
@@ -575,3 +597,24 @@ pub trait QuickLookUp: fmt::Debug + Send + Sync {
 /// The former name of [`QuickLookUp`].
 #[doc(hidden)]
 pub use QuickLookUp as Glance;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::digest::digest_of;
+
+    #[test]
+    fn reads_keep_the_hashes_from_which_their_durations_are_drawn() {
+        let (service, key, event_type) = (ServiceName::of("s"), Key::of("k"), EventType::of("T"));
+        let (types, limit) = (vec![Taken { event_type: event_type.clone(), since: Position(1) }], 9);
+        let reads = [
+            Read::Undone { service: service.clone(), after: Position(2), types: types.clone(), limit },
+            Read::Lane { service, key: key.clone(), after: Version(3), through: Position(4), types, limit },
+            Read::Key { key: key.clone(), after: Version(5), types: vec![event_type.clone()], limit },
+            Read::Log { after: Position(6), types: vec![event_type], limit },
+            Read::Keys { after: Some(key), limit },
+            NextTimers::read(WallTime(7), 0),
+        ];
+        assert_eq!(reads.map(|read| digest_of(0, &read)), [0; 6]);
+    }
+}

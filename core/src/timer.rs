@@ -195,36 +195,33 @@ impl Change {
     }
 }
 
-/// A request to a store for the next timers. It is encoded as a [`Read`], because that type is released and cannot grow.
+/// A [read](Read::NextTimers) of the next timers.
 ///
 /// The answer has the [`SET`] events of the waiting timers, ordered by their due times and then by position: all that are
 /// due by `until`, and one more. It has the limits of any page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextTimers {
     /// Inclusive.
     pub until: WallTime,
-    /// The most timers to return; never 0.
-    pub limit: usize,
+    /// As it was asked for, so 0 stands for the largest page.
+    pub(crate) limit: usize,
 }
 
 impl NextTimers {
-    /// Encodes the request as a read, whose position `after` carries the time `until`. A limit of 0 means the largest page.
+    /// Asks for at most `limit` timers. A limit of 0 means the largest page.
     pub fn read(until: WallTime, limit: usize) -> Read {
-        Read::Undone { service: ServiceName::of(INDEX), after: Position(until.0), types: Vec::new(), limit }
+        Read::NextTimers(Self { until, limit })
     }
 
-    /// Decodes the request from a read, if that is about timers.
-    pub fn asked_in(read: &Read) -> Option<Self> {
-        let Read::Undone { service, after, limit, .. } = read else { return None };
-        let limit = if *limit == 0 { PAGE_EVENTS_MAX } else { PAGE_EVENTS_MAX.min(*limit) };
-        (service.as_str() == INDEX).then_some(Self { until: WallTime(after.0), limit })
+    /// The most timers to return; never 0.
+    pub fn limit(self) -> usize {
+        if self.limit == 0 { PAGE_EVENTS_MAX } else { PAGE_EVENTS_MAX.min(self.limit) }
     }
 
     /// Selects the positions for the answer. `waiting` has the due time and position of each waiting timer, in order.
     pub fn select(self, waiting: impl IntoIterator<Item = (WallTime, Position)>) -> Vec<Position> {
         let mut positions = Vec::new();
-        for (due, position) in waiting.into_iter().take(self.limit) {
+        for (due, position) in waiting.into_iter().take(self.limit()) {
             positions.push(position);
             if due > self.until {
                 break;
@@ -236,6 +233,11 @@ impl NextTimers {
     /// Builds the page that answers the request, for a log that ends at `end`.
     pub fn page(events: Vec<Arc<Event>>, end: Position) -> Page {
         Page::Log { events, through: end, more: false }
+    }
+
+    /// Builds the answer of a store that keeps no timers.
+    pub fn unsupported(end: Position) -> Page {
+        Page::Undone { events: Vec::new(), through: end, more: false }
     }
 
     /// Returns the events of an answer, or `None` if it is from a store that keeps no timers.

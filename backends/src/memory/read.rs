@@ -46,13 +46,13 @@ impl MemoryLog {
     }
 
     pub(super) fn read(&self, read: &Read) -> Page {
-        // The read of the timers that are due next has no variant of its own.
-        if let Some(next) = NextTimers::asked_in(read) {
-            let positions = next.select(self.timers_by_due.iter().copied());
-            let events = Room::new(next.limit).fill(positions.into_iter().filter_map(|position| self.event(position)));
-            return NextTimers::page(events, self.end());
-        }
         match read {
+            Read::NextTimers(next) => {
+                let positions = next.select(self.timers_by_due.iter().copied());
+                let events =
+                    Room::new(next.limit()).fill(positions.into_iter().filter_map(|position| self.event(position)));
+                NextTimers::page(events, self.end())
+            }
             Read::Undone { service, after, types, limit } => {
                 self.undone(service, types, self.after(*after), self.end(), *limit)
             }

@@ -116,12 +116,8 @@ impl Log {
     }
 
     pub(super) async fn read(&self, sight: Sight, read: &Read) -> Result<Snapshot<Page>, StoreError> {
-        if let Some(next) = NextTimers::asked_in(read)
-            && let Some(page) = Box::pin(self.next_timers(sight, next)).await?
-        {
-            return Ok(page);
-        }
         match read {
+            Read::NextTimers(next) => Box::pin(self.next_timers(sight, *next)).await,
             Read::Undone { service, after, types, limit } => {
                 self.undone(sight, service, None, after.0, types, *limit).await
             }

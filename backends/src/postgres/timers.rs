@@ -78,23 +78,22 @@ impl Log {
         Ok(is_there)
     }
 
-    /// Reads the next timers. Returns `None` if there is no table, and this user could not create it. Timers have no
+    /// Reads the next timers. They are unsupported if there is no table, and this user could not create it. Timers have no
     /// history: those that the latest commit has ended are missing, whatever the sight.
-    pub(super) async fn next_timers(
-        &self,
-        sight: Sight,
-        next: NextTimers,
-    ) -> Result<Option<Snapshot<Page>>, StoreError> {
+    pub(super) async fn next_timers(&self, sight: Sight, next: NextTimers) -> Result<Snapshot<Page>, StoreError> {
         let lines = if self.finds_timers(sight, Purpose::Page).await? {
-            let (until, limit) = (i64::try_from(next.until.0).unwrap_or(i64::MAX), next.limit as i64);
+            let (until, limit) = (i64::try_from(next.until.0).unwrap_or(i64::MAX), next.limit() as i64);
             self.ask(sight, Purpose::Page, &reads::TIMERS, &[&until, &limit]).await?
-        } else if self.may_make_timers(sight).await? {
-            self.ask(sight, Purpose::Page, &reads::LEAD, &[]).await?
         } else {
-            return Ok(None);
+            let is_supported = self.may_make_timers(sight).await?;
+            let lines = self.ask(sight, Purpose::Page, &reads::LEAD, &[]).await?;
+            if !is_supported {
+                return Ok(lines.with(NextTimers::unsupported(lines.end)));
+            }
+            lines
         };
-        let events = Room::new(next.limit).fill(&lines.events()?);
-        Ok(Some(lines.with(NextTimers::page(events, lines.end))))
+        let events = Room::new(next.limit()).fill(&lines.events()?);
+        Ok(lines.with(NextTimers::page(events, lines.end)))
     }
 
     async fn may_make_timers(&self, sight: Sight) -> Result<bool, StoreError> {

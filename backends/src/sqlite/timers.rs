@@ -71,9 +71,9 @@ impl Snapshot<'_> {
         let rows: Vec<(WallTime, Position)> = self
             .connection
             .prepare_cached("SELECT due, position FROM timers ORDER BY due, position LIMIT ?1")
-            .and_then(|mut statement| statement.query_map([next.limit as i64], due_and_position)?.collect())
+            .and_then(|mut statement| statement.query_map([next.limit() as i64], due_and_position)?.collect())
             .map_err(error::map)?;
-        let (mut room, mut events) = (Room::new(next.limit), Vec::<Arc<Event>>::new());
+        let (mut room, mut events) = (Room::new(next.limit()), Vec::<Arc<Event>>::new());
         for position in next.select(rows.iter().copied()) {
             if !room.is_full() {
                 events.extend(self.fill_page(&mut room, &[position])?);

@@ -285,10 +285,6 @@ impl Log {
     /// Answers a read.
     pub fn read(&self, read: &Read) -> Page {
         let end = self.position();
-        if let Some(next) = NextTimers::asked_in(read) {
-            let events = next.select(self.timers()).into_iter().map(|at| Arc::clone(&self.events[at.0 as usize - 1]));
-            return NextTimers::page(events.collect(), end);
-        }
         let undone = |service: &ServiceName, types: &[Taken], event: &Event| {
             takes(types, event) && self.ended(service, event.position).is_none()
         };
@@ -297,6 +293,11 @@ impl Log {
             previous: self.previous(types, event),
         };
         match read {
+            Read::NextTimers(next) => {
+                let events =
+                    next.select(self.timers()).into_iter().map(|at| Arc::clone(&self.events[at.0 as usize - 1]));
+                NextTimers::page(events.collect(), end)
+            }
             Read::Undone { service, after, types, limit } => {
                 let events = self.events.iter().filter(|event| event.position > *after);
                 let events = events.filter(|event| undone(service, types, event)).take(*limit);

@@ -33,11 +33,8 @@ fn check_key<'a>(key: &Key, events: impl IntoIterator<Item = &'a Arc<Event>>) ->
 
 impl Snapshot<'_> {
     pub(in crate::sqlite) fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
-        // A request for timers is encoded as a `Read::Undone` of a reserved service.
-        if let Some(next) = NextTimers::asked_in(read) {
-            return self.next_timers(next);
-        }
         match read {
+            Read::NextTimers(next) => self.next_timers(*next),
             Read::Undone { service, after, types, limit } => {
                 let scan = Scan::log(Order::OldestFirst)
                     .and(UNHANDLED, self.service_number(service)?)
