@@ -171,6 +171,9 @@ pub struct Recovered {
     pub service_heads: Vec<(Key, KeyHead)>,
     /// The list of lanes behind, by service and key.
     pub lanes: Vec<LaneRecord>,
+    /// Whether [timers](crate::timer) may wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_timers: bool,
 }
 
 /// An event of the bus's own, about something that was done outside the machine, such as creating a token or a backup.

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | changes its index in the commit of each event | [`Change::of`] |
 //! | answers which timers are next | [`NextTimers`] |
-//! | tells a bus that there are some | [`waiting_head`] among the heads that it recovers |
+//! | tells a bus that there are some | [`Recovered::has_timers`](crate::store::Recovered::has_timers) |
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,8 +21,8 @@ use crate::{
     event::{Data, Event, NewEvent},
     limits::{NAME_BYTES_MAX, PAGE_EVENTS_MAX, TIMER_TIME_MAX},
     lineage,
-    names::{EventType, Key, Position, ServiceName, Source},
-    store::{KeyHead, Page, Read},
+    names::{EventType, Key, Position, Source},
+    store::{Page, Read},
     time::WallTime,
 };
 
@@ -43,9 +43,6 @@ pub const IMPORTED: &str = "imported";
 
 /// The prefix of the id of a timer's event. A publisher can use such an id only for what is [`IMPORTED`].
 pub const ID_PREFIX: &str = "$timer/";
-
-/// The name of the timer index. It is used as a key among the recovered heads, and as a service's name in a read.
-const INDEX: &str = "$timers";
 
 /// The data of a [`SET`] event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -244,11 +241,6 @@ impl NextTimers {
     pub fn answered_by(page: Page) -> Option<Vec<Arc<Event>>> {
         if let Page::Log { events, .. } = page { Some(events) } else { None }
     }
-}
-
-/// A store in which timers may wait has this last among [`Recovered::service_heads`](crate::store::Recovered::service_heads).
-pub fn waiting_head() -> (Key, KeyHead) {
-    (Key::of(INDEX), KeyHead::default())
 }
 
 /// Builds the event of the timer that `request` has set. Its id derives from the request's, so it is the same after a restore.

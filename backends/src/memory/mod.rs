@@ -90,7 +90,6 @@ impl Store for MemoryStore {
             .map(service_key)
             .chain([dacapo_core::personal::key()])
             .filter_map(|key| log.keys.get(&key).map(|chain| (key, chain.head.clone())))
-            .chain((!log.timers_by_due.is_empty()).then(dacapo_core::timer::waiting_head))
             .collect();
         Ok(Recovered {
             term: log.term,
@@ -98,6 +97,7 @@ impl Store for MemoryStore {
             services: log.services.values().cloned().collect(),
             service_heads,
             lanes: log.lanes.values().cloned().collect(),
+            has_timers: !log.timers_by_due.is_empty(),
         })
     }
 

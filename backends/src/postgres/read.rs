@@ -88,14 +88,15 @@ impl Log {
 
     pub(super) async fn recovered(&self) -> Result<Snapshot<Recovered>, StoreError> {
         let lines = self.ask(Sight::End, Purpose::LookUp, &reads::STANDING, &[&false]).await?;
-        let mut service_heads = lines.all(Kind::Head, Line::head)?;
-        service_heads.extend(self.finds_timers(Sight::End, Purpose::LookUp).await?.then(timer::waiting_head));
+        let service_heads = lines.all(Kind::Head, Line::head)?;
+        let has_timers = self.finds_timers(Sight::End, Purpose::LookUp).await?;
         Ok(lines.with(Recovered {
             term: lines.row.tenure.term,
             position: lines.end,
             services: lines.all(Kind::Service, Line::service)?,
             service_heads,
             lanes: lines.all(Kind::Lane, Line::lane)?,
+            has_timers,
         }))
     }
 

@@ -36,7 +36,7 @@ impl Db {
         super::schema::fix_log_view(&transaction).map_err(error::map)?;
         let services = read_services(&transaction)?;
         let mut snapshot = Snapshot { connection: &transaction, cache: &mut self.cache };
-        // The heads of the keys that the bus itself writes to: one for each service, and those for personal values and timers.
+        // The heads of the keys that the bus itself writes to: one for each service, and the one for personal values.
         let mut service_heads = Vec::new();
         let personal = super::personal::has_tables(&transaction)?.then(dacapo_core::personal::key);
         for key in services.iter().map(|service| service_key(&service.name)).chain(personal) {
@@ -45,7 +45,7 @@ impl Db {
                 service_heads.push((key, head));
             }
         }
-        service_heads.extend(super::timers::has_table(&transaction)?.then(dacapo_core::timer::waiting_head));
+        let has_timers = super::timers::has_table(&transaction)?;
         let position = row::end(&transaction)?;
         if let Some(ids) = &self.ids {
             ids.recovered(&Snapshot { connection: &transaction, cache: &mut self.cache }, position)?;
@@ -53,7 +53,7 @@ impl Db {
         let lanes = read_lanes(&transaction)?;
         transaction.commit().map_err(error::map)?;
         self.needs_recovery = None;
-        Ok(Recovered { term: Term(term as u64), position, services, service_heads, lanes })
+        Ok(Recovered { term: Term(term as u64), position, services, service_heads, lanes, has_timers })
     }
 }
 

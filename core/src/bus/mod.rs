@@ -190,7 +190,7 @@ impl Bus {
             knowledge: Knowledge::new(recovered.position),
             inbox: Inbox::default(),
             personal: forgetting::Personal::default(),
-            key_timers: KeyTimers::new(heads.contains_key(&crate::timer::waiting_head().0)),
+            key_timers: KeyTimers::new(recovered.has_timers),
             conns: BTreeMap::new(),
             throttled: BTreeSet::new(),
             streams: BTreeMap::new(),

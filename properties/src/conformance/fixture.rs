@@ -21,10 +21,11 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) fn new(mut store: Box<dyn Store>) -> Self {
-        let Recovered { term, position, services, service_heads, lanes } =
+        let Recovered { term, position, services, service_heads, lanes, has_timers } =
             store.recover().expect("an empty store recovers");
         assert_eq!(position, Position::ZERO, "a store that was made for a case is empty");
         assert!(services.is_empty() && service_heads.is_empty() && lanes.is_empty(), "it knows no service");
+        assert!(!has_timers, "it has no timer");
         assert!(term > Term::ZERO, "terms begin behind 0");
         Self { store, term, end: Position::ZERO, heads: BTreeMap::new() }
     }

@@ -67,6 +67,7 @@ impl Model {
             services: self.services.values().cloned().collect(),
             service_heads: heads.filter(|(_, head)| head.version > Version::ZERO).collect(),
             lanes: self.lanes.values().cloned().collect(),
+            has_timers: false,
         }
     }
 

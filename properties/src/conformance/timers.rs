@@ -45,7 +45,7 @@ fn by_due_time(fixture: &mut Fixture) {
     assert_eq!(next_timers(fixture, u64::MAX, 0), [2, 4, 5, 1, 3]);
     assert_eq!(next_timers(fixture, 2_500, 2), [2, 4]);
     let recovered = fixture.store.recover().expect("it recovers");
-    assert_eq!(recovered.service_heads, [timer::waiting_head()]);
+    assert!(recovered.has_timers && recovered.service_heads.is_empty(), "{recovered:?}");
 }
 
 fn ends(fixture: &mut Fixture) {

@@ -145,14 +145,14 @@ impl Log {
             let head = self.key_head(&key);
             (key, head)
         });
-        let timers = (!self.timers().is_empty()).then(timer::waiting_head);
-        let service_heads = heads.filter(|(_, head)| head.version > Version::ZERO).chain(timers).collect();
+        let service_heads = heads.filter(|(_, head)| head.version > Version::ZERO).collect();
         Recovered {
             term: self.hand_out_term(),
             position: self.position(),
             services: self.services.values().cloned().collect(),
             service_heads,
             lanes: self.lanes.values().cloned().collect(),
+            has_timers: !self.timers().is_empty(),
         }
     }
 
