@@ -18,9 +18,6 @@ use crate::{
     sqlite::{ChainHead, UnnamedStore},
 };
 
-/// A dummy personal handle that no value is about. Forgetting it makes instances drop all their cached states.
-const NEW_LOG: &str = "$copy/new-log";
-
 pub(super) struct Writer<'a> {
     target: &'a Target<'a>,
     file: UnnamedStore,
@@ -188,7 +185,7 @@ impl<'a> Writer<'a> {
         expected_head: Option<ChainHead>,
     ) -> Result<Made, StoreError> {
         if self.names_keys && self.separator.is_some() {
-            self.emit(Change::Forgotten(vec![Key::of(NEW_LOG)]).event(None))?;
+            self.emit(Change::NewLog.event(None))?;
         }
         self.emit(origin.event())?;
         self.flush()?;

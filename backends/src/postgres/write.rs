@@ -103,8 +103,8 @@ fn personal_rows(events: &[Arc<Event>]) -> Option<String> {
         values.extend(personal::values(event).map(
             |it| serde_json::json!({"place": event.position, "part": it.part, "salted": it.salted, "about": it.about}),
         ));
-        if let Some(Change::Forgotten(persons)) = Change::of(event) {
-            forgotten.extend(persons.into_iter().map(|person| (person, event.position)));
+        if let Some(change) = Change::of(event) {
+            forgotten.extend(change.forgotten_names().into_iter().map(|person| (person, event.position)));
         }
     }
     (values.len() + forgotten.len() > 0).then(|| json(&serde_json::json!({"values": values, "forgotten": forgotten})))

@@ -116,7 +116,7 @@ impl Bus {
     pub(super) fn update_book(&mut self) {
         match self.group_commit.commit.events.last().and_then(|event| self.personal.book.apply(event)) {
             Some(Change::Declared(_)) => self.broadcast_book_notice(),
-            Some(Change::Forgotten(_)) => {
+            Some(Change::Forgotten(_) | Change::NewLog) => {
                 self.fence_forgotten();
                 self.broadcast_book_notice();
                 self.end_pauses();

@@ -73,9 +73,9 @@ impl Book {
                 self.timer_paths.extend(rule.fields.iter().map(|field| (field.clone(), format!("data.{field}"))));
                 self.rules.push((rule.clone(), Arc::clone(event)));
             }
-            Change::Forgotten(persons) => {
+            Change::Forgotten(_) | Change::NewLog => {
                 let forgotten = Forgotten { at: event.position, is_lifted: false };
-                self.persons.extend(persons.iter().map(|person| (person.clone(), forgotten)));
+                self.persons.extend(change.forgotten_names().into_iter().map(|name| (name, forgotten)));
                 self.last_forgetting = Some(Arc::clone(event));
             }
             Change::Lifted(persons) => {
@@ -98,13 +98,15 @@ impl Book {
             Change::Declared(rule) => {
                 self.rules().try_for_each(|other| rule.spares_about_of(other).and(other.spares_about_of(rule)))
             }
-            Change::Forgotten(_) if self.is_empty() => Err("no field of this log is personal; name them with \
+            Change::Forgotten(_) | Change::NewLog if self.is_empty() => {
+                Err("no field of this log is personal; name them with \
                  `dacapo personal`, and move those of earlier events out with `dacapo fork --personal`"
-                .to_owned()),
-            Change::Forgotten(_) if self.persons.len() >= FORGOTTEN_PERSONS_MAX => Err(format!(
+                    .to_owned())
+            }
+            Change::Forgotten(_) | Change::NewLog if self.persons.len() >= FORGOTTEN_PERSONS_MAX => Err(format!(
                 "{FORGOTTEN_PERSONS_MAX} persons are forgotten, which is the limit of a log; begin another"
             )),
-            Change::Forgotten(_) => Ok(()),
+            Change::Forgotten(_) | Change::NewLog => Ok(()),
             Change::Lifted(persons) => match persons.iter().find(|person| !self.persons.contains_key(*person)) {
                 Some(person) => Err(format!("{person} was never forgotten; check the name")),
                 None => Ok(()),

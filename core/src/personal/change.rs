@@ -17,6 +17,9 @@ const DECLARED: &str = "$PersonalDeclared";
 const FORGOTTEN: &str = "$Forgotten";
 const LIFTED: &str = "$ForgettingLifted";
 
+/// A handle that no value is about.
+const NEW_LOG: &str = "$copy/new-log";
+
 /// Which fields of a type of events are personal, and whose they are.
 ///
 /// ```
@@ -131,7 +134,7 @@ impl Rule {
     pub(crate) fn published(event: &NewEvent) -> Option<Self> {
         match Change::read(&event.key, &event.event_type, &event.data)? {
             Change::Declared(rule) => Some(rule),
-            Change::Forgotten(_) | Change::Lifted(_) => None,
+            Change::Forgotten(_) | Change::Lifted(_) | Change::NewLog => None,
         }
     }
 
@@ -191,7 +194,7 @@ impl Rule {
 
 /// What an event on the key `$personal` says.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(from = "StoredChange", into = "StoredChange")]
 pub enum Change {
     /// Fields are personal from now on.
     Declared(Rule),
@@ -199,9 +202,56 @@ pub enum Change {
     Forgotten(Vec<Key>),
     /// New values of these persons are stored again.
     Lifted(Vec<Key>),
+    /// A fork or a join has made this log, and may have taken values from any key. It deletes nothing, but is obeyed like a
+    /// forgetting that names no keys: instances drop all their states.
+    NewLog,
+}
+
+/// A change as logs and lists store it. A new log is the forgetting of [`NEW_LOG`].
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Change", rename_all = "snake_case")]
+enum StoredChange {
+    Declared(Rule),
+    Forgotten(Vec<Key>),
+    Lifted(Vec<Key>),
+}
+
+impl From<StoredChange> for Change {
+    fn from(stored: StoredChange) -> Self {
+        match stored {
+            StoredChange::Declared(rule) => Self::Declared(rule),
+            StoredChange::Forgotten(names) if matches!(&names[..], [name] if name.as_str() == NEW_LOG) => Self::NewLog,
+            StoredChange::Forgotten(persons) => Self::Forgotten(persons),
+            StoredChange::Lifted(persons) => Self::Lifted(persons),
+        }
+    }
+}
+
+impl From<Change> for StoredChange {
+    fn from(change: Change) -> Self {
+        match change {
+            Change::Declared(rule) => Self::Declared(rule),
+            Change::Forgotten(_) | Change::NewLog => Self::Forgotten(change.forgotten_names()),
+            Change::Lifted(persons) => Self::Lifted(persons),
+        }
+    }
 }
 
 impl Change {
+    /// Whether instances have to drop states for it.
+    pub fn is_forgetting(&self) -> bool {
+        matches!(self, Self::Forgotten(_) | Self::NewLog)
+    }
+
+    /// The persons and handles that its event lists as forgotten.
+    pub fn forgotten_names(&self) -> Vec<Key> {
+        match self {
+            Self::Forgotten(persons) => persons.clone(),
+            Self::NewLog => vec![Key::of(NEW_LOG)],
+            Self::Declared(_) | Self::Lifted(_) => Vec::new(),
+        }
+    }
+
     /// What this event says, if it is on that key.
     pub fn of(event: &Event) -> Option<Self> {
         Self::read(&event.key, &event.event_type, &event.data)
@@ -244,6 +294,7 @@ impl Change {
     pub fn check(&self) -> Result<(), String> {
         match self {
             Self::Declared(rule) => rule.check(),
+            Self::NewLog => Ok(()),
             Self::Forgotten(persons) | Self::Lifted(persons) => match persons.len() {
                 1..=PERSONS_AT_ONCE_MAX => Ok(()),
                 named => Err(format!("{named} persons are named; name 1 to {PERSONS_AT_ONCE_MAX} at once")),
@@ -254,8 +305,20 @@ impl Change {
     fn event_type(&self) -> &'static str {
         match self {
             Self::Declared(_) => DECLARED,
-            Self::Forgotten(_) => FORGOTTEN,
+            Self::Forgotten(_) | Self::NewLog => FORGOTTEN,
             Self::Lifted(_) => LIFTED,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_log_is_stored_as_the_forgetting_of_a_handle() {
+        let SystemEvent { key, event_type, data, .. } = Change::NewLog.event(None);
+        assert_eq!((event_type.as_str(), data.as_str()), ("$Forgotten", r#"{"forgotten":["$copy/new-log"]}"#));
+        assert_eq!(Change::read(&key, &event_type, &data), Some(Change::NewLog));
     }
 }

@@ -219,8 +219,9 @@ impl Applied {
 }
 
 fn latest_forgetting(log: &Log) -> Position {
-    let forgets =
-        |at: &Position| log.at(*at).is_some_and(|it| matches!(Change::of(&it.event), Some(Change::Forgotten(_))));
+    let forgets = |at: &Position| {
+        log.at(*at).is_some_and(|it| Change::of(&it.event).is_some_and(|change| change.is_forgetting()))
+    };
     log.positions_of(&personal::key()).iter().copied().rfind(forgets).unwrap_or_default()
 }
 

@@ -188,7 +188,7 @@ impl MissedForgettings {
             return false;
         }
         for event in changes.iter().filter(|event| event.position > self.after) {
-            if let Some(Change::Forgotten(_)) = Change::of(event) {
+            if Change::of(event).is_some_and(|change| change.is_forgetting()) {
                 let Some(keys) = AffectedKeys::named_in(event) else { return false };
                 self.keys.extend(keys);
             }

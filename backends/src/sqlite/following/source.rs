@@ -213,8 +213,8 @@ impl Reply<'_> {
                 self.add(Kind::About, about, (person.as_str(), id))?;
             }
         }
-        if let Some(personal::Change::Forgotten(persons)) = personal::Change::of(event) {
-            for person in &persons {
+        if let Some(change) = personal::Change::of(event) {
+            for person in &change.forgotten_names() {
                 // `ALL_VALUES` by itself erases nothing: a restore with values repeats it from the list of forgotten persons.
                 if person.as_str() == ALL_VALUES && self.has_values_before(event.position)? {
                     continue;

@@ -275,6 +275,8 @@ impl AnyInstance {
         for event in events {
             match Change::of(event) {
                 Some(Change::Forgotten(persons)) => self.apply_forgetting(index, event, &persons)?,
+                // No row has a value that it deletes.
+                Some(Change::NewLog) => {}
                 _ => self.apply_event(index, event)?,
             }
         }
