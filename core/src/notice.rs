@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use crate::{
-    bus::{PAUSED_FOR_DOUBT, PROBED_BY},
+    bus::PROBED_BY,
     event::Event,
-    pause::{PAUSED, RESUMED},
+    pause::{PAUSED, PausedBy, RESUMED},
 };
 
 /// A system event in words.
@@ -55,7 +55,7 @@ impl Notice {
                 field("failures"),
                 field("reason")
             ),
-            PAUSED if data["by"] == PAUSED_FOR_DOUBT => format!(
+            PAUSED if PausedBy::read(&event.data) == PausedBy::PossibleRestore => format!(
                 "the calls of {service} are paused, since the log's rows were inserted anew while no bus ran. {}",
                 restore_advice(&service)
             ),

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use dacapo_core::{
-    Version, WallTime, pause,
+    Version, WallTime,
+    pause::{self, PausedBy},
     readable::readable,
     store::{LookUp, Page, Read, StoreError, service_key},
     why::ServiceFacts,
@@ -18,18 +19,20 @@ use super::Log;
 pub struct Pause {
     /// When it was last asked for.
     pub since: WallTime,
-    /// The name of the token that requested the pause, if the bus requires tokens.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub by: Option<String>,
+    /// Who has asked for it.
+    #[serde(default, skip_serializing_if = "PausedBy::is_anonymous")]
+    pub by: PausedBy,
 }
 
 impl fmt::Display for Pause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.by.as_deref() == Some(dacapo_core::bus::PAUSED_FOR_DOUBT) {
-            return f
-                .write_str("by the bus, since the log may have been restored (read docs/reference/restores.md first)");
+        match &self.by {
+            PausedBy::Anonymous => f.write_str("by an operator"),
+            PausedBy::Token(name) => write!(f, "by {}", readable(name)),
+            PausedBy::PossibleRestore => {
+                f.write_str("by the bus, since the log may have been restored (read docs/reference/restores.md first)")
+            }
         }
-        write!(f, "by {}", readable(self.by.as_deref().unwrap_or("an operator")))
     }
 }
 
@@ -44,13 +47,9 @@ pub(super) async fn find(log: &mut Log<'_>, services: &mut [ServiceFacts]) -> Re
 }
 
 pub(super) async fn read(log: &mut Log<'_>, service: &ServiceFacts) -> Result<Option<Pause>, StoreError> {
-    #[derive(Deserialize)]
-    struct Said {
-        by: Option<String>,
-    }
     let Some(Version(version)) = service.pause else { return Ok(None) };
     let read = Read::Key { key: service_key(&service.name), after: Version(version - 1), types: Vec::new(), limit: 1 };
     let page = log.read(read).await?;
     let Page::Key { events, .. } = page else { panic!("a key read was answered with {page:?}") };
-    Ok(events.first().map(|event| Pause { since: event.time, by: event.data.to().ok().and_then(|Said { by }| by) }))
+    Ok(events.first().map(|event| Pause { since: event.time, by: PausedBy::read(&event.data) }))
 }

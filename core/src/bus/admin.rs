@@ -16,6 +16,7 @@ use crate::{
     limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, ServiceName, TokenName, Version},
+    pause::PausedBy,
     personal::Change,
     store::{LaneChange, Page, Read, UnhandledEvent},
     wire::{Error, ErrorCode, Produced},
@@ -46,8 +47,11 @@ impl Bus {
                 None => no_such_service(&service),
             },
             Admin::Outlook { service, key } => AdminAnswer::Outlook(self.outlook(&service, &key)),
-            Admin::Pause { service } => self.set_paused(&service, true, by.as_ref()),
-            Admin::Resume { service } => self.set_paused(&service, false, by.as_ref()),
+            Admin::Pause { service } => {
+                let by = by.map_or(PausedBy::Anonymous, |token| PausedBy::Token(token.to_string()));
+                self.pause_service(&service, &by)
+            }
+            Admin::Resume { service } => self.resume_service(&service, by.as_ref()),
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
             // With no courier to serve it, the call may not be in memory, so it is read from the log.
             Admin::Skip { service, key } if self.lacks_courier(&service, &key) => {

@@ -71,7 +71,6 @@ pub use io::{
     Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
     TypesStatus,
 };
-pub use pauses::PAUSED_FOR_DOUBT;
 pub(crate) use probes::PROBED_BY;
 
 use crate::{

@@ -12,13 +12,9 @@ use super::{
 };
 use crate::{
     names::{ServiceName, TokenName},
-    pause::{PAUSED, RESUMED},
+    pause::{PAUSED, PausedBy, RESUMED},
     wire::Notice,
 };
-
-/// The name that is recorded as the operator when a bus pauses couriers because its log may have been restored.
-#[doc(hidden)]
-pub const PAUSED_FOR_DOUBT: &str = "$possible-restore";
 
 impl Bus {
     /// Pauses all couriers by the bus's first commit, since its log may have been restored.
@@ -35,25 +31,34 @@ impl Bus {
 
     pub(super) fn pause_if_restore_suspected(&mut self, name: &ServiceName) {
         if self.is_restore_suspected && self.services.existing(name).is_some_and(makes_calls) {
-            self.set_paused(name, true, Some(&TokenName::of(PAUSED_FOR_DOUBT)));
+            self.pause_service(name, &PausedBy::PossibleRestore);
         }
     }
 
-    pub(super) fn set_paused(&mut self, name: &ServiceName, is_paused: bool, by: Option<&TokenName>) -> AdminAnswer {
+    pub(super) fn pause_service(&mut self, name: &ServiceName, by: &PausedBy) -> AdminAnswer {
         let Some(service) = self.services.get_mut(name) else { return no_such_service(name) };
-        service.is_paused = is_paused;
-        if !is_paused && makes_calls(service) {
+        service.is_paused = true;
+        let mut data = serde_json::json!({ "service": name });
+        if !by.is_anonymous() {
+            data["by"] = serde_json::json!(by);
+        }
+        let position = self.append_system_event(name, PAUSED, None, &data);
+        self.recall_calls(name);
+        self.schedule_untried_record(name);
+        AdminAnswer::Done(position)
+    }
+
+    pub(super) fn resume_service(&mut self, name: &ServiceName, by: Option<&TokenName>) -> AdminAnswer {
+        let Some(service) = self.services.get_mut(name) else { return no_such_service(name) };
+        service.is_paused = false;
+        if makes_calls(service) {
             self.is_restore_suspected = false;
         }
         let mut data = serde_json::json!({ "service": name });
         add_actor(&mut data, by);
-        let position = self.append_system_event(name, if is_paused { PAUSED } else { RESUMED }, None, &data);
-        if is_paused {
-            self.recall_calls(name);
-        } else {
-            self.probe_soon(name);
-            self.dirty_services.insert(name.clone());
-        }
+        let position = self.append_system_event(name, RESUMED, None, &data);
+        self.probe_soon(name);
+        self.dirty_services.insert(name.clone());
         self.schedule_untried_record(name);
         AdminAnswer::Done(position)
     }
