@@ -149,13 +149,11 @@ impl Lanes {
         None
     }
 
-    /// This key's next event cannot be sent in this session. With a `pause` it returns to the bus; otherwise it stays open.
-    pub(super) fn hold(&mut self, key: &Key, reason: String, pause: Option<Duration>) {
+    /// This key's next event cannot be sent in this session. It returns to the bus for a pause.
+    pub(super) fn hold(&mut self, key: &Key, reason: String, pause: Duration) {
         self.in_flight.remove(key);
         self.is_isolating = false;
-        if let Some(pause) = pause
-            && let Some(lane) = self.open.remove(key)
-        {
+        if let Some(lane) = self.open.remove(key) {
             let nack = Nack::new(lane[0].event.position, lane[0].token, reason);
             self.frames.push(nack.pausing(pause).into());
         }

@@ -47,8 +47,8 @@ struct Outbound<'a> {
     restore: RestoreCheck,
     /// The partitions as they were when this connection began.
     partitions: Partitions,
-    /// When the bus granted pauses to this connection.
-    pauses_since: Option<Timestamp>,
+    /// When this connection began.
+    connected_at: Timestamp,
 }
 
 /// Runs until it is interrupted, or the bus refuses it. `http` is for health and metrics.
@@ -78,7 +78,7 @@ pub fn send_out(
         failure: None,
         restore,
         partitions,
-        pauses_since: None,
+        connected_at: bridge.now(),
     };
     loop {
         match outbound.run_connection(&mut link, &hello) {
@@ -100,7 +100,7 @@ impl Outbound<'_> {
             self.producer = Producer::new(&bridge.settings, &bridge.topic.name)?;
             self.lanes.requeue_in_flight(bridge.now());
         }
-        (self.partitions, self.pauses_since) = (partitions, None);
+        self.partitions = partitions;
         self.restore.run(bridge, &self.partitions, self.selection.is_copy())?;
         let mut hello = hello.clone();
         hello.capabilities.pauses = !self.partitions.leaderless.is_empty();
@@ -113,6 +113,7 @@ impl Outbound<'_> {
             self.log_start = bridge.log_start()?.unwrap_or_default();
         }
         bridge.status.recover(Part::Bus);
+        self.connected_at = bridge.now();
         self.lanes.begin_session();
         bridge.runtime.block_on(self.serve(session, &welcome))
     }

@@ -39,8 +39,6 @@ impl Selection {
         if self.is_copy() {
             // A copy takes these too, so that a missing position shows a missing event.
             names.push(system_types::EVERY);
-            // Buses up to 0.6.0 do not know that wildcard.
-            names.extend(system_types::ALL);
         }
         names.into_iter().map(EventType::of).collect()
     }

@@ -102,9 +102,6 @@ impl Outbound<'_> {
                 self.privacy = personal::Book::default();
                 self.privacy.extend(&notice.events);
             }
-            FromBus::Events(grant) if grant.notice() == Some(Notice::PausesGranted) => {
-                self.pauses_since = Some(self.bridge.now())
-            }
             FromBus::Error(error) => return Err(disconnected(&error.message)),
             FromBus::Closing(closing) => return Err(disconnected(&closing.reason)),
             _ => {}
@@ -122,7 +119,7 @@ impl Outbound<'_> {
                 self.partitions.leaderless_for(event.key.as_str().as_bytes(), &bridge.settings)
             {
                 let reason = format!("no leader for partition {partition} of {}", bridge.topic.name);
-                let pause = self.pauses_since.map(|since| now.since(since).clamp(PAUSE_MIN, PAUSE_MAX));
+                let pause = now.since(self.connected_at).clamp(PAUSE_MIN, PAUSE_MAX);
                 self.lanes.hold(&event.key, reason, pause);
             } else {
                 self.restore.record_sent(&event);

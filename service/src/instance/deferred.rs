@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Event, Position, wire::ToBus};
 
-use super::{AnyInstance, Waiter, handling::nack_of, session::Link};
+use super::{AnyInstance, Waiter, handling::nack_of};
 
 impl AnyInstance {
     /// Makes the instance's `hello` that of a courier, which also asks for pauses.
@@ -13,25 +13,17 @@ impl AnyInstance {
         self.connection.is_courier = true;
     }
 
-    pub(super) fn on_pauses_granted(&mut self) {
-        if let Link::Up(session) = &mut self.connection.link {
-            session.may_pause = true;
-        }
-    }
-
-    /// Returns how often the event was delivered before. It is 0 if the bus takes no pauses: deliveries then do not count attempts.
+    /// Returns how often the event was delivered before.
     pub(crate) fn past_deliveries(&self, position: Position) -> u32 {
-        let open = self.deliveries.get(position).filter(|_| self.may_pause());
-        open.map_or(0, |open| open.token.attempt.saturating_sub(1))
+        self.deliveries.get(position).map_or(0, |open| open.token.attempt.saturating_sub(1))
     }
 
     /// Gives a deferred delivery back, to get it again after the pause. `is_untried` says that no attempt of its call can have
-    /// taken effect so far. Returns false if the bus takes no pauses, or the
-    /// delivery has ended.
+    /// taken effect so far. Returns false if the delivery has ended.
     pub(crate) fn pause(&mut self, event: &Event, pause: Duration, reason: &str, is_untried: bool) -> bool {
         let position = event.position;
-        let may_pause = self.may_pause() && self.deliveries.deferred.contains(&position);
-        let Some(open) = self.deliveries.get(position).filter(|open| may_pause && open.event.id == event.id) else {
+        let is_deferred = self.deliveries.deferred.contains(&position);
+        let Some(open) = self.deliveries.get(position).filter(|open| is_deferred && open.event.id == event.id) else {
             return false;
         };
         let nack = nack_of(position, open.token, reason).pausing(pause);
@@ -49,8 +41,8 @@ impl AnyInstance {
         }
     }
 
-    pub(crate) fn may_pause(&self) -> bool {
-        self.connection.session().is_some_and(|session| session.may_pause)
+    pub(crate) fn has_session(&self) -> bool {
+        self.connection.session().is_some()
     }
 
     /// The events of the deferred deliveries.

@@ -28,6 +28,7 @@ macro_rules! forward_to {
     (@catching_up $f:ident) => { $crate::forward_to!(@asks $f.catching_up() -> Option<$crate::CatchingUp>); };
     (@logs_replaced $f:ident) => { $crate::forward_to!(@asks $f.logs_replaced() -> u64); };
     (@undeclared $f:ident) => { $crate::forward_to!(@asks $f.undeclared() -> Option<&str>); };
+    (@failure $f:ident) => { $crate::forward_to!(@asks $f.failure() -> Option<$crate::outside::BusTooOld>); };
     (@failing_timers $f:ident) => { $crate::forward_to!(@asks $f.failing_timers() -> Vec<(&'static str, String)>); };
     (@known_types $f:ident) => { $crate::forward_to!(@asks $f.known_types() -> $crate::KnownTypes); };
     (@has_read_models $f:ident) => { $crate::forward_to!(@asks $f.has_read_models() -> bool); };

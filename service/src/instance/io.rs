@@ -127,6 +127,10 @@ pub trait Machine: Send {
     fn undeclared(&self) -> Option<&str> {
         None
     }
+    /// Why it has output [`Output::Exit`] without being asked to end.
+    fn failure(&self) -> Option<crate::outside::BusTooOld> {
+        None
+    }
     /// The names of its timers whose ticks do not get their work done, each with the reason.
     fn failing_timers(&self) -> Vec<(&'static str, String)> {
         Vec::new()

@@ -321,9 +321,8 @@ impl AnyInstance {
             FromBus::Rejected(rejected) => self.on_rejected(&rejected),
             FromBus::Events(page) => match page.notice() {
                 Some(Notice::Personal) => self.on_notice(&page),
-                Some(Notice::PausesGranted) => self.on_pauses_granted(),
-                // The courier that wraps this instance acts on it.
-                Some(Notice::GiveBack) => {}
+                // The courier that wraps this instance acts on these.
+                Some(Notice::PausesGranted | Notice::GiveBack) => {}
                 None => self.on_events(page),
             },
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {

@@ -51,8 +51,6 @@ pub(super) struct Session {
     /// The log has been identified, so the instance's cached knowledge and unfinished work are valid again.
     pub(super) resumed: bool,
     pub(super) ready: bool,
-    /// The bus has announced that it supports pauses.
-    pub(super) may_pause: bool,
 }
 
 impl Session {
@@ -228,8 +226,8 @@ impl AnyInstance {
 
     fn on_welcome(&mut self, welcome: Welcome) {
         let now = self.now.monotonic;
-        let (resumed, ready, may_pause) = (false, false, false);
-        let mut session = Session { welcome, received_at: now, sent_at: now, ping_at: now, resumed, ready, may_pause };
+        let (resumed, ready) = (false, false);
+        let mut session = Session { welcome, received_at: now, sent_at: now, ping_at: now, resumed, ready };
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;

@@ -112,7 +112,7 @@ impl Timers {
         }
     }
 
-    /// Handles the bus's answer to a failure report. It is repeated only if the bus was busy: an older bus refuses all reports.
+    /// Handles the bus's answer to a failure report. It is repeated only if the bus was busy, since any other refusal would recur.
     pub(super) fn report_answered(&mut self, timer: usize, was_busy: bool) {
         self.all[timer].health.is_unreported &= was_busy;
     }

@@ -3,14 +3,22 @@
 //! * Each delivery says when the bus sent it. From then on, the monotonic clock counts.
 //! * If the courier's own wall clock is ahead of that, it is either wrong, or the delivery is stale, as after a suspension. Where
 //!   it matters, the courier gives the call back. If the lead is still there at the redelivery, its own clock is wrong.
-//! * A bus up to 0.5.0 sends no time, so the courier's own wall clock is used.
+//! * A call whose attributes are full has no room for the time. The courier's own wall clock is used then.
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{Event, Now, Position, WallTime, call::delivered_at};
+use dacapo_core::{
+    Event, Now, Position, WallTime,
+    call::{DELIVERED, delivered_at},
+};
 
 /// The most calls in `given_back`. The redelivery of any one of them settles the question for all.
 const GIVEN_BACK_MAX: usize = 1_024;
+
+/// Whether a delivered call lacks the bus's time, although it has room for that. Only a bus that is too old sends such a call.
+pub(super) fn lacks_bus_time(call: &Event) -> bool {
+    delivered_at(call).is_none() && call.attributes.clone().with(DELIVERED, &u64::MAX.to_string()).is_ok()
+}
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct BusClock {

@@ -5,7 +5,7 @@
 //! An outside that is down holds up neither the service nor its other outsides.
 //!
 //! Between two attempts it gives the delivery back to the bus as a *pause*, so that a waiting call takes no credit from
-//! other keys. With a bus that does not support pauses, it keeps the delivery.
+//! other keys.
 //!
 //! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules. [`lateness`] says
 //! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is requested again, and [`leaving`] how calls are
@@ -33,7 +33,7 @@ use self::leaving::Leaving;
 use super::{
     Body, HeaderNames, Heard, Reply, Transport,
     broken::BrokenResponses,
-    bus_clock::BusClock,
+    bus_clock::{BusClock, lacks_bus_time},
     call::{Outcome, RequestedCall, request_type},
     doubt::Doubts,
     earlier_calls::Histories,
@@ -70,6 +70,16 @@ impl OutsideError {
     pub(crate) fn new(name: &str, why: impl Into<String>) -> Self {
         Self { name: name.to_owned(), why: why.into() }
     }
+}
+
+/// A courier has ended, since its bus lacks what makes calls safe.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the courier {courier} cannot make calls: the bus is older than 0.8.0, since it delivered a call without its time; \
+     upgrade the bus, then start this service again"
+)]
+pub struct BusTooOld {
+    courier: ServiceName,
 }
 
 /// The name under which the bus knows a courier: `orders.payments`.
@@ -111,6 +121,7 @@ pub struct Courier<T> {
     leaving: Option<Leaving>,
     /// The bus has asked for its calls back, and has delivered none since.
     is_recalled: bool,
+    failure: Option<BusTooOld>,
 }
 
 impl<T: Transport> Courier<T> {
@@ -144,6 +155,7 @@ impl<T: Transport> Courier<T> {
             records: Vec::new(),
             leaving: None,
             is_recalled: false,
+            failure: None,
         }
     }
 
@@ -350,6 +362,7 @@ impl<T: Transport> Courier<T> {
                 self.receive_history_page(now, page);
                 return self.on_earlier_calls(now, page);
             }
+            FromBus::Deliver(deliver) if lacks_bus_time(&deliver.event) => return self.end_on_old_bus(now),
             FromBus::Deliver(deliver) => {
                 self.is_recalled = false;
                 if self.leaving.is_some() {
@@ -366,6 +379,13 @@ impl<T: Transport> Courier<T> {
         self.instance.handle_input(now, Input::Frame(frame));
     }
 
+    /// Ends at once, with no further attempt. The calls stay in the log.
+    fn end_on_old_bus(&mut self, now: Now) {
+        self.failure = Some(BusTooOld { courier: self.instance.service().name.clone() });
+        self.open.clear();
+        self.instance.handle_input(now, Input::Shutdown);
+    }
+
     /// Drops all that was read of earlier calls.
     fn drop_earlier_calls(&mut self) {
         self.histories.clear();
@@ -373,7 +393,7 @@ impl<T: Transport> Courier<T> {
         self.open.values_mut().for_each(|open| open.uses = None);
     }
 
-    /// Gives a call back to the bus until its next attempt. It stays open if the bus takes no pause, or after a broken 2xx.
+    /// Gives a call back to the bus until its next attempt. It stays open after a broken 2xx.
     fn pause(&mut self, position: Position, pause: Duration) {
         let reason = self.open.get(&position).and_then(|open| open.progress.last_failure.clone());
         self.pause_because(position, pause, &reason.unwrap_or_default());
@@ -468,6 +488,10 @@ impl<T: Transport> Machine for Courier<T> {
 
     fn logs_replaced(&self) -> u64 {
         self.instance.logs_replaced()
+    }
+
+    fn failure(&self) -> Option<BusTooOld> {
+        self.failure.clone()
     }
 
     fn check_invariants(&self) {

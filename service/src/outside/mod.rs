@@ -61,7 +61,7 @@ pub(crate) use self::http::OverHttp;
 pub(crate) use self::{call::RequestedCall, header_names::KEY_HEADER};
 pub use self::{
     call::{BODY_BYTES_MAX, Call, Effect, Outcome},
-    courier::{Courier, OutsideError, courier_name},
+    courier::{BusTooOld, Courier, OutsideError, courier_name},
     flow::Flow,
     transport::{Attempt, Body, Heard, Reply, Transport},
 };

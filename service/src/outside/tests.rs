@@ -5,6 +5,8 @@ use std::{sync::Arc, time::Duration};
 use dacapo_core::{
     Attributes, CorrelationId, Event, EventId, EventType, InstanceName, Key, Now, Position, ServiceName, Source, Term,
     Timestamp, Version, WallTime,
+    call::DELIVERED,
+    limits::ATTRIBUTE_BYTES_MAX,
     wire::{Deliver, FromBus, Notice, ToBus, Token, Welcome},
 };
 
@@ -44,11 +46,11 @@ struct Rig {
 }
 
 impl Rig {
-    fn new(call: Call, bus_takes_pauses: bool) -> Self {
-        Self::scripted(call, bus_takes_pauses, Vec::new())
+    fn new(call: Call) -> Self {
+        Self::scripted(call, Vec::new())
     }
 
-    fn scripted(call: Call, bus_takes_pauses: bool, endings: Vec<Ending>) -> Self {
+    fn scripted(call: Call, endings: Vec<Ending>) -> Self {
         let (shop, outsides) = (ServiceName::of("shop"), [ServiceName::of("mail")]);
         let (event_type, data) = call.into_event(&shop, &outsides, EventType::of("Sent")).expect("is valid");
         let event = Arc::new(Event {
@@ -78,10 +80,7 @@ impl Rig {
             delivery_deadline_ms: hour_ms,
             credit: 1,
         });
-        if bus_takes_pauses {
-            let position = Position::ZERO;
-            rig.frame(Notice::PausesGranted.frame(position));
-        }
+        rig.frame(Notice::PausesGranted.frame(Position::ZERO));
         rig
     }
 
@@ -102,10 +101,16 @@ impl Rig {
         self.input(Input::Frame(frame.into()))
     }
 
-    /// Delivers the call, and lets its attempt end.
-    fn deliver(&mut self, attempt: u32) -> Option<ToBus> {
+    fn delivery(&self, attempt: u32) -> Deliver {
         let token = Token { term: Term(1), session: 1, epoch: 1, attempt };
-        let deliver = Deliver { token, previous: Version::ZERO, event: Arc::clone(&self.event) };
+        Deliver { token, previous: Version::ZERO, event: Arc::clone(&self.event) }
+    }
+
+    /// Delivers the call with the bus's time, and lets its attempt end.
+    fn deliver(&mut self, attempt: u32) -> Option<ToBus> {
+        let mut deliver = self.delivery(attempt);
+        let attributes = Attributes::default().with(DELIVERED, &self.now.wall.0.to_string()).expect("has room");
+        Arc::make_mut(&mut deliver.event).attributes = attributes;
         self.frame(deliver).or_else(|| self.input(Input::Timeout))
     }
 }
@@ -140,7 +145,7 @@ fn a_refusal_stays_certain_after_an_attempt_that_was_not_sent() {
         (|id| Heard::Ended(id, Err("connection reset".to_owned())), Effect::Unknown),
     ];
     for (first, effect) in cases {
-        let mut rig = Rig::scripted(call(), true, vec![first, status::<400>]);
+        let mut rig = Rig::scripted(call(), vec![first, status::<400>]);
         rig.deliver(1);
         assert_eq!(outcome_of(rig.deliver(2)).effect(), effect);
     }
@@ -148,7 +153,7 @@ fn a_refusal_stays_certain_after_an_attempt_that_was_not_sent() {
 
 #[test]
 fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
-    let event = Rig::new(call(), true).event;
+    let event = Rig::new(call()).event;
     let (term, position) = (Term(2), Position::ZERO);
     for (hours, status, is_in_doubt) in [(23, 401, true), (23, 404, false), (25, 401, false)] {
         let mut doubts = Doubts::default();
@@ -164,7 +169,7 @@ fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
 
 #[test]
 fn a_call_that_was_held_beyond_its_deadline_is_still_retried() {
-    let mut rig = Rig::scripted(call().deadline(3 * SECOND), true, vec![status::<401>]);
+    let mut rig = Rig::scripted(call().deadline(3 * SECOND), vec![status::<401>]);
     rig.courier = rig.courier.holding_unauthorized(true);
     rig.now.wall = WallTime(60_000_000);
     rig.deliver(1);
@@ -174,16 +179,28 @@ fn a_call_that_was_held_beyond_its_deadline_is_still_retried() {
 
 #[test]
 fn pauses_go_on_growing_at_another_courier() {
-    assert_eq!(pause_of(Rig::new(call(), true).deliver(1)), 2 * SECOND);
-    assert!(pause_of(Rig::new(call(), true).deliver(12)) >= 15 * SECOND);
+    assert_eq!(pause_of(Rig::new(call()).deliver(1)), 2 * SECOND);
+    assert!(pause_of(Rig::new(call()).deliver(12)) >= 15 * SECOND);
 }
 
 #[test]
-fn a_bus_without_pauses_gets_no_nack() {
-    let mut rig = Rig::new(call().expiry(SECOND), false);
-    assert_eq!((rig.deliver(1), rig.courier.poll_timeout()), (None, Some(Timestamp::ZERO + SECOND)));
-    rig.now.monotonic = Timestamp::ZERO + SECOND;
-    assert_eq!(error_of(rig.input(Input::Timeout)), "expired without a final answer; last: status 503");
+fn a_bus_that_sends_no_time_ends_the_courier_before_any_attempt() {
+    let mut rig = Rig::scripted(call(), vec![|_| panic!("the call is attempted")]);
+    rig.courier.handle_input(rig.now, Input::Frame(rig.delivery(1).into()));
+    let outputs: Vec<Output> = std::iter::from_fn(|| rig.courier.poll_output()).collect();
+    assert!(matches!(&outputs[..], [Output::Send(ToBus::Bye(_)), Output::Close, Output::Exit]), "{outputs:?}");
+    assert_eq!((rig.input(Input::Timeout), rig.courier.poll_timeout()), (None, None));
+    let message = rig.courier.failure().expect("it has failed").to_string();
+    assert!(message.starts_with("the courier shop.mail cannot make calls: the bus is older than 0.8.0"), "{message}");
+}
+
+#[test]
+fn a_call_without_room_for_the_time_is_made() {
+    let mut rig = Rig::new(call());
+    let full = Attributes::default().with("a", &"x".repeat(ATTRIBUTE_BYTES_MAX - 1)).expect("fits");
+    Arc::make_mut(&mut rig.event).attributes = full;
+    rig.frame(rig.delivery(1));
+    assert_eq!((pause_of(rig.input(Input::Timeout)), rig.courier.failure()), (2 * SECOND, None));
 }
 
 #[test]
@@ -191,7 +208,7 @@ fn a_paused_call_ends_although_the_wall_clock_is_behind() {
     for (call, pause, error) in
         [(call().deadline(3 * SECOND), 2 * SECOND, "no final answer"), (call().expiry(SECOND), SECOND, "expired")]
     {
-        let mut rig = Rig::new(call, true);
+        let mut rig = Rig::new(call);
         assert_eq!(pause_of(rig.deliver(1)), pause);
         rig.now.monotonic = Timestamp::ZERO + pause;
         assert!(error_of(rig.deliver(2)).starts_with(error));
@@ -200,7 +217,7 @@ fn a_paused_call_ends_although_the_wall_clock_is_behind() {
 
 #[test]
 fn a_paused_call_ends_when_the_wall_clock_has_passed_its_deadline() {
-    let mut rig = Rig::new(call(), true);
+    let mut rig = Rig::new(call());
     rig.now.monotonic = Timestamp::ZERO + pause_of(rig.deliver(1));
     rig.now.wall = WallTime(600_000_000);
     assert!(error_of(rig.deliver(2)).starts_with("no final answer"));
@@ -209,7 +226,7 @@ fn a_paused_call_ends_when_the_wall_clock_has_passed_its_deadline() {
 #[test]
 fn a_late_call_is_attempted_once_unless_it_has_expired() {
     for (call, is_attempted) in [(call().deadline(SECOND), true), (call().expiry(SECOND), false)] {
-        let mut rig = Rig::new(call, true);
+        let mut rig = Rig::new(call);
         rig.now.wall = WallTime(5_000_000);
         assert_eq!(error_of(rig.deliver(1)).contains("status 503"), is_attempted);
     }
@@ -217,10 +234,10 @@ fn a_late_call_is_attempted_once_unless_it_has_expired() {
 
 #[test]
 fn what_the_bus_adds_to_a_deadline_counts_at_a_courier_that_knows_the_call() {
-    let mut rig = Rig::new(call().deadline(3 * SECOND), true);
+    let mut rig = Rig::new(call().deadline(3 * SECOND));
     pause_of(rig.deliver(1));
     rig.now = Now { monotonic: Timestamp::ZERO + 902 * SECOND, wall: WallTime(902_000_000) };
-    rig.event = Rig::new(call().deadline(905 * SECOND), true).event;
+    rig.event = Rig::new(call().deadline(905 * SECOND)).event;
     assert_eq!(pause_of(rig.deliver(2)), 2 * SECOND);
 }
 
@@ -229,7 +246,7 @@ fn a_call_that_waits_for_its_turn_is_given_back_as_untried_unless_an_attempt_may
     let endings: [(Ending, bool); 2] =
         [(|id| Heard::Unsent(id, "connection refused".to_owned()), true), (status::<503>, false)];
     for (first, is_untried) in endings {
-        let mut rig = Rig::scripted(call(), true, vec![first]);
+        let mut rig = Rig::scripted(call(), vec![first]);
         rig.courier = rig.courier.with_pace(Pace::new(Some(0.1), None).expect("is valid"));
         rig.deliver(1);
         rig.now.monotonic = Timestamp::ZERO + 2 * SECOND;
@@ -241,7 +258,7 @@ fn a_call_that_waits_for_its_turn_is_given_back_as_untried_unless_an_attempt_may
 
 #[test]
 fn retry_after_holds_although_the_bus_ends_a_pause_early() {
-    let mut rig = Rig::new(call(), true);
+    let mut rig = Rig::new(call());
     assert_eq!(pause_of(rig.deliver(1)), 2 * SECOND);
     rig.now.monotonic = rig.now.monotonic + SECOND;
     assert_eq!(pause_of(rig.deliver(2)), SECOND, "an attempt would pause for two more");
@@ -250,7 +267,7 @@ fn retry_after_holds_although_the_bus_ends_a_pause_early() {
 #[test]
 fn a_retry_sleeps_until_the_rate_allows_it_or_it_expires() {
     for (call, wakes_after) in [(call(), 10 * SECOND), (call().expiry(5 * SECOND), 5 * SECOND)] {
-        let mut rig = Rig::new(call, true);
+        let mut rig = Rig::new(call);
         rig.courier = rig.courier.with_pace(Pace::new(Some(0.1), None).expect("is valid"));
         rig.now.monotonic = Timestamp::ZERO + pause_of(rig.deliver(1));
         assert_eq!((rig.deliver(2), rig.courier.poll_timeout()), (None, Some(Timestamp::ZERO + wakes_after)));

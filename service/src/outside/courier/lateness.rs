@@ -96,8 +96,7 @@ impl<T: Transport> Courier<T> {
         }
         let latest = self.clock.upper_bound(own_now);
         let may_be_late = open.has_expired(latest) || self.is_key_forgotten(open, latest.wall);
-        // Only a bus that supports pauses can take the call back, and deliver it again with its time.
-        (may_be_late && self.instance.inner.may_pause()).then_some(Blocker::ClocksDisagree)
+        may_be_late.then_some(Blocker::ClocksDisagree)
     }
 
     /// Whether a repeat of a call that is done takes no further effect, if it comes soon.

@@ -20,7 +20,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(20);
 /// The same under the planted bug `conflict-is-final`.
 const GRACE_PERIOD_WITHOUT_DOUBT: Duration = Duration::from_secs(2);
 
-/// The longest wait for the last delivery. A bus up to 0.6.0 never says which delivery is the last.
+/// The longest wait for the last delivery. A bus that hangs, or is cut off, never says which one that is.
 const LAST_DELIVERY_WITHIN: Duration = Duration::from_secs(1);
 
 /// The deadlines of a courier that is shutting down.
@@ -40,7 +40,7 @@ impl Leaving {
 impl<T: Transport> Courier<T> {
     pub(super) fn begin_shutdown(&mut self, now: Now) {
         let tracks_doubts = self.instance.service().doubts.is_some();
-        let gives_back = self.can_give_calls_back();
+        let gives_back = self.instance.inner.has_session();
         self.leaving.get_or_insert(Leaving {
             ends_at: now.monotonic + if tracks_doubts { GRACE_PERIOD } else { GRACE_PERIOD_WITHOUT_DOUBT },
             last_delivery_by: gives_back.then(|| now.monotonic + LAST_DELIVERY_WITHIN),
@@ -49,11 +49,6 @@ impl<T: Transport> Courier<T> {
             // New keys go to other instances meanwhile.
             self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
         }
-    }
-
-    /// Giving a call back is a pause. The bus must support that.
-    fn can_give_calls_back(&self) -> bool {
-        self.instance.inner.may_pause()
     }
 
     /// Gives the calls that have no attempt in flight back to the bus. A call that has had a 2xx is finished with that instead.
@@ -77,7 +72,7 @@ impl<T: Transport> Courier<T> {
         leaving.last_delivery_by.take_if(|by| self.is_recalled || *by <= now.monotonic);
         let awaits_bus = leaving.last_delivery_by.is_some() || self.instance.inner.has_undeferred_deliveries();
         self.open.retain(|_, open| open.attempt.is_some() && !is_late);
-        if self.open.is_empty() && (is_late || !awaits_bus || !self.can_give_calls_back()) {
+        if self.open.is_empty() && (is_late || !awaits_bus || !self.instance.inner.has_session()) {
             self.leaving = None;
             self.instance.handle_input(now, Input::Shutdown);
         }
