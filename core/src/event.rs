@@ -430,7 +430,7 @@ pub enum Receipt {
 
 /// Why an event or a message can never be accepted as it is.
 ///
-/// Every released peer knows exactly these names, and cannot read a response with another one. So a new reason for refusing
+/// Every peer of this protocol knows exactly these names, and cannot read a response with another one. So a new reason for refusing
 /// uses the nearest existing name, and its message says the rest.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.

@@ -24,9 +24,6 @@ pub const DATA_BYTES_MAX: usize = 1 << 20;
 /// headers, in which CloudEvents carry them, have about the same limit. Anything larger belongs in the data.
 pub const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 
-/// The number of attributes of one event. Each has a name, so the limit on their bytes is always reached first.
-pub const ATTRIBUTES_MAX: usize = ATTRIBUTE_BYTES_MAX;
-
 /// How deeply one event's payload may be nested. JSON parsers give up at 128 levels, of which a frame takes some itself.
 /// A deeper payload would enter the log, and no reader could then read it.
 pub const DATA_DEPTH_MAX: usize = 100;

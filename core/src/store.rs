@@ -348,10 +348,6 @@ pub struct UnhandledEvent {
     pub previous: Version,
 }
 
-/// An event that a service has not ended.
-#[deprecated(note = "renamed to `UnhandledEvent`")]
-pub type Undone = UnhandledEvent;
-
 /// The answer to a [`Read`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 pub enum Page {
@@ -435,10 +431,6 @@ pub struct QueryPage {
     /// Where the log ended when it was read.
     pub read_at: Position,
 }
-
-/// The answer to a [`Query`].
-#[deprecated(note = "renamed to `QueryPage`")]
-pub type Answer = QueryPage;
 
 /// A backup that was made and checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -596,10 +588,6 @@ pub trait QuickLookUp: fmt::Debug + Send + Sync {
     /// Returns the same answer as [`Reader::look_up`] would, or `None` if that requires reading the disk.
     fn look_up(&self, look_up: &LookUp) -> Option<Found>;
 }
-
-/// The former name of [`QuickLookUp`].
-#[doc(hidden)]
-pub use QuickLookUp as Glance;
 
 #[cfg(test)]
 mod tests {

@@ -29,7 +29,3 @@ pub use rights::{PublishRight, RightError, Rights};
 pub(crate) use secret::hex;
 pub use secret::{Secret, SecretError, SecretHash};
 pub use speaker::{Denied, Judgement, Speaker};
-
-/// What the bus knows of a token.
-#[deprecated(note = "renamed to `AccessToken`, since `wire::Token` is another thing")]
-pub type Token = AccessToken;

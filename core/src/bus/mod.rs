@@ -288,11 +288,6 @@ impl Bus {
         self.open_keys.len()
     }
 
-    /// The end of the log as committed.
-    pub fn durable_position(&self) -> Position {
-        self.knowledge.durable
-    }
-
     /// Whether a service takes a type.
     pub fn takes(&self, service: &ServiceName, event_type: &EventType) -> bool {
         self.services.get(service).is_some_and(|service| service.since(event_type).is_some())

@@ -103,11 +103,6 @@ impl Follow {
             }
         }
     }
-
-    /// Turns this into a [`Stream`] of what [`next`](Self::next) returns.
-    pub fn into_stream(self) -> impl Stream<Item = Result<Followed, ClientError>> + Send {
-        stream::unfold(self, async |mut follow| Some((follow.next().await?, follow)))
-    }
 }
 
 /// Reads the stream, and reopens it when it ends.

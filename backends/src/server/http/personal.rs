@@ -29,7 +29,7 @@ const CLEANING_PAUSE: Duration = Duration::from_millis(250);
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
     let book = book(&shared).await?;
     let rules: Vec<_> = book.rules().collect();
-    // The prefixes are listed beside the rules, since released clients refuse a rule with an extra field.
+    // The prefixes are listed beside the rules, since clients of /v1 refuse a rule with an extra field.
     let prefixes: Vec<&str> = book.rules().map(Rule::prefix).collect();
     let forgotten = book.forgotten().count();
     Ok(json(StatusCode::OK, &serde_json::json!({ "personal": rules, "prefixes": prefixes, "forgotten": forgotten })))

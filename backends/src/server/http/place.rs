@@ -81,7 +81,7 @@ impl OtherLog {
         (end < after).then(|| Self::ending_at(end, after))
     }
 
-    /// Reports the problem in a header, because released clients expect status 200 for a page after any plain position.
+    /// Reports the problem in a header, because /v1 promises status 200 for a page after any plain position.
     pub(super) fn warn(&self, response: &mut Response) {
         if let Ok(reason) = HeaderValue::try_from(self.reason()) {
             response.headers_mut().insert("dacapo-warning", reason);
