@@ -180,7 +180,7 @@ impl Run {
         self.push("bus", What::FrameSent { connection, frame: Frame::from(frame.into()) });
     }
 
-    fn receive(&mut self, connection: u64, frame: impl Into<ToBus>) {
+    pub(crate) fn receive(&mut self, connection: u64, frame: impl Into<ToBus>) {
         self.push("bus", What::FrameReceived { connection, frame: Frame::from(frame.into()) });
     }
 

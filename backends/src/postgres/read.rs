@@ -11,7 +11,6 @@ use dacapo_core::{
         UnhandledEvent,
     },
     system_types,
-    timer::{self, NextTimers},
 };
 use tokio_postgres::types::Type;
 

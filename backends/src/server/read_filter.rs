@@ -199,7 +199,7 @@ impl FrameReader {
     }
 
     fn hello(&mut self, filter: &ReadFilter<'_>, bus: &Bus, hello: &Hello) -> Judgement {
-        if let Err(denied) = filter.may_name(&hello.types) {
+        if let Err(denied) = filter.may_name(hello.types.iter()) {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
@@ -214,11 +214,8 @@ impl FrameReader {
             None => filter.show(&mut page.events),
             Some(service) => {
                 // Every instance must hear that somebody is forgotten.
-                let is_notice = |event: &Event| {
-                    page.heads.is_empty()
-                        && page.notice() == Some(Notice::Personal)
-                        && event.key.as_str() == personal::KEY
-                };
+                let is_personal = page.heads.is_empty() && page.notice() == Some(Notice::Personal);
+                let is_notice = |event: &Event| is_personal && event.key.as_str() == personal::KEY;
                 page.events.retain(|event| filter.shows(event) || is_notice(event));
                 if !self.viewed.is_empty() {
                     let viewed = page.events.iter().filter(|event| self.viewed.contains(&event.event_type));

@@ -328,7 +328,7 @@ mod tests {
         let none = NewEvent { source: None, ..new_event("n", "a", ANY) };
         let service = Speaker::Service(ServiceName::of("alpha"));
         let refused = |speaker: &Speaker, event: &NewEvent| {
-            judge(&log, Position(2), speaker, std::slice::from_ref(event), &[]).refused
+            judge(&log, Position(2), speaker, std::slice::from_ref(event), &[], None).refused
         };
         assert!(refused(&Speaker::Publisher, &none).contains(&Refusal::Source));
         assert!(refused(&service, &none).is_empty());
@@ -338,6 +338,6 @@ mod tests {
         let completion = Speaker::Completion(ServiceName::of("alpha"), Box::new((*log.events()[0]).clone()));
         let caused = NewEvent { causation: Some(EventId::of("e2")), ..none.clone() };
         assert!(refused(&completion, &caused).contains(&Refusal::CausationNotYours));
-        assert!(judge(&log, Position(2), &completion, &[], &[]).accepted);
+        assert!(judge(&log, Position(2), &completion, &[], &[], None).accepted);
     }
 }

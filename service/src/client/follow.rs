@@ -5,7 +5,6 @@
 use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Event, store::Query};
-use futures_util::{Stream, stream};
 use hyper::{
     StatusCode,
     header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue},

@@ -13,7 +13,8 @@ use dacapo_core::{
     bus::{Admin, AdminAnswer, ServiceStatus, TypesStatus},
     store::EVERY_TYPE,
     wire::{
-        Bye, Complete, Credit, Deliver, Error, ErrorCode, Extend, FromBus, Hello, Ping, Ready, Start, ToBus, Token,
+        Bye, Capabilities, Complete, Credit, Deliver, Error, ErrorCode, Extend, FromBus, Hello, Ping, Ready, Start,
+        ToBus, Token,
     },
 };
 
@@ -301,6 +302,8 @@ impl Group {
             start: Start::Now,
             credit: self.limits.credit_max,
             bearer: None,
+            moves: Vec::new(),
+            capabilities: Capabilities::default(),
         });
     }
 

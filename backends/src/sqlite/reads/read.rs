@@ -5,7 +5,6 @@ use std::{ops::ControlFlow, sync::Arc};
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, Version,
     store::{Page, Read, StoreError, Taken, UnhandledEvent},
-    timer::NextTimers,
 };
 use rusqlite::{OptionalExtension, types::Value};
 
