@@ -24,7 +24,7 @@ pub use hello::{Capabilities, Hello};
 pub use nack::{Nack, Pause};
 pub use notice::Notice;
 pub use only::Only;
-pub use refused::{Asked, Refused};
+pub use refused::Asked;
 
 /// The path of the WebSocket.
 pub const PATH: &str = "/v1/bus";
@@ -387,6 +387,16 @@ pub struct Error {
     /// The request that failed, if it had a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<u64>,
+    /// The delivery whose `complete`, `nack` or `extend` failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
+}
+
+impl Error {
+    /// An error that names no request and no delivery.
+    pub fn new(code: ErrorCode, message: impl Into<String>, help: impl Into<String>) -> Self {
+        Self { code, message: message.into(), help: help.into(), request: None, position: None }
+    }
 }
 
 /// The bus ends this connection; reconnect later unless the code says that it is pointless.
@@ -429,7 +439,7 @@ impl DecodeError {
             Self::UnknownKind { .. } => (ErrorCode::UnknownKind, "use one of the known kinds, or a newer bus"),
             Self::TooLarge { .. } => (ErrorCode::TooLarge, "split the batch"),
         };
-        Error { code, message: self.to_string(), help: help.to_owned(), request: None }
+        Error::new(code, self.to_string(), help)
     }
 }
 

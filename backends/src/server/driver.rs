@@ -288,22 +288,22 @@ impl<'a> Driver<'a> {
 
     /// Carries out everything that the bus wants done.
     async fn drain(&mut self) -> Result<(), DriverEnd> {
-        while let Some((output, about)) = self.bus.poll_said() {
+        while let Some(output) = self.bus.poll_output() {
             if let Some(point) = points::of(&output) {
                 let lost = apply_hooks(self.shared, point).await?;
                 if lost && matches!(output, Output::Send { .. }) {
                     continue;
                 }
             }
-            self.carry_out(output, about)?;
+            self.carry_out(output)?;
         }
         Ok(())
     }
 
-    fn carry_out(&mut self, output: Output, about: Option<Position>) -> Result<(), DriverEnd> {
+    fn carry_out(&mut self, output: Output) -> Result<(), DriverEnd> {
         let port = &self.shared.port;
         match output {
-            Output::Send { conn, frame } => self.connections.send(&mut self.outboxes, conn, frame, about),
+            Output::Send { conn, frame } => self.connections.send(&mut self.outboxes, conn, frame),
             Output::Answer { conn, answer } => self.connections.answer(&mut self.outboxes, conn, answer),
             Output::Close { conn } => self.connections.close(&mut self.outboxes, conn, Ending::ByTheBus),
             Output::Commit(commit) => {

@@ -5,10 +5,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use dacapo_core::{
-    bus::AdminAnswer,
-    wire::{FromBus, Refused},
-};
+use dacapo_core::{bus::AdminAnswer, wire::FromBus};
 use tokio::sync::Notify;
 
 use super::admission::{self, FRAME, Full, weight_of};
@@ -17,8 +14,6 @@ use super::admission::{self, FRAME, Full, weight_of};
 #[derive(Debug)]
 pub(super) enum Item {
     Frame(FromBus),
-    /// An error that names a delivery.
-    Refused(Refused),
     /// The answer to an administrator's request, which only arrives by HTTP.
     Answer(AdminAnswer),
 }
@@ -45,12 +40,6 @@ struct State {
     items: VecDeque<(Item, usize)>,
     bytes: usize,
     end: Option<CloseReason>,
-}
-
-impl From<Refused> for Item {
-    fn from(refused: Refused) -> Self {
-        if refused.position.is_some() { Self::Refused(refused) } else { Self::Frame(refused.error.into()) }
-    }
 }
 
 impl Outbox {
@@ -145,14 +134,14 @@ impl Outbox {
 pub(super) fn weight(item: &Item) -> usize {
     match item {
         Item::Frame(frame) => weight_of(frame),
-        Item::Refused(_) | Item::Answer(_) => FRAME,
+        Item::Answer(_) => FRAME,
     }
 }
 
 fn waiting_weight(item: &Item) -> usize {
     match item {
         Item::Frame(frame) => admission::waiting_weight(frame),
-        Item::Refused(_) | Item::Answer(_) => FRAME,
+        Item::Answer(_) => FRAME,
     }
 }
 

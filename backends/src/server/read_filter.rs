@@ -247,10 +247,9 @@ fn subscription_refused(access: &Access, bus: &Bus, service: &ServiceName, types
 /// What a retirement forbids, as an error.
 pub(super) fn retired(retirement: &Retirement, effect: &str) -> Error {
     let Retirement { types, on, migration, .. } = retirement;
-    Error {
-        code: ErrorCode::Forbidden,
-        message: format!("{types} is retired on {}, so {effect}", rfc3339_millis(*on)),
-        help: format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
-        request: None,
-    }
+    Error::new(
+        ErrorCode::Forbidden,
+        format!("{types} is retired on {}, so {effect}", rfc3339_millis(*on)),
+        format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
+    )
 }

@@ -13,7 +13,7 @@ use dacapo_core::{
     bus::ConnId,
     limits::{self, Limits},
     trace::What,
-    wire::{DecodeError, Error, ErrorCode, FromBus, Refused, ToBus},
+    wire::{DecodeError, Error, ErrorCode, FromBus, ToBus},
 };
 use futures_util::{
     future::join,
@@ -120,7 +120,6 @@ fn encode(items: &[Item]) -> String {
         }
         match frame {
             Item::Frame(frame) => frame.encode_to(&mut text),
-            Item::Refused(refused) => refused.encode_to(&mut text),
             Item::Answer(_) => {}
         }
     }
@@ -150,7 +149,7 @@ where
                         Ok(None) => {}
                         Ok(new_share) => share = new_share,
                         Err(error) => {
-                            send_refusal(shared, conn, outbox, error.into(), None);
+                            send_refusal(shared, conn, outbox, error, None);
                             outbox.close(CloseReason { code: 1_008, reason: "too many connections" });
                             return std::future::pending().await;
                         }
@@ -207,11 +206,8 @@ fn token_of(shared: &Shared, frames: &[ToBus]) -> Result<Option<Arc<TokenShare>>
     let Some(Ok(speaker)) = token.map(|token| shared.access.speaker(Some(token), shared.world.clock.now().wall)) else {
         return Ok(None);
     };
-    shared.access.share(&shared.metrics, &speaker).map_err(|error| Error {
-        code: ErrorCode::LimitReached,
-        message: error.to_string(),
-        help: "close some, or use a token for each program".to_owned(),
-        request: None,
+    shared.access.share(&shared.metrics, &speaker).map_err(|error| {
+        Error::new(ErrorCode::LimitReached, error.to_string(), "close some, or use a token for each program")
     })
 }
 
@@ -239,19 +235,19 @@ async fn hand_in(shared: &Shared, conn: ConnId, frames: Vec<ToBus>, bytes: usize
 }
 
 /// Sends an error of the connection itself, which the bus does not see.
-fn send_refusal(shared: &Shared, conn: ConnId, outbox: &Outbox, refused: Refused, end: Option<&CloseReason>) {
+fn send_refusal(shared: &Shared, conn: ConnId, outbox: &Outbox, error: Error, end: Option<&CloseReason>) {
     if shared.world.hooks.recording() {
-        let frame = FromBus::from(refused.error.clone()).into();
+        let frame = FromBus::from(error.clone()).into();
         shared.world.record(What::FrameSent { connection: conn.0, frame });
     }
-    if outbox.push(refused.into()).is_err() && end.is_none() {
+    if outbox.push(Item::Frame(error.into())).is_err() && end.is_none() {
         // The peer sends malformed messages, and does not read the answers.
         outbox.close(CloseReason { code: 1_008, reason: "slow_reader" });
     }
 }
 
 fn malformed(message: &str, help: &str) -> Error {
-    Error { code: ErrorCode::Malformed, message: message.to_owned(), help: help.to_owned(), request: None }
+    Error::new(ErrorCode::Malformed, message, help)
 }
 
 /// The error and close reason for a peer that violated the WebSocket protocol. `None` if the peer is simply gone.

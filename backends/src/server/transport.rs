@@ -6,7 +6,7 @@ use dacapo_core::{
     Position, WallTime,
     bus::{AdminAnswer, ConnId},
     trace::{Frame, What},
-    wire::{FromBus, Refused, ToBus},
+    wire::{FromBus, ToBus},
 };
 
 use super::{
@@ -47,7 +47,7 @@ impl Transport for Outboxes<'_> {
         self.shared.world.record(what);
     }
 
-    fn send(&mut self, conn: ConnId, to: &Arc<Outbox>, frame: FromBus, about: Option<Position>) -> Result<(), Full> {
+    fn send(&mut self, conn: ConnId, to: &Arc<Outbox>, frame: FromBus) -> Result<(), Full> {
         self.shared.metrics.sent(&frame);
         if self.shared.config.spans.is_some() {
             let now = self.now();
@@ -56,10 +56,7 @@ impl Transport for Outboxes<'_> {
         if self.is_recording() {
             self.record(What::FrameSent { connection: conn.0, frame: Frame::from(frame.clone()) });
         }
-        to.push(match frame {
-            FromBus::Error(error) => Refused { error, position: about }.into(),
-            frame => Item::Frame(frame),
-        })
+        to.push(Item::Frame(frame))
     }
 
     fn queued(&self, outbox: &Arc<Outbox>) -> usize {

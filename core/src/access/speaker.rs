@@ -66,7 +66,7 @@ impl Denied {
         } else {
             (ErrorCode::Forbidden, "use a token with that right, or have an administrator make one")
         };
-        Error { code, message: self.to_string(), help: help.to_owned(), request }
+        Error { request, ..Error::new(code, self.to_string(), help) }
     }
 }
 

@@ -196,7 +196,7 @@ impl Bus {
 }
 
 pub(super) fn error(code: ErrorCode, message: String, help: &str) -> AdminAnswer {
-    AdminAnswer::Error(Error { code, message, help: help.to_owned(), request: None })
+    AdminAnswer::Error(Error::new(code, message, help))
 }
 
 pub(super) fn no_such_service(name: &ServiceName) -> AdminAnswer {

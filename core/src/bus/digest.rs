@@ -10,7 +10,7 @@ use std::hash::{Hash, Hasher};
 
 use super::{
     Bus, Output,
-    group_commit::{GroupCommit, Outbox, QueuedOutput},
+    group_commit::{GroupCommit, Outbox},
     judge::{Inbox, QueuedMessage},
     knowledge::Knowledge,
     probes::ProbeSchedule,
@@ -142,18 +142,16 @@ impl Bus {
 fn outbox_digest(outbox: &Outbox, base: &Base<'_>, to: &mut StableHasher) {
     let Outbox { ready, held } = outbox;
     ready.len().hash(to);
-    for queued in ready {
-        output_digest(queued, base, to);
+    for output in ready {
+        output_digest(output, base, to);
     }
-    for (barrier, queued) in held {
+    for (barrier, output) in held {
         base.ahead(*barrier).hash(to);
-        output_digest(queued, base, to);
+        output_digest(output, base, to);
     }
 }
 
-fn output_digest(queued: &QueuedOutput, base: &Base<'_>, to: &mut StableHasher) {
-    let QueuedOutput { output, delivery } = queued;
-    delivery.hash(to);
+fn output_digest(output: &Output, base: &Base<'_>, to: &mut StableHasher) {
     // The numbers only keep the variants apart in the hash.
     match output {
         Output::Commit(commit) => commit_digest(commit, base, to),

@@ -84,63 +84,49 @@ impl GroupCommit {
     }
 }
 
-/// An output in the outbox.
-#[derive(Debug, Clone)]
-pub(super) struct QueuedOutput {
-    pub(super) output: Output,
-    /// The delivery that an error is about: its frame has no field for it.
-    pub(super) delivery: Option<Position>,
-}
-
-impl From<Output> for QueuedOutput {
-    fn from(output: Output) -> Self {
-        Self { output, delivery: None }
-    }
-}
-
 /// The queue of the bus's outputs. An output that depends on a commit is held until that commit is durable.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Outbox {
-    pub(super) ready: VecDeque<QueuedOutput>,
+    pub(super) ready: VecDeque<Output>,
     /// Each held output, with the sequence number of the commit that it waits for.
-    pub(super) held: VecDeque<(u64, QueuedOutput)>,
+    pub(super) held: VecDeque<(u64, Output)>,
 }
 
 impl Outbox {
     /// Emits the output once the commit `barrier` is durable.
-    pub(super) fn push(&mut self, barrier: Option<u64>, output: impl Into<QueuedOutput>) {
+    pub(super) fn push(&mut self, barrier: Option<u64>, output: Output) {
         match barrier {
             None => {
                 debug_assert!(self.held.is_empty(), "nothing is held when all is durable");
-                self.ready.push_back(output.into());
+                self.ready.push_back(output);
             }
             Some(sequence) => {
                 debug_assert!(self.held.back().is_none_or(|(last, _)| *last <= sequence), "barriers only grow");
-                self.held.push_back((sequence, output.into()));
+                self.held.push_back((sequence, output));
             }
         }
     }
 
     /// Emits the output at once. This is for outputs that depend on nothing that could be lost.
     pub(super) fn push_now(&mut self, output: Output) {
-        self.ready.push_back(output.into());
+        self.ready.push_back(output);
     }
 
     /// Releases the outputs that waited for commits up to `sequence`, except those that have become void meanwhile.
     pub(super) fn release(&mut self, sequence: u64, is_void: impl Fn(&Output) -> bool) {
         while self.held.front().is_some_and(|(barrier, _)| *barrier <= sequence) {
-            if let Some((_, queued)) = self.held.pop_front()
-                && !is_void(&queued.output)
+            if let Some((_, output)) = self.held.pop_front()
+                && !is_void(&output)
             {
-                self.ready.push_back(queued);
+                self.ready.push_back(output);
             }
         }
     }
 
     /// Forgets a delivery that is held: it was never sent, so its token may be used again.
     pub(super) fn remove_held_delivery(&mut self, position: Position, token: Token) {
-        self.held.retain(|(_, queued)| {
-            !matches!(&queued.output, Output::Send { frame: FromBus::Deliver(deliver), .. }
+        self.held.retain(|(_, output)| {
+            !matches!(output, Output::Send { frame: FromBus::Deliver(deliver), .. }
                 if deliver.event.position == position && deliver.token == token)
         });
     }
@@ -149,7 +135,7 @@ impl Outbox {
     pub(super) fn end_with(&mut self, output: Output) {
         self.held.clear();
         self.ready.clear();
-        self.ready.push_back(output.into());
+        self.ready.push_back(output);
     }
 
     /// Drops what is held.
@@ -157,7 +143,7 @@ impl Outbox {
         self.held.clear();
     }
 
-    pub(super) fn pop(&mut self) -> Option<QueuedOutput> {
+    pub(super) fn pop(&mut self) -> Option<Output> {
         self.ready.pop_front()
     }
 }

@@ -89,7 +89,7 @@ use crate::{
 use batch::Apart;
 use commit_wait::CommitWait;
 use existing::{Existing, existing};
-use group_commit::{GroupCommit, Outbox, QueuedOutput};
+use group_commit::{GroupCommit, Outbox};
 use judge::Inbox;
 use key_timers::KeyTimers;
 use knowledge::Knowledge;
@@ -261,15 +261,9 @@ impl Bus {
 
     /// The next output, in order; `None` when all are drained.
     pub fn poll_output(&mut self) -> Option<Output> {
-        self.poll_said().map(|(output, _)| output)
-    }
-
-    /// The next output. If it is an error about a delivery, the delivery's position comes with it. A driver that writes
-    /// frames adds that position to the frame, as [`Refused`](crate::wire::Refused).
-    pub fn poll_said(&mut self) -> Option<(Output, Option<Position>)> {
-        let QueuedOutput { mut output, delivery } = self.outbox.pop()?;
+        let mut output = self.outbox.pop()?;
         self.stamp_call_delivery(&mut output);
-        Some((output, delivery))
+        Some(output)
     }
 
     /// When [`Input::Timeout`] is due; none if the bus waits for nothing.
@@ -488,15 +482,13 @@ impl Bus {
     }
 
     fn send_error(&mut self, conn: ConnId, code: ErrorCode, message: &str, help: &str, request: Option<u64>) {
-        self.send(conn, Error { code, message: message.to_owned(), help: help.to_owned(), request });
+        self.send(conn, Error { request, ..Error::new(code, message, help) });
     }
 
     /// Sends an `OutOfTurn` error about the delivery of the event at `position`.
     fn send_out_of_turn(&mut self, conn: ConnId, position: Position, message: &str, help: &str) {
-        let (message, help) = (message.to_owned(), help.to_owned());
-        let frame = Error { code: ErrorCode::OutOfTurn, message, help, request: None }.into();
-        let queued = QueuedOutput { output: Output::Send { conn, frame }, delivery: Some(position) };
-        self.outbox.push(self.group_commit.barrier(), queued);
+        let frame = Error { position: Some(position), ..Error::new(ErrorCode::OutOfTurn, message, help) }.into();
+        self.outbox.push(self.group_commit.barrier(), Output::Send { conn, frame });
     }
 
     /// Appends an event of the bus's own on the service's reserved key, and returns its position.

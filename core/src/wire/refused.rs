@@ -3,44 +3,10 @@
 //! A message that cannot be decoded may still contain request numbers. They are searched for in its text, which may not
 //! even be JSON: a `NaN` in the data of a publish hides neither its `request` nor those of the other frames.
 
-use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::{DecodeError, Error, ErrorCode, ToBus};
 use crate::names::Position;
-
-/// An error, and the delivery that it is about: on the wire, an `error` frame with a field `position` beside its
-/// others.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Refused {
-    /// The error.
-    pub error: Error,
-    /// The position of the delivery whose answer was not accepted.
-    pub position: Option<Position>,
-}
-
-impl From<Error> for Refused {
-    fn from(error: Error) -> Self {
-        Self { error, position: None }
-    }
-}
-
-impl Refused {
-    /// Appends the frame as one JSON object.
-    pub fn encode_to(&self, out: &mut Vec<u8>) {
-        #[derive(Serialize)]
-        struct Framed<'a> {
-            kind: &'static str,
-            #[serde(flatten)]
-            error: &'a Error,
-            #[serde(skip_serializing_if = "Option::is_none")]
-            position: Option<Position>,
-        }
-        let framed = Framed { kind: "error", error: &self.error, position: self.position };
-        let result = serde_json::to_writer(out, &framed);
-        debug_assert!(result.is_ok(), "errors are plain data: {result:?}");
-    }
-}
 
 impl ToBus {
     /// The request number or position by which a response refers to this frame.
@@ -61,7 +27,7 @@ impl ToBus {
 
     /// The errors for a message that [`decode`](Self::decode) refused: at least one, and one for each request number or position
     /// in it. A message is accepted as a whole or not at all, so its valid frames get an error too.
-    pub fn refuse(text: &str, why: &DecodeError) -> Vec<Refused> {
+    pub fn refuse(text: &str, why: &DecodeError) -> Vec<Error> {
         let is_array = text.trim_start().starts_with('[') && !matches!(why, DecodeError::TooLarge { .. });
         let parts = if is_array { serde_json::from_str::<Vec<&RawValue>>(text).ok() } else { None };
         let mut refused = Vec::new();
@@ -89,7 +55,7 @@ impl ToBus {
                 refuse(why.to_frame(), asked);
             }
             if refused.is_empty() {
-                refused.push(why.to_frame().into());
+                refused.push(why.to_frame());
             }
         }
         refused
@@ -98,12 +64,8 @@ impl ToBus {
 
 /// The error for a valid frame in a message that has an invalid one.
 fn sibling_error(why: &DecodeError) -> Error {
-    Error {
-        code: ErrorCode::Malformed,
-        message: format!("another frame of this message cannot be decoded, so the whole message was ignored: {why}"),
-        help: "send it again without that one".to_owned(),
-        request: None,
-    }
+    let message = format!("another frame of this message cannot be decoded, so the whole message was ignored: {why}");
+    Error::new(ErrorCode::Malformed, message, "send it again without that one")
 }
 
 /// The numbers by which a response refers to a frame. Both are `None` if no client waits for a response.
@@ -117,9 +79,8 @@ pub struct Asked {
 
 impl Asked {
     /// An error that names them, unless it names something already.
-    pub fn answer(self, error: Error) -> Refused {
-        let request = error.request.or(self.request);
-        Refused { error: Error { request, ..error }, position: self.position }
+    pub fn answer(self, error: Error) -> Error {
+        Error { request: error.request.or(self.request), position: error.position.or(self.position), ..error }
     }
 }
 
@@ -188,7 +149,7 @@ mod tests {
     fn refused(text: &str) -> Vec<(ErrorCode, Option<u64>, Option<u64>)> {
         let why = ToBus::decode(text).expect_err("is refused");
         let refused = ToBus::refuse(text, &why);
-        refused.iter().map(|it| (it.error.code, it.error.request, it.position.map(|position| position.0))).collect()
+        refused.iter().map(|it| (it.code, it.request, it.position.map(|position| position.0))).collect()
     }
 
     #[test]
@@ -231,12 +192,10 @@ mod tests {
     }
 
     #[test]
-    fn an_error_with_a_position_is_read_by_whoever_knows_none() {
-        let error = Error { code: ErrorCode::OutOfTurn, message: "m".into(), help: "h".into(), request: None };
-        let mut out = Vec::new();
-        Refused { error: error.clone(), position: Some(Position(4)) }.encode_to(&mut out);
-        let text = String::from_utf8(out).expect("is text");
-        assert_eq!(text, r#"{"kind":"error","code":"out_of_turn","message":"m","help":"h","position":4}"#);
-        assert_eq!(FromBus::decode(&text).expect("is a frame"), [error.into()]);
+    fn an_error_names_its_delivery_by_a_position() {
+        let frame = FromBus::from(Error { position: Some(Position(4)), ..Error::new(ErrorCode::OutOfTurn, "m", "h") });
+        let text = r#"{"kind":"error","code":"out_of_turn","message":"m","help":"h","position":4}"#;
+        assert_eq!(frame.encode(), text);
+        assert_eq!(FromBus::decode(text).expect("is a frame"), [frame]);
     }
 }

@@ -21,7 +21,7 @@ use dacapo_core::{
     bus::{Admin, AdminAnswer, Bus, ConnId, Input},
     hashed::Hashed,
     trace::{Frame, What},
-    wire::{Closing, Error, ErrorCode, Events, FromBus, Hello, Refused, ToBus},
+    wire::{Closing, Error, ErrorCode, Events, FromBus, Hello, ToBus},
 };
 
 use self::held_reads::{Draining, HeldReads};
@@ -54,7 +54,7 @@ pub trait Transport {
     fn record(&mut self, what: What);
 
     /// Records a frame and queues it as [`charge`] says. The frame that exceeds the limit is queued too.
-    fn send(&mut self, conn: ConnId, to: &Self::Socket, frame: FromBus, about: Option<Position>) -> Result<(), Full>;
+    fn send(&mut self, conn: ConnId, to: &Self::Socket, frame: FromBus) -> Result<(), Full>;
 
     /// The bytes in a connection's queue. A transport that overrides this must call [`Connections::resume_reads`].
     fn queued(&self, _socket: &Self::Socket) -> usize {
@@ -208,7 +208,7 @@ impl<S> Connections<S> {
         }
         match judgement {
             Judgement::Pass => return Some(Input::Frame { conn, frame: received.into_frame() }),
-            Judgement::Answer(answer) => self.send(io, conn, answer, None),
+            Judgement::Answer(answer) => self.send(io, conn, answer),
             Judgement::End(error) => self.reject(io, conn, received.frame().asked().answer(error)),
         }
         io.denied();
@@ -222,7 +222,7 @@ impl<S> Connections<S> {
         }
         io.received(conn, received.frame());
         match answer_while_full(record_received(io, conn, received).frame()) {
-            Some(answer) => self.send(io, conn, answer, None),
+            Some(answer) => self.send(io, conn, answer),
             None => self.dismiss(io, conn, Some(closing_while_full().into())),
         }
     }
@@ -251,14 +251,8 @@ impl<S> Connections<S> {
         self.answer(io, conn, AdminAnswer::Error(refusals::disk_full(None)));
     }
 
-    /// Sends a frame. For an error, `about` is the delivery that it concerns. A page is filtered for its reader.
-    pub fn send(
-        &mut self,
-        io: &mut impl Transport<Socket = S>,
-        conn: ConnId,
-        mut frame: FromBus,
-        about: Option<Position>,
-    ) {
+    /// Sends a frame. A page is filtered for its reader.
+    pub fn send(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, mut frame: FromBus) {
         // A hung client neither reads nor pings. Its queue was full first, so report that, whichever deadline is noticed first.
         if matches!(frame, FromBus::Error(Error { code: ErrorCode::Silent, .. })) && self.full.contains_key(&conn) {
             return self.close(io, conn, Ending::SlowReader(queue::slow_reader(self.queue_bytes_max)));
@@ -285,7 +279,7 @@ impl<S> Connections<S> {
             reads.asked(&read);
             return self.cause(Input::Frame { conn, frame: read.into() });
         }
-        if io.send(conn, socket, frame, about).is_err() {
+        if io.send(conn, socket, frame).is_err() {
             let ending = match self.mode {
                 Mode::DiskFull => Ending::Closing,
                 Mode::Leading | Mode::Standby(_) => Ending::SlowReader(queue::slow_reader(self.queue_bytes_max)),
@@ -332,7 +326,7 @@ impl<S> Connections<S> {
     /// Closes a connection because the bus ends or the next one begins. A fault may have lost the `closing` frame.
     pub fn dismiss(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, closing: Option<FromBus>) {
         if let Some(closing) = closing {
-            self.send(io, conn, closing, None);
+            self.send(io, conn, closing);
         }
         self.close(io, conn, Ending::Closing);
     }
@@ -376,16 +370,15 @@ impl<S> Connections<S> {
         let stale = self.peers.iter().filter(|(_, peer)| !self.access.is_current(&peer.speaker));
         let stale: Vec<ConnId> = stale.map(|(conn, _)| *conn).collect();
         for conn in stale {
-            self.reject(io, conn, Denied::UnknownToken.to_frame(None).into());
+            self.reject(io, conn, Denied::UnknownToken.to_frame(None));
         }
     }
 
     /// Ends a connection that may not continue, and sends it the reason.
-    fn reject(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, refused: Refused) {
-        let Refused { error, position } = refused;
+    fn reject(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, error: Error) {
         let reason = error.message.clone();
-        self.send(io, conn, error.into(), position);
-        self.send(io, conn, Closing { reason }.into(), None);
+        self.send(io, conn, error.into());
+        self.send(io, conn, Closing { reason }.into());
         self.close(io, conn, Ending::NotAllowed);
     }
 

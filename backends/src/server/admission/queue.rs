@@ -66,10 +66,9 @@ pub fn weight_of(frame: &FromBus) -> usize {
 
 /// The last frame of a connection whose queue has passed the limit.
 pub(super) fn slow_reader(bytes_max: usize) -> Error {
-    Error {
-        code: ErrorCode::SlowReader,
-        message: format!("more than {bytes_max} bytes wait for this connection, which does not read them"),
-        help: "reconnect, read faster, or ask for less credit".to_owned(),
-        request: None,
-    }
+    Error::new(
+        ErrorCode::SlowReader,
+        format!("more than {bytes_max} bytes wait for this connection, which does not read them"),
+        "reconnect, read faster, or ask for less credit",
+    )
 }

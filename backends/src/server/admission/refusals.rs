@@ -33,10 +33,12 @@ pub fn closing_while_full() -> Closing {
 
 pub(super) fn disk_full(request: Option<u64>) -> Error {
     Error {
-        code: ErrorCode::Unavailable,
-        message: "the disk is full, so the bus cannot start".to_owned(),
-        help: "free some space; the bus continues by itself".to_owned(),
         request,
+        ..Error::new(
+            ErrorCode::Unavailable,
+            "the disk is full, so the bus cannot start",
+            "free some space; the bus continues by itself",
+        )
     }
 }
 
@@ -59,12 +61,11 @@ pub(super) fn standby_error(frame: &ToBus, shown: Position) -> Option<Error> {
 }
 
 pub(super) fn leader_only() -> Error {
-    Error {
-        code: ErrorCode::Unavailable,
-        message: "this bus stands by, and only answers reads".to_owned(),
-        help: "connect again, and follow the redirect to the leader".to_owned(),
-        request: None,
-    }
+    Error::new(
+        ErrorCode::Unavailable,
+        "this bus stands by, and only answers reads",
+        "connect again, and follow the redirect to the leader",
+    )
 }
 
 /// The status with which a route answers an error of the bus.

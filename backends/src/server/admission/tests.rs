@@ -44,7 +44,7 @@ impl Transport for Unread {
         self.records.push(what);
     }
 
-    fn send(&mut self, _: ConnId, (): &(), frame: FromBus, _: Option<Position>) -> Result<(), Full> {
+    fn send(&mut self, _: ConnId, (): &(), frame: FromBus) -> Result<(), Full> {
         let (bytes, fits) = charge(self.queued, waiting_weight(&frame), QUEUE_BYTES_MAX);
         *self.queued.get_or_insert(0) += bytes;
         self.frames.push(frame);
@@ -107,7 +107,7 @@ impl Fixture {
 
     fn send_pongs(&mut self, count: u64) {
         for nonce in 0..count {
-            self.connections.send(&mut self.io, CONN, Pong { nonce }.into(), None);
+            self.connections.send(&mut self.io, CONN, Pong { nonce }.into());
         }
     }
 
@@ -163,10 +163,10 @@ fn a_client_that_falls_silent_with_held_reads_is_a_slow_reader() {
     it.send_pongs(1);
     it.receive(Read { request: 1, what: ReadWhat::Keys { after: None } });
     let page = Events { request: 1, events: Vec::new(), heads: Vec::new(), position: Position::ZERO, more: false };
-    it.connections.send(&mut it.io, CONN, page.into(), None);
+    it.connections.send(&mut it.io, CONN, page.into());
     assert!(it.connections.holds_reads() && it.io.ending.is_none());
-    let silent = Error { code: ErrorCode::Silent, message: String::new(), help: String::new(), request: None };
-    it.connections.send(&mut it.io, CONN, silent.into(), None);
+    let silent = Error::new(ErrorCode::Silent, String::new(), String::new());
+    it.connections.send(&mut it.io, CONN, silent.into());
     assert!(matches!(it.io.ending, Some(Ending::SlowReader(_))), "{:?}", it.io.ending);
     assert_eq!(it.io.frames, [Pong { nonce: 0 }.into()]);
 }

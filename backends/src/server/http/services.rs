@@ -115,7 +115,7 @@ pub(super) async fn skip_unreadable(
     if !events.iter().any(|event| event.position == position && event.key == key) {
         let message = format!("{key} has no event at position {position}");
         let help = "take the position from the service's error".to_owned();
-        return Err(Error { code: ErrorCode::NotFound, message, help, request: None }.into());
+        return Err(Error::new(ErrorCode::NotFound, message, help).into());
     }
     ask(&shared, permit, Admin::SkipUnreadable { service, key, position }, 0).await
 }

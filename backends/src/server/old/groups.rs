@@ -198,7 +198,6 @@ async fn run_group(shared: &Shared, groups: &Groups, running: &RunningGroup) -> 
         for item in items.into_iter().flatten() {
             match item {
                 Item::Frame(frame) => group.frame(now(), frame),
-                Item::Refused(refused) => group.frame(now(), refused.error.into()),
                 Item::Answer(answer) => group.answer(now(), answer),
             }
         }

@@ -415,7 +415,7 @@ fn what_the_bus_does_not_take_is_told_to_the_caller() {
     assert!(rig.answers[&1].body.contains("leave it out"));
     let publish = published(&mut rig, 2, post("a", 5, "op-2"));
     let (code, message, help) = (ErrorCode::TooLarge, "too large".to_owned(), "split it".to_owned());
-    rig.frame(Error { code, message, help, request: Some(publish.request) });
+    rig.frame(Error { request: Some(publish.request), ..Error::new(code, message, help) });
     assert_eq!(rig.answers[&2].status, 500);
     assert!(rig.acts.is_empty());
 }

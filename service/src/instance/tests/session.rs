@@ -5,7 +5,7 @@ use dacapo_core::wire::{Closing, Error, ErrorCode};
 use super::*;
 
 fn error(code: ErrorCode) -> Error {
-    Error { code, message: "no".into(), help: "wait".into(), request: None }
+    Error::new(code, "no", "wait")
 }
 
 #[test]
