@@ -4,6 +4,8 @@
 //! also appear in the trace (there as `{"deliver": {…}}`), so that a run shows the decoded frames.
 
 mod frequent;
+#[cfg(test)]
+mod golden_tests;
 mod hello;
 mod nack;
 mod notice;
