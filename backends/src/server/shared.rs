@@ -245,7 +245,7 @@ impl Shared {
             }
             Item::Frame(FromBus::Error(error)) => Some(unless_silent(error).map(PublishAnswer::Error)),
             Item::Frame(FromBus::Closing(_)) => Some(Err(NoAnswer::Closed)),
-            Item::Frame(_) | Item::Refused(_) | Item::Answer(_) => None,
+            Item::Frame(_) | Item::Answer(_) => None,
         };
         let frame = ToBus::from(publish);
         self.ask(permit, bytes, move |conn, room| Arrival::Frame { conn, frame, room: Some(room) }, pick).await
@@ -257,7 +257,7 @@ impl Shared {
             Item::Answer(answer) => Some(Ok(answer)),
             Item::Frame(FromBus::Error(error)) => Some(unless_silent(error).map(AdminAnswer::Error)),
             Item::Frame(FromBus::Closing(_)) => Some(Err(NoAnswer::Closed)),
-            Item::Frame(_) | Item::Refused(_) => None,
+            Item::Frame(_) => None,
         };
         let by = permit.speaker.name().cloned();
         self.ask(permit, 0, move |conn, _room| Arrival::Admin { conn, admin, by }, pick).await

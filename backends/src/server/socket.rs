@@ -140,7 +140,7 @@ where
     let mut share = permit.token_share.clone();
     while let Some(message) = stream.next().await {
         // A valid message ends its pass here. Any other gives the errors to send, and perhaps a reason to close.
-        let (refused, end) = match message {
+        let (errors, end) = match message {
             Ok(Message::Text(text)) => match ToBus::decode(&text) {
                 Ok(frames) => {
                     malformed_messages = 0;
@@ -172,18 +172,18 @@ where
             Ok(Message::Binary(_)) => {
                 let error =
                     malformed("a binary message arrived, and only text messages are supported", "send JSON as text");
-                (vec![error.into()], Some(CloseReason { code: 1_003, reason: "only text messages are supported" }))
+                (vec![error], Some(CloseReason { code: 1_003, reason: "only text messages are supported" }))
             }
             // Pings are answered, and the closing handshake is finished, by reading on.
             Ok(Message::Ping(_) | Message::Pong(_) | Message::Close(_)) => continue,
             Err(error) => match protocol_error(error) {
-                Some((error, end)) => (vec![error.into()], Some(end)),
+                Some((error, end)) => (vec![error], Some(end)),
                 None => return,
             },
         };
         shared.metrics.messages_malformed.add(1);
-        for refused in refused {
-            send_refusal(shared, conn, outbox, refused, end.as_ref());
+        for error in errors {
+            send_refusal(shared, conn, outbox, error, end.as_ref());
         }
         if let Some(end) = end {
             outbox.close(end);
