@@ -10,7 +10,7 @@
 //! |---|---|
 //! | changes its index in the commit of each event | [`Change::of`] |
 //! | answers which timers are next | [`NextTimers`] |
-//! | tells a bus that there are some | [`waiting_head`] among the heads that it recovers |
+//! | tells a bus that there are some | [`Recovered::has_timers`](crate::store::Recovered::has_timers) |
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,8 +21,8 @@ use crate::{
     event::{Data, Event, NewEvent},
     limits::{NAME_BYTES_MAX, PAGE_EVENTS_MAX, TIMER_TIME_MAX},
     lineage,
-    names::{EventType, Key, Position, ServiceName, Source},
-    store::{KeyHead, Page, Read},
+    names::{EventType, Key, Position, Source},
+    store::{Page, Read},
     time::WallTime,
 };
 
@@ -43,9 +43,6 @@ pub const IMPORTED: &str = "imported";
 
 /// The prefix of the id of a timer's event. A publisher can use such an id only for what is [`IMPORTED`].
 pub const ID_PREFIX: &str = "$timer/";
-
-/// The name of the timer index. It is used as a key among the recovered heads, and as a service's name in a read.
-const INDEX: &str = "$timers";
 
 /// The data of a [`SET`] event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -195,36 +192,33 @@ impl Change {
     }
 }
 
-/// A request to a store for the next timers. It is encoded as a [`Read`], because that type is released and cannot grow.
+/// A [read](Read::NextTimers) of the next timers.
 ///
 /// The answer has the [`SET`] events of the waiting timers, ordered by their due times and then by position: all that are
 /// due by `until`, and one more. It has the limits of any page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextTimers {
     /// Inclusive.
     pub until: WallTime,
-    /// The most timers to return; never 0.
-    pub limit: usize,
+    /// As it was asked for, so 0 stands for the largest page.
+    pub(crate) limit: usize,
 }
 
 impl NextTimers {
-    /// Encodes the request as a read, whose position `after` carries the time `until`. A limit of 0 means the largest page.
+    /// Asks for at most `limit` timers. A limit of 0 means the largest page.
     pub fn read(until: WallTime, limit: usize) -> Read {
-        Read::Undone { service: ServiceName::of(INDEX), after: Position(until.0), types: Vec::new(), limit }
+        Read::NextTimers(Self { until, limit })
     }
 
-    /// Decodes the request from a read, if that is about timers.
-    pub fn asked_in(read: &Read) -> Option<Self> {
-        let Read::Undone { service, after, limit, .. } = read else { return None };
-        let limit = if *limit == 0 { PAGE_EVENTS_MAX } else { PAGE_EVENTS_MAX.min(*limit) };
-        (service.as_str() == INDEX).then_some(Self { until: WallTime(after.0), limit })
+    /// The most timers to return; never 0.
+    pub fn limit(self) -> usize {
+        if self.limit == 0 { PAGE_EVENTS_MAX } else { PAGE_EVENTS_MAX.min(self.limit) }
     }
 
     /// Selects the positions for the answer. `waiting` has the due time and position of each waiting timer, in order.
     pub fn select(self, waiting: impl IntoIterator<Item = (WallTime, Position)>) -> Vec<Position> {
         let mut positions = Vec::new();
-        for (due, position) in waiting.into_iter().take(self.limit) {
+        for (due, position) in waiting.into_iter().take(self.limit()) {
             positions.push(position);
             if due > self.until {
                 break;
@@ -238,15 +232,15 @@ impl NextTimers {
         Page::Log { events, through: end, more: false }
     }
 
+    /// Builds the answer of a store that keeps no timers.
+    pub fn unsupported(end: Position) -> Page {
+        Page::Undone { events: Vec::new(), through: end, more: false }
+    }
+
     /// Returns the events of an answer, or `None` if it is from a store that keeps no timers.
     pub fn answered_by(page: Page) -> Option<Vec<Arc<Event>>> {
         if let Page::Log { events, .. } = page { Some(events) } else { None }
     }
-}
-
-/// A store in which timers may wait has this last among [`Recovered::service_heads`](crate::store::Recovered::service_heads).
-pub fn waiting_head() -> (Key, KeyHead) {
-    (Key::of(INDEX), KeyHead::default())
 }
 
 /// Builds the event of the timer that `request` has set. Its id derives from the request's, so it is the same after a restore.

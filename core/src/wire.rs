@@ -4,8 +4,11 @@
 //! also appear in the trace (there as `{"deliver": {…}}`), so that a run shows the decoded frames.
 
 mod frequent;
+#[cfg(test)]
+mod golden_tests;
 mod hello;
 mod nack;
+mod notice;
 mod only;
 mod refused;
 
@@ -19,10 +22,11 @@ use crate::{
     names::{EventType, Key, Position, Term, Version},
 };
 
-pub use hello::Hello;
-pub use nack::{GIVE_BACK, Nack, PAUSES_GRANTED};
+pub use hello::{Capabilities, Hello};
+pub use nack::{Nack, Pause};
+pub use notice::Notice;
 pub use only::Only;
-pub use refused::{Asked, Refused};
+pub use refused::Asked;
 
 /// The path of the WebSocket.
 pub const PATH: &str = "/v1/bus";
@@ -62,21 +66,29 @@ pub struct Ready {}
 
 /// A batch of events, accepted whole or not at all. Answered by [`Receipts`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
-#[serde(from = "only::WrittenPublish")]
 pub struct Publish {
     /// An id that the sender chooses. The response repeats it.
     pub request: u64,
     /// In order; expectations see the earlier ones of the batch.
     pub events: Vec<NewEvent>,
-    /// Expectations on keys that were only read. [`Only`] may add an entry that is no guard.
-    #[serde(flatten, serialize_with = "Only::write", skip_serializing_if = "Vec::is_empty")]
+    /// Expectations on keys that were only read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
+    /// Limits the expectations and guards on some keys to some types.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "only::deserialize")]
+    pub only: Option<Only>,
+}
+
+impl Publish {
+    /// A batch without guards.
+    pub fn new(request: u64, events: Vec<NewEvent>) -> Self {
+        Self { request, events, guards: Vec::new(), only: None }
+    }
 }
 
 /// Completes a delivery and publishes what its handling produced, both or neither.
 /// Answered by [`Completed`], [`Conflict`], [`Fenced`] or [`Rejected`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
-#[serde(from = "only::WrittenComplete")]
 pub struct Complete {
     /// The delivered event.
     pub position: Position,
@@ -85,9 +97,19 @@ pub struct Complete {
     /// What the handling produced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<NewEvent>,
-    /// What the handling read. [`Only`] may add an entry that is no guard.
-    #[serde(flatten, serialize_with = "Only::write", skip_serializing_if = "Vec::is_empty")]
+    /// What the handling read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
+    /// Limits the expectations and guards on some keys to some types.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "only::deserialize")]
+    pub only: Option<Only>,
+}
+
+impl Complete {
+    /// A completion without guards.
+    pub fn new(position: Position, token: Token, events: Vec<NewEvent>) -> Self {
+        Self { position, token, events, guards: Vec::new(), only: None }
+    }
 }
 
 /// The handling takes longer; its deadline is renewed.
@@ -367,6 +389,16 @@ pub struct Error {
     /// The request that failed, if it had a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<u64>,
+    /// The delivery whose `complete`, `nack` or `extend` failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
+}
+
+impl Error {
+    /// An error that names no request and no delivery.
+    pub fn new(code: ErrorCode, message: impl Into<String>, help: impl Into<String>) -> Self {
+        Self { code, message: message.into(), help: help.into(), request: None, position: None }
+    }
 }
 
 /// The bus ends this connection; reconnect later unless the code says that it is pointless.
@@ -409,7 +441,7 @@ impl DecodeError {
             Self::UnknownKind { .. } => (ErrorCode::UnknownKind, "use one of the known kinds, or a newer bus"),
             Self::TooLarge { .. } => (ErrorCode::TooLarge, "split the batch"),
         };
-        Error { code, message: self.to_string(), help: help.to_owned(), request: None }
+        Error::new(code, self.to_string(), help)
     }
 }
 
@@ -557,6 +589,7 @@ mod tests {
                 .with_expectation(crate::event::Expectation::Version(Version(4))),
             ],
             guards: vec![Guard { key: Key::of("acc-4"), version: Version(2) }],
+            only: None,
         });
         let text = frame.encode();
         assert!(text.starts_with(r#"{"kind":"publish","request":7"#), "{text}");

@@ -180,7 +180,7 @@ impl Run {
         self.push("bus", What::FrameSent { connection, frame: Frame::from(frame.into()) });
     }
 
-    fn receive(&mut self, connection: u64, frame: impl Into<ToBus>) {
+    pub(crate) fn receive(&mut self, connection: u64, frame: impl Into<ToBus>) {
         self.push("bus", What::FrameReceived { connection, frame: Frame::from(frame.into()) });
     }
 
@@ -260,15 +260,13 @@ impl Run {
     pub(crate) fn greet(&mut self, connection: u64, service: &str, instance: &str, incarnation: u64, credit: u32) {
         self.receive(
             connection,
-            wire::Hello {
-                service: ServiceName::of(service),
-                instance: InstanceName::of(instance),
+            wire::Hello::new(
+                ServiceName::of(service),
+                InstanceName::of(instance),
                 incarnation,
-                types: vec![EventType::of("Debit")],
-                start: wire::Start::Beginning,
+                vec![EventType::of("Debit")],
                 credit,
-                bearer: None,
-            },
+            ),
         );
     }
 
@@ -327,7 +325,7 @@ impl Run {
         events: impl Into<Vec<NewEvent>>,
         guards: impl Into<Vec<Guard>>,
     ) {
-        self.receive(connection, wire::Publish { request, events: events.into(), guards: guards.into() });
+        self.receive(connection, wire::Publish { guards: guards.into(), ..wire::Publish::new(request, events.into()) });
     }
 
     pub(crate) fn receipts(&mut self, connection: u64, request: u64, receipts: impl Into<Vec<Receipt>>) {
@@ -360,7 +358,7 @@ impl Run {
         events: impl Into<Vec<NewEvent>>,
     ) {
         let token = self.token(connection, epoch, attempt);
-        let complete = wire::Complete { position: Position(position), token, events: events.into(), guards: vec![] };
+        let complete = wire::Complete::new(Position(position), token, events.into());
         self.receive(connection, complete);
     }
 
@@ -407,7 +405,7 @@ impl Run {
 
     pub(crate) fn nack(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let token = self.token(connection, epoch, attempt);
-        self.receive(connection, wire::Nack { position: Position(position), token, reason: "it failed".to_owned() });
+        self.receive(connection, wire::Nack::new(Position(position), token, "it failed"));
     }
 
     /// Replaces the store with a backup that was taken after this step.

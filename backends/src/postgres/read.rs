@@ -11,7 +11,6 @@ use dacapo_core::{
         UnhandledEvent,
     },
     system_types,
-    timer::{self, NextTimers},
 };
 use tokio_postgres::types::Type;
 
@@ -88,14 +87,15 @@ impl Log {
 
     pub(super) async fn recovered(&self) -> Result<Snapshot<Recovered>, StoreError> {
         let lines = self.ask(Sight::End, Purpose::LookUp, &reads::STANDING, &[&false]).await?;
-        let mut service_heads = lines.all(Kind::Head, Line::head)?;
-        service_heads.extend(self.finds_timers(Sight::End, Purpose::LookUp).await?.then(timer::waiting_head));
+        let service_heads = lines.all(Kind::Head, Line::head)?;
+        let has_timers = self.finds_timers(Sight::End, Purpose::LookUp).await?;
         Ok(lines.with(Recovered {
             term: lines.row.tenure.term,
             position: lines.end,
             services: lines.all(Kind::Service, Line::service)?,
             service_heads,
             lanes: lines.all(Kind::Lane, Line::lane)?,
+            has_timers,
         }))
     }
 
@@ -116,12 +116,8 @@ impl Log {
     }
 
     pub(super) async fn read(&self, sight: Sight, read: &Read) -> Result<Snapshot<Page>, StoreError> {
-        if let Some(next) = NextTimers::asked_in(read)
-            && let Some(page) = Box::pin(self.next_timers(sight, next)).await?
-        {
-            return Ok(page);
-        }
         match read {
+            Read::NextTimers(next) => Box::pin(self.next_timers(sight, *next)).await,
             Read::Undone { service, after, types, limit } => {
                 self.undone(sight, service, None, after.0, types, *limit).await
             }

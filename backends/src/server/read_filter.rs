@@ -15,7 +15,7 @@ use dacapo_core::{
     personal,
     store::{Query, QueryPage, StoreError},
     streams::{Retirement, has_version},
-    wire::{Error, ErrorCode, Events, Hello, Read, ReadWhat, ToBus},
+    wire::{Error, ErrorCode, Events, Hello, Notice, Read, ReadWhat, ToBus},
 };
 
 use super::{access::Access, shared::Shared};
@@ -199,12 +199,11 @@ impl FrameReader {
     }
 
     fn hello(&mut self, filter: &ReadFilter<'_>, bus: &Bus, hello: &Hello) -> Judgement {
-        if let Err(denied) = filter.may_name(hello.event_types()) {
+        if let Err(denied) = filter.may_name(hello.types.iter()) {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
-        subscription_refused(filter.access, bus, &hello.service, &hello.event_types().cloned().collect::<Vec<_>>())
-            .map_or(Judgement::Pass, Judgement::End)
+        subscription_refused(filter.access, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
     }
 
     /// Filters a page. If nothing is left, but the key has more events, the reader would not know where to continue.
@@ -215,9 +214,8 @@ impl FrameReader {
             None => filter.show(&mut page.events),
             Some(service) => {
                 // Every instance must hear that somebody is forgotten.
-                let is_notice = |event: &Event| {
-                    page.heads.is_empty() && page.request == personal::NOTICE && event.key.as_str() == personal::KEY
-                };
+                let is_personal = page.heads.is_empty() && page.notice() == Some(Notice::Personal);
+                let is_notice = |event: &Event| is_personal && event.key.as_str() == personal::KEY;
                 page.events.retain(|event| filter.shows(event) || is_notice(event));
                 if !self.viewed.is_empty() {
                     let viewed = page.events.iter().filter(|event| self.viewed.contains(&event.event_type));
@@ -249,10 +247,9 @@ fn subscription_refused(access: &Access, bus: &Bus, service: &ServiceName, types
 /// What a retirement forbids, as an error.
 pub(super) fn retired(retirement: &Retirement, effect: &str) -> Error {
     let Retirement { types, on, migration, .. } = retirement;
-    Error {
-        code: ErrorCode::Forbidden,
-        message: format!("{types} is retired on {}, so {effect}", rfc3339_millis(*on)),
-        help: format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
-        request: None,
-    }
+    Error::new(
+        ErrorCode::Forbidden,
+        format!("{types} is retired on {}, so {effect}", rfc3339_millis(*on)),
+        format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
+    )
 }

@@ -123,7 +123,7 @@ impl Lanes {
             // The record is from an earlier session, perhaps even of another log.
             _ if is_of_other_event => self.ready.push_back(key),
             Outcome::Acknowledged => {
-                self.frames.push(Complete { position, token, events: Vec::new(), guards: Vec::new() }.into());
+                self.frames.push(Complete::new(position, token, Vec::new()).into());
                 lane.pop_front();
                 if lane.is_empty() {
                     self.open.remove(&key);
@@ -138,7 +138,7 @@ impl Lanes {
             Outcome::Refused(_) if !was_alone => self.suspects.push_back(key),
             Outcome::Refused(cause) => {
                 let reason = format!("Kafka refuses version {} of {key}: {cause}", sent.version);
-                let nack = Nack { position, token, reason: reason.clone() };
+                let nack = Nack::new(position, token, reason.clone());
                 // A `nack` has no response, but a repeated one is answered with `fenced`, after all deliveries that it has voided.
                 self.frames.extend([nack.clone().into(), nack.into()]);
                 self.open.remove(&key);
@@ -149,14 +149,12 @@ impl Lanes {
         None
     }
 
-    /// This key's next event cannot be sent in this session. With a `pause` it returns to the bus; otherwise it stays open.
-    pub(super) fn hold(&mut self, key: &Key, reason: String, pause: Option<Duration>) {
+    /// This key's next event cannot be sent in this session. It returns to the bus for a pause.
+    pub(super) fn hold(&mut self, key: &Key, reason: String, pause: Duration) {
         self.in_flight.remove(key);
         self.is_isolating = false;
-        if let Some(pause) = pause
-            && let Some(lane) = self.open.remove(key)
-        {
-            let nack = Nack { position: lane[0].event.position, token: lane[0].token, reason };
+        if let Some(lane) = self.open.remove(key) {
+            let nack = Nack::new(lane[0].event.position, lane[0].token, reason);
             self.frames.push(nack.pausing(pause).into());
         }
     }

@@ -47,8 +47,8 @@ struct Outbound<'a> {
     restore: RestoreCheck,
     /// The partitions as they were when this connection began.
     partitions: Partitions,
-    /// When the bus granted pauses to this connection.
-    pauses_since: Option<Timestamp>,
+    /// When this connection began.
+    connected_at: Timestamp,
 }
 
 /// Runs until it is interrupted, or the bus refuses it. `http` is for health and metrics.
@@ -64,7 +64,8 @@ pub fn send_out(
     bridge.monitor(if selection.is_copy() { Direction::Copy } else { Direction::Out }, http)?;
     tracing::info!("sending to the topic {} as the service {service}", bridge.topic.name);
 
-    let hello = bridge.bus.hello(service, instance.name.clone(), selection.types()).with_early_deliveries(true);
+    let mut hello = bridge.bus.hello(service, instance.name.clone(), selection.types());
+    hello.capabilities.early = true;
     let mut link = Link::new(bridge.bus.connectors.clone());
     let (privacy, log_start, lanes, restore, partitions) = Default::default();
     let mut outbound = Outbound {
@@ -77,7 +78,7 @@ pub fn send_out(
         failure: None,
         restore,
         partitions,
-        pauses_since: None,
+        connected_at: bridge.now(),
     };
     loop {
         match outbound.run_connection(&mut link, &hello) {
@@ -99,9 +100,10 @@ impl Outbound<'_> {
             self.producer = Producer::new(&bridge.settings, &bridge.topic.name)?;
             self.lanes.requeue_in_flight(bridge.now());
         }
-        (self.partitions, self.pauses_since) = (partitions, None);
+        self.partitions = partitions;
         self.restore.run(bridge, &self.partitions, self.selection.is_copy())?;
-        let hello = hello.clone().with_pauses(!self.partitions.leaderless.is_empty());
+        let mut hello = hello.clone();
+        hello.capabilities.pauses = !self.partitions.leaderless.is_empty();
         let joined = bridge.wait_for(link.join(hello, bridge.now()))?;
         let (session, welcome) = joined.map_err(|failure| match failure.refusal {
             Some(refusal) => Error::Refused(refusal.to_string()),
@@ -111,6 +113,7 @@ impl Outbound<'_> {
             self.log_start = bridge.log_start()?.unwrap_or_default();
         }
         bridge.status.recover(Part::Bus);
+        self.connected_at = bridge.now();
         self.lanes.begin_session();
         bridge.runtime.block_on(self.serve(session, &welcome))
     }

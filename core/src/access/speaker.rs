@@ -66,7 +66,7 @@ impl Denied {
         } else {
             (ErrorCode::Forbidden, "use a token with that right, or have an administrator make one")
         };
-        Error { code, message: self.to_string(), help: help.to_owned(), request }
+        Error { request, ..Error::new(code, self.to_string(), help) }
     }
 }
 
@@ -270,20 +270,12 @@ mod tests {
 
     fn publish(event_type: &'static str, key: &'static str) -> ToBus {
         let event = NewEvent::new(EventId::of("e-1"), EventType::of(event_type), Key::of(key), Data::null());
-        Publish { request: 7, events: vec![event], guards: Vec::new() }.into()
+        Publish::new(7, vec![event]).into()
     }
 
     fn hello(service: &'static str) -> ToBus {
-        Hello {
-            service: ServiceName::of(service),
-            instance: InstanceName::of("one"),
-            incarnation: 1,
-            types: Vec::new(),
-            start: Start::Now,
-            credit: 1,
-            bearer: None,
-        }
-        .into()
+        Hello { start: Start::Now, ..Hello::new(ServiceName::of(service), InstanceName::of("one"), 1, Vec::new(), 1) }
+            .into()
     }
 
     fn read() -> ToBus {

@@ -33,7 +33,7 @@ use crate::{
     lineage,
     names::{EventType, InstanceName, Key, Position, ServiceName, TokenName, Version},
     store::{Page, Read, UnhandledEvent},
-    wire::{ErrorCode, Events, FromBus, Nack, PAUSES_GRANTED},
+    wire::{ErrorCode, FromBus, Nack, Notice},
 };
 
 const GIVEN_UP_REASON: &str = "an operator gave it up; an earlier attempt may have taken effect";
@@ -61,7 +61,7 @@ impl Bus {
     pub(super) fn stamp_call_delivery(&self, output: &mut Output) {
         if let Output::Send { conn, frame: FromBus::Deliver(deliver) } = output
             && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
-            && self.conns.get(conn).is_some_and(|state| state.is_courier)
+            && self.conns.get(conn).is_some_and(|state| state.capabilities.courier)
             && let Ok(attributes) = deliver.event.attributes.clone().with(call::DELIVERED, &self.now.wall.0.to_string())
         {
             Arc::make_mut(&mut deliver.event).attributes = attributes;
@@ -92,18 +92,15 @@ impl Bus {
         self.services.get(name).and_then(|service| service.instances.get(instance)).is_some_and(|it| it.is_courier)
     }
 
-    /// Tells an instance that this bus supports pauses, by an empty page with a reserved request number.
+    /// Tells an instance that it may pause deliveries.
     pub(super) fn grant_pauses(&mut self, conn: ConnId) {
         let position = self.position_at_start;
-        self.send(
-            conn,
-            Events { request: PAUSES_GRANTED, events: Vec::new(), heads: Vec::new(), position, more: false },
-        );
+        self.send(conn, Notice::PausesGranted.frame(position));
     }
 
     pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, nack: &Nack, pause: Duration) {
         let pause = pause.min(PAUSE_MAX);
-        let gives_back = nack.gives_back() && self.has_call_history;
+        let gives_back = nack.gives_back();
         if !gives_back {
             self.record_attempt(name, key, pause);
         }
@@ -117,7 +114,7 @@ impl Bus {
             return self.enqueue(name, key);
         }
         let Some(lane) = self.lane_mut(name, key) else { return };
-        let reason = lane.pending.front().map(|first| crate::personal::redacted(nack.text(), &first.event));
+        let reason = lane.pending.front().map(|first| crate::personal::redacted(&nack.reason, &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
         lane.disconnects = 0;
         self.start_backoff(name, key, pause);
@@ -209,7 +206,7 @@ impl Bus {
     pub(super) fn park_for_skip(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.get(name).filter(|service| makes_calls(service)) else { return };
         let Some(lane) = service.lanes.get(key) else { return };
-        // The courier of an older release keeps a failing call open.
+        // A courier that does not ask for pauses keeps a failing call open.
         let is_overdue = lane
             .open
             .front()
@@ -255,11 +252,11 @@ impl Bus {
         // The response is built again, because a person may have been forgotten meanwhile.
         let response = response_to(&event, &courier).unwrap_or(response);
         let origin = Origin { service: Some(&courier), ..Origin::bus_caused_by(&event) };
-        let mut outcome = self.admit_batch(std::slice::from_ref(&response), &[], facts, &origin);
+        let mut outcome = self.admit_batch(std::slice::from_ref(&response), &[], None, facts, &origin);
         // An import may have taken its id.
         if matches!(outcome, Outcome::Refused(Refusal::IdHasOtherContent, _)) {
             let renamed = NewEvent { id: self.next_system_event_id(), ..response };
-            outcome = self.admit_batch(&[renamed], &[], facts, &origin);
+            outcome = self.admit_batch(&[renamed], &[], None, facts, &origin);
         }
         let action = match &outcome {
             Outcome::Accepted(produced) => Unpark::Skip(produced),

@@ -10,7 +10,7 @@ use std::hash::{Hash, Hasher};
 
 use super::{
     Bus, Output,
-    group_commit::{GroupCommit, Outbox, QueuedOutput},
+    group_commit::{GroupCommit, Outbox},
     judge::{Inbox, QueuedMessage},
     knowledge::Knowledge,
     probes::ProbeSchedule,
@@ -58,8 +58,6 @@ impl Bus {
             now,
             stopped,
             draining,
-            has_call_history: _,     // It never changes.
-            has_routines: _,         // Nor does this.
             is_restore_suspected: _, // No search has it.
             pending_untried_records,
             outbox,
@@ -115,11 +113,11 @@ impl Bus {
         let is_cache_tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, is_cache_tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, last_seen, open_reads, is_early, pauses, is_courier, retries_parked, barrier } = conn;
-            if *is_early {
+            let Conn { instance, last_seen, open_reads, capabilities, barrier } = conn;
+            if capabilities.early {
                 barrier.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, open_reads, pauses, is_courier, retries_parked, base.now.since(*last_seen)).hash(to);
+            (id, instance, open_reads, capabilities, base.now.since(*last_seen)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);
@@ -144,18 +142,16 @@ impl Bus {
 fn outbox_digest(outbox: &Outbox, base: &Base<'_>, to: &mut StableHasher) {
     let Outbox { ready, held } = outbox;
     ready.len().hash(to);
-    for queued in ready {
-        output_digest(queued, base, to);
+    for output in ready {
+        output_digest(output, base, to);
     }
-    for (barrier, queued) in held {
+    for (barrier, output) in held {
         base.ahead(*barrier).hash(to);
-        output_digest(queued, base, to);
+        output_digest(output, base, to);
     }
 }
 
-fn output_digest(queued: &QueuedOutput, base: &Base<'_>, to: &mut StableHasher) {
-    let QueuedOutput { output, delivery } = queued;
-    delivery.hash(to);
+fn output_digest(output: &Output, base: &Base<'_>, to: &mut StableHasher) {
     // The numbers only keep the variants apart in the hash.
     match output {
         Output::Commit(commit) => commit_digest(commit, base, to),

@@ -9,10 +9,10 @@ use super::{Bus, ConnId, batch::Facts, deliver::WithdrawalReason, moves::UNMATCH
 use crate::{
     event::{Event, NewEvent, Refusal},
     names::{Key, Version},
-    personal::{self, AffectedKeys, Book, Change, NOTICE, Rule, Salts},
+    personal::{self, AffectedKeys, Book, Change, Rule, Salts},
     planted::Bug,
     store::{LaneChange, LaneRecord, Page, Read},
-    wire::{Events, Fenced, FromBus},
+    wire::{Events, Fenced, FromBus, Notice},
 };
 
 /// Replaces the reason of a parked lane in places that a forgetting could not erase.
@@ -84,9 +84,7 @@ impl Bus {
         if self.config.planted.is(Bug::ForgettingOmitsKey) {
             affected.keys.pop_first();
         }
-        if self.has_routines {
-            forgetting.attributes = affected.attributes(&persons);
-        }
+        forgetting.attributes = affected.attributes(&persons);
     }
 
     /// Puts a lane on the durable list.
@@ -118,7 +116,7 @@ impl Bus {
     pub(super) fn update_book(&mut self) {
         match self.group_commit.commit.events.last().and_then(|event| self.personal.book.apply(event)) {
             Some(Change::Declared(_)) => self.broadcast_book_notice(),
-            Some(Change::Forgotten(_)) => {
+            Some(Change::Forgotten(_) | Change::NewLog) => {
                 self.fence_forgotten();
                 self.broadcast_book_notice();
                 self.end_pauses();
@@ -131,7 +129,7 @@ impl Bus {
     pub(super) fn send_book_notice(&mut self, conn: ConnId) {
         if !self.personal.book.is_empty() && self.personal.deferred_reads.is_none() {
             let (events, position) = (self.personal.book.notice(), self.knowledge.position);
-            self.send(conn, Events { request: NOTICE, events, heads: Vec::new(), position, more: false });
+            self.send(conn, Events { events, ..Notice::Personal.frame(position) });
         }
     }
 

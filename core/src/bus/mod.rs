@@ -71,7 +71,6 @@ pub use io::{
     Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
     TypesStatus,
 };
-pub use pauses::PAUSED_FOR_DOUBT;
 pub(crate) use probes::PROBED_BY;
 
 use crate::{
@@ -90,7 +89,7 @@ use crate::{
 use batch::Apart;
 use commit_wait::CommitWait;
 use existing::{Existing, existing};
-use group_commit::{GroupCommit, Outbox, QueuedOutput};
+use group_commit::{GroupCommit, Outbox};
 use judge::Inbox;
 use key_timers::KeyTimers;
 use knowledge::Knowledge;
@@ -116,7 +115,6 @@ pub struct Config {
 
 /// The state machine of the bus. The module's documentation describes how to drive it.
 #[derive(Debug, Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Bus {
     config: Config,
     term: Term,
@@ -124,10 +122,6 @@ pub struct Bus {
     position_at_start: Position,
     /// Nothing is delivered any more: the process is about to end.
     draining: bool,
-    /// Whether calls are delivered with their history. False only in the runs of older plans; see [`call_history`].
-    has_call_history: bool,
-    /// False only in the runs of older plans; see [`Bus::without_routines`].
-    has_routines: bool,
     /// Its log may have been restored, and nobody has decided yet; see [`pauses`].
     is_restore_suspected: bool,
     /// The couriers whose [record of untried calls](untried_calls) is to be written.
@@ -187,8 +181,6 @@ impl Bus {
             now,
             stopped: false,
             draining: false,
-            has_call_history: true,
-            has_routines: true,
             is_restore_suspected: false,
             pending_untried_records: BTreeSet::new(),
             outbox: Outbox::default(),
@@ -197,7 +189,7 @@ impl Bus {
             knowledge: Knowledge::new(recovered.position),
             inbox: Inbox::default(),
             personal: forgetting::Personal::default(),
-            key_timers: KeyTimers::new(heads.contains_key(&crate::timer::waiting_head().0)),
+            key_timers: KeyTimers::new(recovered.has_timers),
             conns: BTreeMap::new(),
             throttled: BTreeSet::new(),
             streams: BTreeMap::new(),
@@ -230,21 +222,6 @@ impl Bus {
         bus.read_untried_calls();
         bus.run_until_idle();
         bus
-    }
-
-    /// Makes the bus deliver calls as they are in the log: for the runs of older plans.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_call_history(self) -> Self {
-        Self { has_call_history: false, ..self }
-    }
-
-    /// For the runs of older plans: the bus then records no untried calls, names no keys in a forgetting, and does not
-    /// probe after an ordinary success.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_routines(self) -> Self {
-        Self { has_routines: false, ..self }
     }
 
     /// Takes one input. Drain [`poll_output`](Self::poll_output) afterwards.
@@ -284,15 +261,9 @@ impl Bus {
 
     /// The next output, in order; `None` when all are drained.
     pub fn poll_output(&mut self) -> Option<Output> {
-        self.poll_said().map(|(output, _)| output)
-    }
-
-    /// The next output. If it is an error about a delivery, the delivery's position comes with it. A driver that writes
-    /// frames adds that position to the frame, as [`Refused`](crate::wire::Refused).
-    pub fn poll_said(&mut self) -> Option<(Output, Option<Position>)> {
-        let QueuedOutput { mut output, delivery } = self.outbox.pop()?;
+        let mut output = self.outbox.pop()?;
         self.stamp_call_delivery(&mut output);
-        Some((output, delivery))
+        Some(output)
     }
 
     /// When [`Input::Timeout`] is due; none if the bus waits for nothing.
@@ -309,11 +280,6 @@ impl Bus {
     /// How many deliveries are open. A bus that shuts down waits for them, so that nothing is handled twice.
     pub fn open_deliveries(&self) -> usize {
         self.open_keys.len()
-    }
-
-    /// The end of the log as committed.
-    pub fn durable_position(&self) -> Position {
-        self.knowledge.durable
     }
 
     /// Whether a service takes a type.
@@ -516,15 +482,13 @@ impl Bus {
     }
 
     fn send_error(&mut self, conn: ConnId, code: ErrorCode, message: &str, help: &str, request: Option<u64>) {
-        self.send(conn, Error { code, message: message.to_owned(), help: help.to_owned(), request });
+        self.send(conn, Error { request, ..Error::new(code, message, help) });
     }
 
     /// Sends an `OutOfTurn` error about the delivery of the event at `position`.
     fn send_out_of_turn(&mut self, conn: ConnId, position: Position, message: &str, help: &str) {
-        let (message, help) = (message.to_owned(), help.to_owned());
-        let frame = Error { code: ErrorCode::OutOfTurn, message, help, request: None }.into();
-        let queued = QueuedOutput { output: Output::Send { conn, frame }, delivery: Some(position) };
-        self.outbox.push(self.group_commit.barrier(), queued);
+        let frame = Error { position: Some(position), ..Error::new(ErrorCode::OutOfTurn, message, help) }.into();
+        self.outbox.push(self.group_commit.barrier(), Output::Send { conn, frame });
     }
 
     /// Appends an event of the bus's own on the service's reserved key, and returns its position.

@@ -5,7 +5,6 @@
 use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Event, store::Query};
-use futures_util::{Stream, stream};
 use hyper::{
     StatusCode,
     header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue},
@@ -102,11 +101,6 @@ impl Follow {
                 Err(error) => return Some(Err(error)),
             }
         }
-    }
-
-    /// Turns this into a [`Stream`] of what [`next`](Self::next) returns.
-    pub fn into_stream(self) -> impl Stream<Item = Result<Followed, ClientError>> + Send {
-        stream::unfold(self, async |mut follow| Some((follow.next().await?, follow)))
     }
 }
 

@@ -66,7 +66,7 @@ impl AnyInstance {
         let SystemEvent { key, event_type, data, .. } = Change::Declared(rule).event(None);
         let events = vec![NewEvent::new(ids::declared(&self.name, &data), event_type, key, data)];
         let request = self.questions.ask(Purpose::Declaration(index), self.now.monotonic);
-        self.send(Publish { request, events, guards: Vec::new() });
+        self.send(Publish::new(request, events));
     }
 
     /// Handles the receipt of a declaration. The instance does no work without them, or its values would stay in the log for ever.
@@ -188,7 +188,7 @@ impl MissedForgettings {
             return false;
         }
         for event in changes.iter().filter(|event| event.position > self.after) {
-            if let Some(Change::Forgotten(_)) = Change::of(event) {
+            if Change::of(event).is_some_and(|change| change.is_forgetting()) {
                 let Some(keys) = AffectedKeys::named_in(event) else { return false };
                 self.keys.extend(keys);
             }

@@ -127,6 +127,10 @@ pub trait Machine: Send {
     fn undeclared(&self) -> Option<&str> {
         None
     }
+    /// Why it has output [`Output::Exit`] without being asked to end.
+    fn failure(&self) -> Option<crate::outside::BusTooOld> {
+        None
+    }
     /// The names of its timers whose ticks do not get their work done, each with the reason.
     fn failing_timers(&self) -> Vec<(&'static str, String)> {
         Vec::new()
@@ -155,27 +159,12 @@ pub trait Machine: Send {
     /// Says where its read models keep their files. Drivers call this before [`Input::Started`].
     #[doc(hidden)]
     fn keep_data_in(&mut self, _directory: &crate::read_model::DataDirectory) {}
-    /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
+    /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Capabilities::early), if it can take them.
     /// Drivers call this before [`Input::Started`].
     fn allow_early_deliveries(&mut self) {}
-    /// Lets it limit what reading a state demands to the types that it folds, by [`Only`](dacapo_core::wire::Only).
-    /// Drivers call this before [`Input::Started`].
-    fn allow_narrow_guards(&mut self) {}
-    /// Lets a step run again for each state that arrives, as in 0.5.0. The simulator calls this for older plans.
-    #[doc(hidden)]
-    fn wake_for_each_state(&mut self) {}
-    /// Lets a failure count however stale the states are that it has read, as in 0.6.0. The simulator calls this for older plans.
-    #[doc(hidden)]
-    fn trust_failures(&mut self) {}
-    /// Lets a GET show states of different times, as in 0.7.0. The simulator calls this for older plans.
-    #[doc(hidden)]
-    fn trust_responses(&mut self) {}
     /// Lets it record when it has obeyed a forgetting. The simulator calls this for plans that forget persons.
     #[doc(hidden)]
     fn record_forgettings(&mut self) {}
-    /// Lets it end at once, and treat calls as 0.6.0 did. The simulator calls this for older plans.
-    #[doc(hidden)]
-    fn behave_as_0_6(&mut self) {}
     /// Lets a traced instance record the time of each request, as all others do. That changes a fingerprint, so the simulator
     /// calls this only for runs with rules.
     #[doc(hidden)]

@@ -355,9 +355,9 @@ impl AnyInstance {
             }
             (Phase::Publish { batch, sent, .. }, _) if is_up && !*sent && !self.requests.throttled => {
                 *sent = true;
-                let Batch { events, guards } = batch.clone();
+                let Batch { events, guards, only } = batch.clone();
                 let request = self.questions.ask(Purpose::Publish(id), self.now.monotonic);
-                self.send(Publish { request, events, guards });
+                self.send(Publish { request, events, guards, only });
             }
             (Phase::Run, _) => self.run_route(id),
             // It waits for an answer, for a session, or for `resume`.
@@ -448,9 +448,9 @@ impl AnyInstance {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         let records = std::mem::take(&mut ran.records);
         // With `state_fresh_for`, the user has chosen not to ask the bus.
-        let confirms_responses = !self.trusts_responses && self.config.state_fresh_for.is_zero();
-        // Against torn reads, a failure and a response have their states confirmed. Only older plans trust them without that.
-        if response.status == 500 && !self.trusts_failures {
+        let confirms_responses = self.config.state_fresh_for.is_zero();
+        // Against torn reads, a failure and a response have their states confirmed.
+        if response.status == 500 {
             stale.extend(open.failure_reads.unconfirmed(ran.reads, self.input, &self.states));
         } else if response.status < 500 && confirms_responses {
             let doubted = open.response_reads.unconfirmed_for_response(ran.guarded_reads(), self.input, &self.states);

@@ -13,8 +13,7 @@ use std::time::Duration;
 use dacapo_core::{
     Timestamp,
     digest::digest_of,
-    streams::Instead,
-    wire::{self, Bye, ErrorCode, FromBus, Hello, Ping, Ready, Welcome},
+    wire::{self, Bye, Capabilities, ErrorCode, FromBus, Hello, Ping, Ready, Welcome},
 };
 
 use super::{AnyInstance, Output};
@@ -52,8 +51,6 @@ pub(super) struct Session {
     /// The log has been identified, so the instance's cached knowledge and unfinished work are valid again.
     pub(super) resumed: bool,
     pub(super) ready: bool,
-    /// The bus has announced that it supports pauses.
-    pub(super) may_pause: bool,
 }
 
 impl Session {
@@ -85,9 +82,7 @@ impl Session {
 pub(super) struct Connection {
     /// Its `hello` asks for early deliveries.
     pub(super) is_early: bool,
-    /// Its `hello` asks for pauses.
-    pub(super) wants_pauses: bool,
-    /// Its `hello` says that it is a courier.
+    /// Its `hello` says that it is a courier, and asks for pauses.
     pub(super) is_courier: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
@@ -97,7 +92,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { is_early: false, wants_pauses: false, is_courier: false, link: Link::Idle, attempts: 0, nonce: 0 }
+        Self { is_early: false, is_courier: false, link: Link::Idle, attempts: 0, nonce: 0 }
     }
 
     pub(super) fn session(&self) -> Option<&Session> {
@@ -151,14 +146,20 @@ impl AnyInstance {
             service: self.name.clone(),
             instance: self.config.name.clone(),
             incarnation: self.config.incarnation,
-            types: self.types.iter().cloned().chain(self.service.instead().iter().map(Instead::entry)).collect(),
+            types: self.types.clone(),
+            moves: self.service.instead(),
             start: self.traced_start(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
+            capabilities: Capabilities {
+                early: self.connection.is_early,
+                pauses: self.connection.is_courier,
+                courier: self.connection.is_courier,
+                retry_parked: self.service.retries_parked(),
+                list_types: self.dropped.known.has_enums,
+            },
         };
-        let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
-        let hello = hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked());
-        self.send(hello.with_list_types(self.dropped.known.has_enums && !self.behaves_as_0_6));
+        self.send(hello);
     }
 
     pub(super) fn on_disconnected(&mut self) {
@@ -225,8 +226,8 @@ impl AnyInstance {
 
     fn on_welcome(&mut self, welcome: Welcome) {
         let now = self.now.monotonic;
-        let (resumed, ready, may_pause) = (false, false, false);
-        let mut session = Session { welcome, received_at: now, sent_at: now, ping_at: now, resumed, ready, may_pause };
+        let (resumed, ready) = (false, false);
+        let mut session = Session { welcome, received_at: now, sent_at: now, ping_at: now, resumed, ready };
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;
@@ -314,8 +315,8 @@ impl AnyInstance {
     }
 
     pub(super) fn begin_shutdown(&mut self) {
-        // A second demand to exit ends the instance at once. In the plans of 0.6.0, so does the first.
-        if std::mem::replace(&mut self.is_leaving, true) || self.behaves_as_0_6 {
+        // A second demand to exit ends the instance at once.
+        if std::mem::replace(&mut self.is_leaving, true) {
             return self.shut_down();
         }
         if !self.connection.is_up() {

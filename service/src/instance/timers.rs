@@ -112,7 +112,7 @@ impl Timers {
         }
     }
 
-    /// Handles the bus's answer to a failure report. It is repeated only if the bus was busy: an older bus refuses all reports.
+    /// Handles the bus's answer to a failure report. It is repeated only if the bus was busy, since any other refusal would recur.
     pub(super) fn report_answered(&mut self, timer: usize, was_busy: bool) {
         self.all[timer].health.is_unreported &= was_busy;
     }
@@ -171,7 +171,7 @@ impl AnyInstance {
             let request = self.questions.ask(Purpose::TickReport(index), self.now.monotonic);
             let id = ids::reported(&self.name, &(&self.config.name, self.config.incarnation, self.now.wall, request));
             let events = vec![TickFailed::event(id, &self.name, timer.name(), cause)];
-            self.send(Publish { request, events, guards: Vec::new() });
+            self.send(Publish::new(request, events));
         }
     }
 

@@ -5,7 +5,7 @@
 //! An outside that is down holds up neither the service nor its other outsides.
 //!
 //! Between two attempts it gives the delivery back to the bus as a *pause*, so that a waiting call takes no credit from
-//! other keys. With a bus that does not support pauses, it keeps the delivery.
+//! other keys.
 //!
 //! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules. [`lateness`] says
 //! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is requested again, and [`leaving`] how calls are
@@ -23,17 +23,17 @@ use std::{
 use dacapo_core::{
     Event, EventId, EventType, Key, Now, Position, ServiceName, Timestamp, Version,
     digest::digest_of,
-    personal::{FORGOTTEN, NOTICE},
+    personal::FORGOTTEN,
     planted::Bug,
     trace::What,
-    wire::{Credit, Events, FromBus, GIVE_BACK, Read, ReadWhat},
+    wire::{Credit, Events, FromBus, Notice, Read, ReadWhat},
 };
 
 use self::leaving::Leaving;
 use super::{
     Body, HeaderNames, Heard, Reply, Transport,
     broken::BrokenResponses,
-    bus_clock::BusClock,
+    bus_clock::{BusClock, lacks_bus_time},
     call::{Outcome, RequestedCall, request_type},
     doubt::Doubts,
     earlier_calls::Histories,
@@ -72,6 +72,16 @@ impl OutsideError {
     }
 }
 
+/// A courier has ended, since its bus lacks what makes calls safe.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the courier {courier} cannot make calls: the bus is older than 0.8.0, since it delivered a call without its time; \
+     upgrade the bus, then start this service again"
+)]
+pub struct BusTooOld {
+    courier: ServiceName,
+}
+
 /// The name under which the bus knows a courier: `orders.payments`.
 pub fn courier_name(service: &ServiceName, outside: &ServiceName) -> Result<ServiceName, OutsideError> {
     ServiceName::new(format!("{service}.{outside}"))
@@ -89,7 +99,6 @@ enum SendStatus {
 /// Makes the calls of one service to one outside. [`ServiceRunner`](crate::ServiceRunner) and the simulator start one
 /// beside each instance.
 #[derive(Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Courier<T> {
     instance: Instance<CallService>,
     transport: T,
@@ -112,8 +121,7 @@ pub struct Courier<T> {
     leaving: Option<Leaving>,
     /// The bus has asked for its calls back, and has delivered none since.
     is_recalled: bool,
-    /// See [`Machine::behave_as_0_6`].
-    is_of_0_6: bool,
+    failure: Option<BusTooOld>,
 }
 
 impl<T: Transport> Courier<T> {
@@ -128,8 +136,7 @@ impl<T: Transport> Courier<T> {
         let answering = CallService { name, takes: event_type, outcomes: BTreeMap::new(), broken, doubts };
         let ignores_key_lifetime = config.planted.is(Bug::CallOutlivesKey);
         let mut instance = Instance::new(answering, config);
-        instance.inner.ask_for_pauses(true);
-        instance.inner.greet_as_courier(true);
+        instance.inner.greet_as_courier();
         let (open, paused) = (BTreeMap::new(), BTreeMap::new());
         Self {
             instance,
@@ -148,7 +155,7 @@ impl<T: Transport> Courier<T> {
             records: Vec::new(),
             leaving: None,
             is_recalled: false,
-            is_of_0_6: false,
+            failure: None,
         }
     }
 
@@ -163,31 +170,6 @@ impl<T: Transport> Courier<T> {
     #[must_use]
     pub fn with_header_names(self, names: HeaderNames) -> Self {
         Self { header_names: Arc::new(names), ..self }
-    }
-
-    /// Judges ages by its own wall clock, and does not identify itself to the bus as a courier. Older simulator plans need this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn by_own_clock(mut self) -> Self {
-        self.instance.inner.greet_as_courier(false);
-        self
-    }
-
-    /// Keeps its deliveries between attempts, even if the bus supports pauses. Older simulator plans need this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_pauses(mut self) -> Self {
-        self.instance.inner.ask_for_pauses(false);
-        self
-    }
-
-    /// Treats every 409 as final, reports no doubt, ignores jumps of the wall clock, and shuts down within 2 s.
-    /// Older simulator plans need this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_doubt(mut self) -> Self {
-        self.instance.service_mut().doubts = None;
-        self
     }
 
     #[cfg(any(feature = "net", test))]
@@ -273,7 +255,7 @@ impl<T: Transport> Courier<T> {
     fn retries_broken_body(&mut self, attempt: u64, body: &Body) -> bool {
         let Some(open) = self.open.values().find(|open| open.attempt == Some(attempt)) else { return false };
         let (Some((status @ 200..300, _)), Body::BrokenOff(_)) = (open.status, body) else { return false };
-        if !open.call.is_final(status) || !self.is_safe_to_repeat(open) || self.is_of_0_6 {
+        if !open.call.is_final(status) || !self.is_safe_to_repeat(open) {
             return false;
         }
         self.instance.service_mut().broken.record(&open.event, open.outcome(Some(status), body.clone()))
@@ -374,32 +356,44 @@ impl<T: Transport> Courier<T> {
                 answering.broken.forget(completed.position);
             }
             // The bus asks for the calls that are not being attempted.
-            FromBus::Events(Events { request: GIVE_BACK, .. }) => self.is_recalled = true,
+            FromBus::Events(page) if page.notice() == Some(Notice::GiveBack) => self.is_recalled = true,
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
                 let now = self.clock.now(now);
                 self.receive_history_page(now, page);
                 return self.on_earlier_calls(now, page);
             }
+            FromBus::Deliver(deliver) if lacks_bus_time(&deliver.event) => return self.end_on_old_bus(now),
             FromBus::Deliver(deliver) => {
                 self.is_recalled = false;
-                if self.leaving.is_some() && !self.is_of_0_6 {
+                if self.leaving.is_some() {
                     // A new session starts with the credit of its `hello`, so withdraw that again.
                     self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
                 }
                 self.clock.on_delivery(now, &deliver.event);
             }
             // The log may have been replaced, or may have lost personal values.
-            FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => {
-                self.histories.clear();
-                self.used_keys = UsedKeys::default();
-                self.open.values_mut().for_each(|open| open.uses = None);
-            }
+            FromBus::Welcome(_) => self.drop_earlier_calls(),
+            FromBus::Events(page) if page.notice() == Some(Notice::Personal) => self.drop_earlier_calls(),
             _ => {}
         }
         self.instance.handle_input(now, Input::Frame(frame));
     }
 
-    /// Gives a call back to the bus until its next attempt. It stays open if the bus takes no pause, or after a broken 2xx.
+    /// Ends at once, with no further attempt. The calls stay in the log.
+    fn end_on_old_bus(&mut self, now: Now) {
+        self.failure = Some(BusTooOld { courier: self.instance.service().name.clone() });
+        self.open.clear();
+        self.instance.handle_input(now, Input::Shutdown);
+    }
+
+    /// Drops all that was read of earlier calls.
+    fn drop_earlier_calls(&mut self) {
+        self.histories.clear();
+        self.used_keys = UsedKeys::default();
+        self.open.values_mut().for_each(|open| open.uses = None);
+    }
+
+    /// Gives a call back to the bus until its next attempt. It stays open after a broken 2xx.
     fn pause(&mut self, position: Position, pause: Duration) {
         let reason = self.open.get(&position).and_then(|open| open.progress.last_failure.clone());
         self.pause_because(position, pause, &reason.unwrap_or_default());
@@ -409,7 +403,7 @@ impl<T: Transport> Courier<T> {
         let Entry::Occupied(open) = self.open.entry(position) else { return };
         let pause = pause.min(self.transport.hurries_in().unwrap_or(Duration::MAX));
         let (event, answering) = (&open.get().event, self.instance.service());
-        let is_untried = !self.is_of_0_6 && answering.doubts.as_ref().is_some_and(|doubts| doubts.is_untried(event));
+        let is_untried = answering.doubts.as_ref().is_some_and(|doubts| doubts.is_untried(event));
         if answering.broken.first_of(event).is_some() || !self.instance.inner.pause(event, pause, reason, is_untried) {
             return;
         }
@@ -470,9 +464,7 @@ impl<T: Transport> Machine for Courier<T> {
         if self.leaving.is_none() && !self.is_recalled {
             return self.begin_attempts(bus_now);
         }
-        if !self.is_of_0_6 {
-            self.give_calls_back();
-        }
+        self.give_calls_back();
         self.shut_down_if_done(now);
     }
 
@@ -498,9 +490,8 @@ impl<T: Transport> Machine for Courier<T> {
         self.instance.logs_replaced()
     }
 
-    fn behave_as_0_6(&mut self) {
-        self.is_of_0_6 = true;
-        self.instance.behave_as_0_6();
+    fn failure(&self) -> Option<BusTooOld> {
+        self.failure.clone()
     }
 
     fn check_invariants(&self) {
@@ -532,7 +523,7 @@ struct CallService {
     /// The outcomes of finished calls. Each has the id of its request event, since a replaced log has another at that position.
     outcomes: BTreeMap<Position, (EventId, Outcome)>,
     broken: BrokenResponses,
-    /// `None` in a courier [without doubt](Courier::without_doubt).
+    /// `None` only under the planted bug `conflict-is-final`, where the courier takes every status as certain.
     doubts: Option<Doubts>,
 }
 

@@ -5,7 +5,6 @@ use std::{ops::ControlFlow, sync::Arc};
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, Version,
     store::{Page, Read, StoreError, Taken, UnhandledEvent},
-    timer::NextTimers,
 };
 use rusqlite::{OptionalExtension, types::Value};
 
@@ -33,11 +32,8 @@ fn check_key<'a>(key: &Key, events: impl IntoIterator<Item = &'a Arc<Event>>) ->
 
 impl Snapshot<'_> {
     pub(in crate::sqlite) fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
-        // A request for timers is encoded as a `Read::Undone` of a reserved service.
-        if let Some(next) = NextTimers::asked_in(read) {
-            return self.next_timers(next);
-        }
         match read {
+            Read::NextTimers(next) => self.next_timers(*next),
             Read::Undone { service, after, types, limit } => {
                 let scan = Scan::log(Order::OldestFirst)
                     .and(UNHANDLED, self.service_number(service)?)

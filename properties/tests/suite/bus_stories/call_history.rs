@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId, Input},
     call::UNTRIED,
-    wire::{Bye, Deliver, FromBus, GIVE_BACK, Hello, Nack, Ready, Start},
+    wire::{Bye, Capabilities, Deliver, FromBus, Hello, Nack, Notice, Ready},
 };
 use serde_json::{Value, json};
 
@@ -22,16 +22,11 @@ fn name() -> ServiceName {
 fn courier(world: &mut World) -> ConnId {
     let conn = world.connect();
     let (instance, types) = (InstanceName::of("one"), vec![EventType::of(CALL)]);
-    let hello = Hello {
-        service: name(),
-        instance,
-        incarnation: conn.0,
-        types,
-        start: Start::Beginning,
-        credit: 4,
-        bearer: None,
-    };
-    world.say(conn, hello.with_pauses(true).of_courier(true));
+    let hello = Hello::new(name(), instance, conn.0, types, 4);
+    world.say(
+        conn,
+        Hello { capabilities: Capabilities { pauses: true, courier: true, ..Capabilities::default() }, ..hello },
+    );
     world.heard(conn);
     world.say(conn, Ready {});
     conn
@@ -53,7 +48,7 @@ fn seconds_added(deliver: &Deliver) -> u64 {
 }
 
 fn pause(deliver: &Deliver, reason: &str, seconds: u64) -> Nack {
-    let nack = Nack { position: deliver.event.position, token: deliver.token, reason: reason.to_owned() };
+    let nack = Nack::new(deliver.event.position, deliver.token, reason);
     nack.pausing(Duration::from_secs(seconds))
 }
 
@@ -90,7 +85,7 @@ fn a_call_is_untried_only_if_its_last_delivery_ended_with_that_word() {
         let deliver = world.delivered(conn).remove(0);
         marks.push(deliver.event.attributes.get(UNTRIED).map(str::to_owned));
         world.credit(conn, 0);
-        assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+        assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.notice() == Some(Notice::GiveBack)));
         if says_untried {
             world.say(conn, pause(&deliver, "", 0).untried());
         }
@@ -106,7 +101,7 @@ fn a_paused_courier_is_asked_for_its_calls_which_can_then_be_skipped() {
     call(&mut world);
     let deliver = world.delivered(conn).remove(0);
     world.admin(Admin::Pause { service: name() });
-    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.notice() == Some(Notice::GiveBack)));
     world.say(conn, pause(&deliver, "", 0).untried());
     let skipped = world.admin(Admin::Skip { service: name(), key: Key::of("ann") });
     assert!(matches!(skipped, AdminAnswer::Done(_)), "{skipped:?}");
@@ -129,7 +124,7 @@ fn drained() -> World {
     call_on(&mut world, "held");
     let held = world.delivered(conn).remove(1);
     world.input(Input::Drain);
-    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.notice() == Some(Notice::GiveBack)));
     world.say(conn, pause(&held, "", 0).untried());
     call_on(&mut world, "late");
     world

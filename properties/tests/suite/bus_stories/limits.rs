@@ -9,7 +9,7 @@ use dacapo_core::{
         BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX, TYPES_PER_SERVICE_MAX,
         UNATTENDED_PENDING_MAX,
     },
-    wire::{Bye, ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild, Start},
+    wire::{Bye, ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild},
 };
 
 use super::world::{World, at, event, guard, refusal};
@@ -309,7 +309,7 @@ fn what_one_batch_may_be() {
     let mut large = event("large", "k");
     large.data = Data::of(&"x".repeat(DATA_BYTES_MAX));
     assert_eq!(refusal(&world.publish(vec![large])[0]), Refusal::DataTooLarge);
-    world.say(conn, Publish { request: 99, events: vec![], guards: vec![] });
+    world.say(conn, Publish::new(99, vec![]));
     assert!(world.log.events().is_empty());
 }
 
@@ -332,15 +332,13 @@ fn types_per_key_max() {
 fn types_per_service_max() {
     let mut world = World::new();
     let conn = world.connect();
-    let hello = Hello {
-        service: ServiceName::of("s"),
-        instance: dacapo_core::InstanceName::of("i"),
-        incarnation: 1,
-        types: (0..=TYPES_PER_SERVICE_MAX).map(|index| EventType::of(format!("T{index}"))).collect(),
-        start: Start::Beginning,
-        credit: 1,
-        bearer: None,
-    };
+    let hello = Hello::new(
+        ServiceName::of("s"),
+        dacapo_core::InstanceName::of("i"),
+        1,
+        (0..=TYPES_PER_SERVICE_MAX).map(|index| EventType::of(format!("T{index}"))).collect(),
+        1,
+    );
     world.say(conn, hello);
     assert_eq!(world.errors(conn), [ErrorCode::LimitReached]);
 }

@@ -10,7 +10,10 @@ use dacapo_core::{
     ServiceName, Source, Timestamp, Version, WallTime,
     bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
     store::{Found, Page, StoreError},
-    wire::{Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Ping, Publish, Ready, Receipts, Start, ToBus},
+    wire::{
+        Capabilities, Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Only, Ping, Publish, Ready, Receipts,
+        ToBus,
+    },
 };
 use dacapo_properties::model::Log;
 
@@ -242,16 +245,17 @@ impl World {
     }
 
     pub(crate) fn hello(&mut self, conn: ConnId, service: &str, instance: &str, incarnation: u64, credit: u32) {
-        let hello = Hello {
-            service: ServiceName::of(service.to_owned()),
-            instance: InstanceName::of(instance.to_owned()),
+        let hello = Hello::new(
+            ServiceName::of(service.to_owned()),
+            InstanceName::of(instance.to_owned()),
             incarnation,
-            types: vec![EventType::of("Noted")],
-            start: Start::Beginning,
+            vec![EventType::of("Noted")],
             credit,
-            bearer: None,
-        };
-        self.say(conn, hello.with_early_deliveries(self.asks_early));
+        );
+        self.say(
+            conn,
+            Hello { capabilities: Capabilities { early: self.asks_early, ..Capabilities::default() }, ..hello },
+        );
     }
 
     /// An instance that is ready for deliveries.
@@ -264,9 +268,19 @@ impl World {
 
     /// Publishes a batch and tells its receipts, if they came at once.
     pub(crate) fn publish_on(&mut self, conn: ConnId, events: Vec<NewEvent>, guards: Vec<Guard>) -> Vec<Receipt> {
+        self.publish_limited(conn, events, guards, None)
+    }
+
+    pub(crate) fn publish_limited(
+        &mut self,
+        conn: ConnId,
+        events: Vec<NewEvent>,
+        guards: Vec<Guard>,
+        only: Option<Only>,
+    ) -> Vec<Receipt> {
         self.requests += 1;
         let request = self.requests;
-        self.say(conn, Publish { request, events, guards });
+        self.say(conn, Publish { request, events, guards, only });
         let of_request =
             |frame: &FromBus| matches!(frame, FromBus::Receipts(Receipts { request: of, .. }) if *of == request);
         let frames = self.sent.entry(conn).or_default();
@@ -288,12 +302,12 @@ impl World {
     }
 
     pub(crate) fn complete(&mut self, conn: ConnId, deliver: &Deliver, events: Vec<NewEvent>) {
-        let complete = Complete { position: deliver.event.position, token: deliver.token, events, guards: Vec::new() };
+        let complete = Complete::new(deliver.event.position, deliver.token, events);
         self.say(conn, complete);
     }
 
     pub(crate) fn nack(&mut self, conn: ConnId, deliver: &Deliver) {
-        let nack = Nack { position: deliver.event.position, token: deliver.token, reason: "it does not work".into() };
+        let nack = Nack::new(deliver.event.position, deliver.token, "it does not work");
         self.say(conn, nack);
     }
 

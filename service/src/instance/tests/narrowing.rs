@@ -9,7 +9,6 @@ type Act = fn(&mut Context<'_, Sum>, Key);
 /// It has the states of `a` and `b`.
 fn rig() -> Rig {
     let mut rig = Rig::ready();
-    rig.instance.allow_narrow_guards();
     for key in ["a", "b"] {
         let put = rig.put(key, 10);
         rig.deliver(&put);
@@ -29,7 +28,7 @@ fn limited_after(act: Act) -> String {
         Ok(())
     });
     let batch = rig.instance.to_batch(&ran, [EventId::of("e")]).expect("fits");
-    Only::of(&batch.guards).unwrap_or_default().keys.iter().map(Key::as_str).collect()
+    batch.only.iter().flat_map(Only::keys).map(Key::as_str).collect()
 }
 
 #[test]
