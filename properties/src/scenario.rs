@@ -196,11 +196,6 @@ pub trait Scenario: Send + Sync {
     fn untested(&self) -> Vec<String> {
         Vec::new()
     }
-    /// Whether a workflow that ends otherwise than in its baseline fails a campaign. By default that is a warning.
-    #[doc(hidden)]
-    fn demands_baseline_endings(&self) -> bool {
-        false
-    }
     /// The path of each action, if its workload is a list of them.
     #[doc(hidden)]
     fn action_paths(&self) -> Vec<String> {

@@ -12,7 +12,6 @@ pub use crate::{
     fault::Family,
     simulation::{
         Acceptance, Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Seen, Shape,
-        Simulation, Sometimes, at, at_most_one, followed_by, mark, outside, plan, promise, seed, seeds, service,
-        situation,
+        Simulation, Sometimes, at, mark, outside, plan, promise, seed, seeds, service, situation,
     },
 };

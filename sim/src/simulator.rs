@@ -11,7 +11,6 @@ use dacapo_harness::{
     run::{Outcome, RunOptions, Runner},
     shrink::{ShrinkError, ShrinkOptions, Shrunk},
     verify::Verified,
-    workflows::run_seeking,
 };
 use dacapo_properties::{Scenario, Violation, always::rebuild_equals_live};
 use dacapo_service::salt::Salted;
@@ -38,7 +37,7 @@ impl Runner for Simulator<'_> {
 
 /// Runs a plan and judges it.
 pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-    let mut outcome = run_seeking(&Simulator(scenario), plan, options, |options| run_once(scenario, plan, options))?;
+    let mut outcome = run_once(scenario, plan, options)?;
     let has_digests = |violation: &&mut Box<Violation>| {
         violation.property == rebuild_equals_live::PROMISE.name && violation.message.contains("has the digest")
     };

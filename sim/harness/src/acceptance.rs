@@ -11,7 +11,7 @@ use crate::{
     fault::{Family, Fault, Harm},
     finding::{Identity, Occurrence},
     invariants::Judgement,
-    judging::{pattern, properties::ENDS_AS_IN_BASELINE},
+    judging::pattern,
     plan::Plan,
     report::Violated,
 };
@@ -102,9 +102,6 @@ impl Acceptance {
     pub fn suggested(violated: &Violated, plan: &Plan, is_shrunk: bool) -> Option<Self> {
         if PROMISES.iter().any(|promise| promise.name == violated.property) {
             return None;
-        }
-        if violated.property == ENDS_AS_IN_BASELINE.0 {
-            return acceptance_of(plan);
         }
         if let Some(of_trial) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
             return Some(of_trial);
@@ -246,11 +243,6 @@ fn cuts_power(fault: &Fault) -> bool {
 /// Returns the service of a host, such as `db` for `db-0`.
 fn service_of(host: &str) -> &str {
     host.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok()).map_or(host, |(service, _)| service)
-}
-
-/// Returns the acceptance, with an empty reason, for a plan that violates `ends_as_in_baseline`.
-pub(crate) fn acceptance_of(plan: &Plan) -> Option<Acceptance> {
-    Some(Acceptance::new(ENDS_AS_IN_BASELINE.0, &format!("{}; **", readable(&plan.details.ending.as_ref()?.what)), ""))
 }
 
 impl Judgement {

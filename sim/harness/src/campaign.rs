@@ -127,11 +127,6 @@ impl Report {
     pub fn passed(&self) -> bool {
         self.failed.is_empty() && self.differing.is_empty()
     }
-
-    /// Whether enough seeds ran for a missed mark to mean something, and one was missed.
-    pub fn is_inconclusive(&self) -> bool {
-        self.seeds.len() >= SEEDS_CONCLUSIVE && !self.missed.is_empty()
-    }
 }
 
 /// Explores seeds. `progress` is called for each as it is done, in whatever order; it may stop the campaign.

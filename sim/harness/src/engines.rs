@@ -40,12 +40,10 @@ impl Engines {
         }
     }
 
-    /// The engine of a plan whose file names none: the one that its seed had when the plan was drawn.
+    /// The engine of a plan whose file names none: that of its seed.
     pub const fn of_plan(plan: &Plan) -> Engine {
         match Self::Both.of(plan.seed) {
             _ if plan.is_of_cluster() => Engine::Stack,
-            // Before version 2 there were two engines.
-            Engine::Turmoil if !plan.knows_turmoil() => Engine::Event,
             engine => engine,
         }
     }

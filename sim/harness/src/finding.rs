@@ -81,7 +81,7 @@ pub struct Identity {
     values: Vec<Vec<Place>>,
     /// The routes of all requests of its trial.
     sent: BTreeSet<String>,
-    /// The field that a trial of revision 0 (one of version 0.2) quotes. Such a trial names no places.
+    /// The field that a finding stored by version 0.2 quotes. Such a finding names no places.
     quoted: Option<String>,
 }
 
@@ -111,14 +111,6 @@ impl Identity {
     /// The identity of a violation in this plan, if only its message is known. An [`Occurrence`] has the identity of a finding.
     pub fn of(plan: &Plan, property: &str, message: &str) -> Self {
         Occurrence::new(plan, property, message, None).identity
-    }
-
-    /// The identity of a violation in its own plan, derived from its message.
-    pub fn of_violated(Violated { plan, property, message, .. }: &Violated) -> Self {
-        match Plan::from_json(plan) {
-            Ok(plan) => Self::of(&plan, property, message),
-            Err(_) => Self { property: property.clone(), ..Self::default() },
-        }
     }
 
     /// What differs from calm runs, such as `likes of GET /stats`.
@@ -189,7 +181,8 @@ impl Identity {
     }
 
     fn of_finding(finding: &Finding, trial: &Trial) -> Self {
-        let quoted = if trial.revision == 0 { released::quoted_field(&finding.summary) } else { None };
+        let is_only_quoted = finding.differs.is_empty() && trial.revision == 0;
+        let quoted = if is_only_quoted { released::quoted_field(&finding.summary) } else { None };
         Self {
             property: finding.verdict.name().to_owned(),
             route: Some(finding.route.clone()),

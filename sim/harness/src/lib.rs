@@ -119,23 +119,6 @@ pub use neighbours::neighbours;
 pub use plan::{Plan, PlanError, Settings};
 pub use profile::Profile;
 pub use run::{End, Outcome, RunOptions, Runner};
-pub use shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink, shrink_both};
+pub use shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink};
 pub use tested::{Tested, Tester};
 pub use verify::{Difference, verify};
-
-/// The former name of [`explain`](mod@explain).
-#[deprecated(note = "renamed to `explain`")]
-pub mod told {
-    pub use crate::explain::{Decision, Race, explain as told, race, steps};
-}
-
-/// The former name of [`explain()`].
-#[deprecated(note = "renamed to `explain`")]
-pub fn told(
-    scenario: &dyn dacapo_properties::Scenario,
-    plan: &Plan,
-    records: &[dacapo_core::trace::Record],
-    violation: &dacapo_properties::Violation,
-) -> Vec<String> {
-    explain(scenario, plan, records, violation)
-}

@@ -20,7 +20,7 @@ pub use crate::intern;
 use crate::{
     actions::final_reads,
     plan::requests::INSPECTIONS_FROM,
-    simulation::{Answer, Attempt, Exchange},
+    simulation::{Answer, Attempt},
 };
 
 /// The latest time of a request, in seconds.
@@ -140,8 +140,13 @@ pub fn value_of(body: &str) -> Value {
     dacapo_service::invariants::body_value(body)
 }
 
-/// An answer as the functions of a workload see it.
-pub fn answer(answer: &Answer) -> Value {
+/// An answer as the functions of a workload see it. Its times are in seconds.
+fn answer(answer: &Answer) -> Value {
+    let mut headers = serde_json::Map::new();
+    for (name, value) in &answer.headers {
+        let before = headers.get(name).and_then(Value::as_str).map(|before| format!("{before}, "));
+        headers.insert(name.clone(), (before.unwrap_or_default() + value).into());
+    }
     json!({
         "type": "answer",
         "customer": answer.customer,
@@ -153,21 +158,13 @@ pub fn answer(answer: &Answer) -> Value {
         "status": answer.status,
         "body": value_of(&answer.body),
         "at_the_end": answer.at_the_end,
+        "headers": headers,
+        "began": answer.began.as_secs_f64(),
+        "ended": answer.ended.as_secs_f64(),
+        "unanswered": answer.unanswered.iter().map(attempt).collect::<Value>(),
     })
 }
 
-/// An answer with its headers, its times in seconds, and the attempts before it.
-pub fn exchange(exchange: &Exchange) -> Value {
-    let attempt = |Attempt { began, ended, status, error }: &Attempt| json!({ "began": began.as_secs_f64(), "ended": ended.as_secs_f64(), "status": status, "error": error });
-    let mut headers = serde_json::Map::new();
-    for (name, value) in &exchange.headers {
-        let before = headers.get(name).and_then(Value::as_str).map(|before| format!("{before}, "));
-        headers.insert(name.clone(), (before.unwrap_or_default() + value).into());
-    }
-    let mut shown = answer(exchange);
-    shown["headers"] = headers.into();
-    shown["began"] = exchange.began.as_secs_f64().into();
-    shown["ended"] = exchange.ended.as_secs_f64().into();
-    shown["unanswered"] = exchange.unanswered.iter().map(attempt).collect();
-    shown
+fn attempt(Attempt { began, ended, status, error }: &Attempt) -> Value {
+    json!({ "began": began.as_secs_f64(), "ended": ended.as_secs_f64(), "status": status, "error": error })
 }

@@ -5,11 +5,9 @@
 //! ([`stateless`](crate::draw::stateless)), so that removing an item changes no timing of others.
 
 mod aim;
-mod behaviour;
 mod circumstance;
 pub(crate) mod date;
 pub(crate) mod details;
-pub(crate) mod ending;
 mod fields;
 mod fixture;
 pub(crate) mod forgettings;
@@ -35,7 +33,6 @@ use serde::{Deserialize, Serialize};
 use self::planned::Planned;
 pub use self::{
     aim::{Aim, Hold, ScheduledJob, Step},
-    behaviour::{Behaviour, REVISION},
     circumstance::Circumstance,
     date::{parse_date, show_date},
     details::{BringsBack, PlanDetails},
@@ -58,6 +55,12 @@ use crate::{
 /// The version of the plan's JSON form. Older plans keep their behaviour: the version decides the
 /// [engine](crate::Engines::of_plan), whether [programs are waited for](Plan::ready_within), and how the simulator behaves.
 pub const VERSION: u32 = 6;
+
+/// The [revision](PlanDetails::revision) that newly drawn plans of programs get.
+pub const REVISION: u32 = 3;
+
+/// The [revision](PlanDetails::bus_revision) that newly drawn plans with a bus get.
+const BUS_REVISION: u32 = 3;
 
 /// The number of a store's earlier schemas, which are numbered from 1. A run may begin with a file of any of them.
 pub const FORMER_SCHEMAS: i32 = 5;
@@ -415,11 +418,6 @@ impl Plan {
         plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), settings);
         plan.mask = mask;
 
-        // These details switch on behaviours of couriers and services, which plans without them do not have.
-        let has_calls = !scenario.calls().is_empty();
-        plan.details.couriers_doubt = has_calls;
-        plan.details.one_clock = has_calls;
-        plan.details.states_together = !scenario.services().is_empty();
         // Reduces the drawn updates and forgettings to those that this plan can have.
         releases::fit(&mut plan, scenario);
         forgettings::fit(&mut plan);
@@ -462,6 +460,11 @@ impl Plan {
     /// What a run of this plan must achieve to pass.
     pub fn expects(&self) -> Expects {
         if self.faults.iter().any(|fault| fault.what.is_destructive()) { Expects::Detection } else { Expects::Survival }
+    }
+
+    /// Whether it is a plan of programs. Its runs start real processes, so whoever repeats them has to be sparing.
+    pub const fn is_of_programs(&self) -> bool {
+        self.details.linux.is_some()
     }
 
     /// Whether the plan has a hostile client.

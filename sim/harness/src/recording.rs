@@ -80,12 +80,6 @@ fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outc
     }
 }
 
-/// Adds the causes of the violation to a manifest. `outcome` must hold all records of its run.
-#[doc(hidden)]
-pub fn explain_in(manifest: &mut Manifest, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) {
-    explain_in_detail(manifest, scenario, plan, outcome, Detail::NONE);
-}
-
 /// Adds the causes of the violation to a manifest, for a run [in detail](run_in_detail).
 #[doc(hidden)]
 pub fn explain_in_detail(

@@ -23,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use self::{
-    clients::Clients, conflicts::Losers, keys::ChangedKeys, parked::ParkedKeys, seen_in_log::SeenInLog,
-    traffic::Traffic, warned::WarningCounts,
+    clients::Clients, conflicts::Losers, keys::ChangedKeys, never_called::EntryPoint, parked::ParkedKeys,
+    seen_in_log::SeenInLog, traffic::Traffic, warned::WarningCounts,
 };
 pub use self::{
     exposure::Exposure,
@@ -55,7 +55,7 @@ pub struct Tested {
     /// The first request for which there is no route.
     nowhere: Option<String>,
     /// For each handler, and each route that does not only read: whether it was called.
-    called: BTreeMap<String, bool>,
+    called: BTreeMap<EntryPoint, bool>,
     /// Whether any request succeeded that changes something.
     #[serde(default)]
     changed: bool,
@@ -109,7 +109,7 @@ pub struct Tested {
     /// The lowest seed whose violation was put down to an expired session, and that violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) expired_session: Option<(u64, String)>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, deserialize_with = "Purpose::read_counts", skip_serializing_if = "BTreeMap::is_empty")]
     runs: BTreeMap<Purpose, u64>,
     /// Descriptions of probable mistakes in the types of the services.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -213,7 +213,7 @@ impl Tested {
     /// Describes what was found that would have failed a strict campaign, if anything.
     #[doc(hidden)]
     pub fn lenient_findings(&self) -> Option<String> {
-        let warnings = self.probable_mistakes().into_iter().chain(self.workflows.brief_warnings());
+        let warnings = self.probable_mistakes().into_iter();
         let names: BTreeSet<String> = warnings.filter(|it| it.needs == Needs::STRICT).map(|it| it.property).collect();
         let names = Vec::from_iter(names).join(", ");
         self.routes.lenient_findings().or((!names.is_empty()).then(|| format!("{names} would fail a strict campaign")))
@@ -341,14 +341,14 @@ impl Tested {
 
     /// Adds only the handlers and routes that another run has called.
     pub(crate) fn add_called(&mut self, other: &Self) {
-        for (name, called) in &other.called {
-            *self.called.entry(name.clone()).or_default() |= called;
+        for (entry_point, called) in &other.called {
+            *self.called.entry(entry_point.clone()).or_default() |= called;
         }
     }
 
     /// What was never called, in sentences.
     pub fn never_called(&self) -> Vec<String> {
-        let never = self.called.iter().filter(|(_, called)| !**called).map(|(name, _)| name.as_str());
+        let never = self.called.iter().filter(|(_, called)| !**called).map(|(entry_point, _)| entry_point);
         never_called::sentences(never)
             .into_iter()
             .chain(self.traffic.waits.never_sent_warnings())
@@ -363,16 +363,17 @@ mod tests {
 
     #[test]
     fn what_any_run_has_tested_is_tested() {
+        let handler = |name: &str| EntryPoint::Handler { service: "shop".into(), event_type: name.into() };
         let run = |succeeded, a, b| Tested {
             succeeded,
             refused: Some("POST /a got 400".to_owned()),
             nowhere: None,
-            called: [("a".to_owned(), a), ("b".to_owned(), b)].into(),
+            called: [(handler("A"), a), (handler("B"), b)].into(),
             ..Tested::default()
         };
         let mut sum = run(false, false, true);
         assert_eq!(sum.in_vain(), ["no request succeeded (POST /a got 400)"]);
-        assert_eq!(sum.never_called(), ["a was never called"]);
+        assert_eq!(sum.never_called(), ["the handler of shop for A was never called"]);
         sum.add(&run(true, true, false));
         assert_eq!((sum.in_vain().len(), sum.never_called().len()), (0, 0));
     }
@@ -386,6 +387,24 @@ mod tests {
         let routes = r#"{"routes": {"POST /a": {"raced": 1, "struck": 0, "violations": [], "has_warning": false}}}"#;
         tested.routes = serde_json::from_str(routes).expect("is valid");
         assert_eq!(tested.suspicious(), ["no_server_error would fail in 1 run\n  trial 1: app-0 sent 500"]);
+    }
+
+    #[test]
+    fn a_journal_with_baselines_keeps_what_its_seeds_have_reached() {
+        let variant = serde_json::json!({ "begins": "Placed", "ends": "Paid", "steps": ["Paid", "Placed"] });
+        let origin = serde_json::json!({ "seed": 2, "engine": "event", "is_strict": false });
+        let of_seed = serde_json::json!([variant, { "count": 3, "in_baseline": false, "origin": origin }]);
+        let of_baseline =
+            serde_json::json!([variant, { "count": 0, "in_baseline": true, "origin": null, "plan": "{}" }]);
+        let stored = serde_json::json!({
+            "succeeded": true,
+            "called": {},
+            "runs": { "as_drawn": 4, "as_if_strict": 2, "final_reads": 1, "baseline": 5, "deviation": 1 },
+            "workflows": { "judged": 3, "variants": [of_seed, of_baseline], "found": {}, "accepted": [] },
+        });
+        let tested: Tested = serde_json::from_value(stored).expect("is read");
+        assert_eq!(Vec::from_iter(tested.runs()), [("as drawn", 4), ("as if strict", 2)]);
+        assert_eq!(serde_json::json!(tested.workflows), serde_json::json!({ "variants": [of_seed] }));
     }
 
     #[test]

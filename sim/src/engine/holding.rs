@@ -36,7 +36,7 @@ struct HoldingMachine {
 
 impl Machine for HoldingMachine {
     dacapo_service::forward_to! {
-        machine: allow_early_deliveries, allow_narrow_guards, check_invariants, digest, failing_timers, header_names,
+        machine: allow_early_deliveries, check_invariants, digest, failing_timers, header_names,
         incarnation, key_lifetime, logs_replaced, outsides, routes, timers, trace_request, undeclared
     }
 

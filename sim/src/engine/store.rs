@@ -20,6 +20,7 @@ use dacapo_core::{
     store::{BackedUp, Commit, Reader, Recovered, Store, StoreError},
     trace::What,
 };
+use dacapo_properties::Scenario;
 
 use crate::{
     disk::{
@@ -160,12 +161,8 @@ pub(crate) struct RunStore {
 }
 
 impl RunStore {
-    pub(crate) fn new(plan: &Plan) -> Self {
-        Self::with_chance(plan, &Chance::new(plan.seed, None))
-    }
-
     /// Creates the store of a plan. Its random draws come from `chance`, which may branch off from the plan's seed.
-    pub(crate) fn with_chance(plan: &Plan, chance: &Chance) -> Self {
+    pub(crate) fn new(scenario: &dyn Scenario, plan: &Plan, chance: &Chance) -> Self {
         let planted = plan.bug.map_or(Planted::NONE, Planted::bug);
         let omissions =
             Omissions { log_syncs: planted.is(Bug::WalUnsynced), directory_syncs: planted.is(Bug::DirectoryUnsynced) };
@@ -196,7 +193,7 @@ impl RunStore {
             kind: plan.settings.store,
             brings_back: plan.details.brings_back,
             term: Term::default(),
-            terms_per_restore: u8::from(plan.behaviour().bus_routines && plan.details.couriers_doubt),
+            terms_per_restore: u8::from(!scenario.calls().is_empty()),
             terms_to_skip: 0,
             commit_log: (disk.is_none() && plan.restores() > 0).then(Vec::new),
             store: None,

@@ -367,8 +367,7 @@ impl Scenario for LuaScenario {
         self.settings.sent_from.clear();
         // The calls of handlers are not recorded where services run as programs.
         let of_handlers = if self.programs.is_empty() { handlers::properties() } else { Vec::new() };
-        let of_workload = Invariant::properties(&self.invariants, &self.workload).into_iter();
-        let of_workload = of_workload.chain(Invariant::of_types(&self.workload));
+        let of_workload = Invariant::properties(&self.invariants, &self.workload);
         let of_scripts =
             of_handlers.into_iter().chain(of_workload).chain(properties::collect(&self.settings.sent_from, watches));
         // The scenario of programs judges their calls together with those of scripts.
@@ -386,10 +385,6 @@ impl Scenario for LuaScenario {
 
     fn former_releases(&self) -> Vec<ServiceSpec> {
         self.former.iter().map(|(name, script)| self.spec(script, name)).collect()
-    }
-
-    fn demands_baseline_endings(&self) -> bool {
-        self.workload.demands_baseline_endings()
     }
 
     fn action_paths(&self) -> Vec<String> {

@@ -28,7 +28,7 @@ pub(crate) fn calls(services: &[ServiceSpec]) -> Vec<(ServiceName, ServiceName)>
 
 /// The services and their couriers. The couriers reach nothing until the scenario becomes a [`ConnectedScenario`].
 pub(crate) fn with_couriers(services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)]) -> Vec<ServiceSpec> {
-    connect(services, calls, &Outsides::none())
+    connect(services, calls, None)
 }
 
 /// The properties that judge these calls.
@@ -39,32 +39,26 @@ pub(crate) fn properties(calls: &[(ServiceName, ServiceName)]) -> Vec<Box<dyn Pr
     dacapo_harness::outside::properties()
 }
 
-/// Adds a courier for each pair in `calls`, or replaces the one that is there. The couriers reach the outsides `to`.
-fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)], to: &Outsides) -> Vec<ServiceSpec> {
+/// Adds a courier for each pair in `calls`, or replaces the one that is there. In a run, the couriers reach the outsides `to`.
+fn connect(
+    mut services: Vec<ServiceSpec>,
+    calls: &[(ServiceName, ServiceName)],
+    to: Option<&Outsides>,
+) -> Vec<ServiceSpec> {
+    let outsides = to.cloned().unwrap_or_else(Outsides::none);
     for (service, outside) in calls.iter().cloned() {
         let name = courier_name(&service, &outside).unwrap_or_else(|error| panic!("{error}"));
         let caller = services.iter().find(|spec| spec.name == service);
         let instances = caller.map_or(1, |spec| spec.instances);
-        let transport = SimulatedTransport::new(to.clone(), service.clone(), outside.clone());
-        // `None` outside a run. In a run, it lets couriers behave as they did when its plan was made.
-        let behaviour = to.behaviour();
+        let transport = SimulatedTransport::new(outsides.clone(), service.clone(), outside.clone());
         // A sample is costly, and only the couriers of a run need it.
-        let sample = behaviour.and(caller).map(ServiceSpec::sample);
+        let sample = to.and(caller).map(ServiceSpec::sample);
         let key_lifetime = sample.as_ref().and_then(|sample| sample.key_lifetime(&outside));
         let header_names = sample.map(|sample| sample.header_names(&outside)).unwrap_or_default();
         let make = move |config: InstanceConfig| -> Box<dyn Machine> {
-            let mut courier = Courier::new(&service, &outside, transport.clone(), config)
+            let courier = Courier::new(&service, &outside, transport.clone(), config)
                 .with_key_lifetime(key_lifetime)
                 .with_header_names(header_names.clone());
-            if behaviour.is_some_and(|it| !it.one_clock) {
-                courier = courier.by_own_clock();
-            }
-            if behaviour.is_some_and(|it| !it.calls_pause) {
-                courier = courier.without_pauses();
-            }
-            if behaviour.is_some_and(|it| !it.couriers_doubt) {
-                courier = courier.without_doubt();
-            }
             Box::new(courier)
         };
         services.retain(|spec| spec.name != name);
@@ -111,7 +105,7 @@ pub(crate) use unchanged;
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
 impl Scenario for ConnectedScenario<'_> {
     fn services(&self) -> Vec<ServiceSpec> {
-        connect(self.scenario.services(), &self.calls(), &self.outsides)
+        connect(self.scenario.services(), &self.calls(), Some(&self.outsides))
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
@@ -125,7 +119,6 @@ impl Scenario for ConnectedScenario<'_> {
         clients() -> Vec<ServiceName>;
         personal_fields() -> Vec<dacapo_core::personal::Rule>;
         spared() -> Vec<ServiceName>;
-        demands_baseline_endings() -> bool;
         declarations() -> dacapo_service::invariants::Declarations;
         has_programs_on_bus() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;

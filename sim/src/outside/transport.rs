@@ -20,7 +20,7 @@ use dacapo_service::outside::{Attempt, Body, Heard, MockResponse, Reply, Transpo
 use crate::{
     engine::{Branch, chance::Chance},
     fault::Fault,
-    plan::{Behaviour, Plan},
+    plan::Plan,
 };
 
 /// The arrival time of a lost response. The courier learns of it only when the faults end, as a broken connection.
@@ -38,8 +38,7 @@ struct Shared {
     faults: Vec<Fault>,
     active: BTreeSet<u32>,
     is_healed: bool,
-    /// `None` outside a run.
-    behaviour: Option<Behaviour>,
+    aims_at_calls: bool,
     /// The time of the last record. `heals_at` is when the faults end.
     now: Timestamp,
     heals_at: Timestamp,
@@ -58,7 +57,7 @@ impl Outsides {
             chance: Chance::new(plan.seed, branch),
             latency_us: plan.settings.latency_us,
             faults: plan.faults.clone(),
-            behaviour: Some(plan.behaviour()),
+            aims_at_calls: plan.details.aims_at_calls,
             heals_at: Timestamp(plan.settings.duration_us),
             ..Shared::empty()
         })))
@@ -77,10 +76,6 @@ impl Outsides {
         }
     }
 
-    pub(super) fn behaviour(&self) -> Option<Behaviour> {
-        self.lock().behaviour
-    }
-
     fn lock(&self) -> MutexGuard<'_, Shared> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -96,7 +91,7 @@ impl Shared {
             faults: Vec::new(),
             active: BTreeSet::new(),
             is_healed: false,
-            behaviour: None,
+            aims_at_calls: false,
             now: Timestamp::default(),
             heals_at: Timestamp::default(),
         }
@@ -104,9 +99,7 @@ impl Shared {
 
     fn call_faults(&self) -> CallFaults<'_> {
         let active = self.faults.iter().filter(|fault| self.active.contains(&fault.id)).collect();
-        let (are_aimed, spares_keyless) =
-            self.behaviour.map(|it| (it.aims_at_calls, it.survives_waits)).unwrap_or_default();
-        CallFaults { chance: &self.chance, active, are_aimed, spares_keyless }
+        CallFaults { chance: &self.chance, active, are_aimed: self.aims_at_calls }
     }
 
     /// Draws an attempt's one-way latency, and the *fate* of the attempt and of each of its duplicates: what faults do to it

@@ -150,7 +150,6 @@ impl Scenario for Recorded {
         cast() -> Vec<(ServiceName, usize)>;
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
-        demands_baseline_endings() -> bool;
         declarations() -> dacapo_service::invariants::Declarations;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;

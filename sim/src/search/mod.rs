@@ -52,11 +52,3 @@ pub use planted::{Reach, reach};
 pub use scope::{Budget, Scope};
 pub use step::{Step, Taken, When};
 pub use story::PathStep;
-
-/// The former name of [`SearchEnd`]. It is not a type alias, since `use` cannot name the variants of one.
-#[doc(hidden)]
-pub use explore::SearchEnd as Ended;
-
-/// The former name of [`PathStep`].
-#[deprecated(note = "renamed to `PathStep`")]
-pub type Told = PathStep;

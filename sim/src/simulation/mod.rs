@@ -20,9 +20,8 @@ use std::{
 
 use dacapo_core::{Event, Key, Limits};
 pub use dacapo_harness::simulation::{
-    Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Exchange, Failure, Faults, Outside, Planned,
-    Promise, Seen, SetupError, Shape, Situation, Sometimes, Which, at, at_most_one, followed_by, mark, outside, plan,
-    promise, seed, seeds, situation,
+    Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Promise,
+    Seen, SetupError, Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
 };
 use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
@@ -204,13 +203,6 @@ impl Simulation {
     /// read. Both are warnings otherwise.
     pub fn strict(mut self) -> Self {
         self.definition.demands.strict();
-        self
-    }
-
-    /// An older form: [`declare`](Self::declare) a workflow instead. This fails the check if faults make a workflow end in a
-    /// way that the code does not know, such as with a step doubled. It misses most bugs, and may accuse correct code.
-    pub fn ends_as_in_baseline(mut self) -> Self {
-        self.definition.demands.baseline_endings = true;
         self
     }
 

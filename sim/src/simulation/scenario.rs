@@ -88,10 +88,6 @@ impl Scenario for ComposedScenario {
         self.previous_releases.clone()
     }
 
-    fn demands_baseline_endings(&self) -> bool {
-        self.definition.demands.baseline_endings
-    }
-
     fn action_paths(&self) -> Vec<String> {
         self.definition.action_paths.clone()
     }

@@ -28,4 +28,3 @@ mod timers;
 mod typed;
 mod verdicts;
 mod waits;
-mod workflows;

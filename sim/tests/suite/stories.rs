@@ -5,7 +5,7 @@ use dacapo_harness::{
     recording::run_in_detail,
     shrink::{ShrinkOptions, shrink},
 };
-use dacapo_service::lua::Script;
+use dacapo_service::{invariants::Workflow, lua::Script};
 use dacapo_sim::{
     Plan, Profile, RunOptions,
     dacapo_core::finding::{Diagnosis, as_text},
@@ -31,13 +31,26 @@ const EARLY: &str = r#"bus:register("post")
 bus:add_rebuild_handler("Weighed", function(_, key) redis:set(key, true) end)
 bus:add_event_listener("Labelled", function()
   if not redis:get("parcel-1") then return end
-  bus:send("Franked", "stamp-1", false, nil, {})
+  bus:send("Franked", "label-1", false, nil, {})
 end)"#;
 
 const LATE: &str = r#"bus:register("post")
 bus:add_event_listener("Booked", function(_, key)
   bus:send("Cancelled", key, false, nil, {})
 end)"#;
+
+/// An invariant that is one function: no key has two events of these types.
+fn once(one: &str, other: &str) -> String {
+    format!(
+        r#"local firsts = {{}}
+        bus:invariant("once", function(event)
+          if event.type ~= "{one}" and event.type ~= "{other}" then return end
+          if firsts[event.key] then return false, "follows " .. firsts[event.key] end
+          firsts[event.key] = event.type
+        end)
+        "#
+    )
+}
 
 fn load(post: &str, rules: &str) -> Result<LuaScenario, String> {
     let scripts = vec![Script::of("depot.lua", DEPOT), Script::of("post.lua", post)];
@@ -71,23 +84,16 @@ fn assert_has(story: &str, all: &[&str]) {
 
 #[test]
 fn an_event_that_comes_before_its_state_is_reported_with_the_read() {
-    let rule = r#"bus:followed_by("franked", "Labelled", "Franked", "Refused")"#;
+    let rule = r#"bus:workflow("franked", { begins = "Labelled", ends = { "Franked", "Refused" } })"#;
     let expected = [
-        "label-1 has Labelled, and no Franked or Refused follows at post.lua:3",
+        "label-1: stuck after Labelled at post.lua:3",
         "post.lua:4: if not redis:get",
         "Weighed on parcel-1 is still on its way.",
         "post.lua:3: bus:add_event_listener",
         "It emits nothing.",
     ];
     assert_has(&story_of(EARLY, rule), &expected);
-    assert_eq!(story_of(&EARLY.replace("return end", "end"), rule), "", "a follower counts for its cause");
-}
-
-#[test]
-fn a_follower_counts_only_on_its_key_or_for_its_cause() {
-    assert_eq!(story_of(EARLY, r#"bus:followed_by("weighed", "Booked", "Weighed")"#), "");
-    assert_has(&story_of(EARLY, r#"bus:followed_by("weighed", "Labelled", "Weighed")"#), &["no Weighed follows"]);
-    assert_has(&story_of(EARLY, r#"bus:followed_by("booked", "Weighed", "Booked")"#), &["no Booked follows"]);
+    assert_eq!(story_of(&EARLY.replace("return end", "end"), rule), "");
 }
 
 #[test]
@@ -103,10 +109,10 @@ fn a_late_event_is_reported_with_what_has_overtaken_it() {
 
 #[test]
 fn a_fault_that_is_not_needed_gives_no_title() {
-    let rules = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")
+    let faults = r#"
         bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
-    let story = story_of(LATE, rules);
-    assert!(story.starts_with("Cancelled on parcel-1@4 follows Weighed at post.lua:3"), "{story}");
+    let story = story_of(LATE, &(once("Weighed", "Cancelled") + faults));
+    assert!(story.starts_with("Cancelled on parcel-1@4 {}: follows Weighed at post.lua:3"), "{story}");
     assert_has(&story, &["follows Weighed\nNo fault is needed", "The requests, in order:"]);
 }
 
@@ -123,13 +129,12 @@ fn a_title_blames_the_form_of_another_release_only_if_it_differs() {
           if redis:get(key).grams ~= 1000 then bus:send("Refused", key, false, nil, {}) end
         end)"#;
     const UPDATE: &str = r#"
-        bus:at_most_one("accepted", "Booked", "Refused")
         bus:faults({ { at = 3, lasting = 2,
           harm = { kind = "rolling_update", hosts = { "depot-0", "depot-1" }, killed = false } } })"#;
-    let workload = Script::of("workload.lua", &[REQUEST, UPDATE].concat());
+    let workload = Script::of("workload.lua", &[REQUEST, "\n", &once("Booked", "Refused"), UPDATE].concat());
     for (former, title) in [
         (NEW.replace("grams", "weight"), "Booked of another release is read"),
-        (NEW.replace("1000", "1"), "Refused on parcel-1@4 follows Booked"),
+        (NEW.replace("1000", "1"), "Refused on parcel-1@4 {}: follows Booked"),
     ] {
         let scenario = LuaScenario::of("lua:test", vec![Script::of("depot.lua", NEW)], &workload).unwrap();
         let story = story_with(&scenario.updated_from(Script::of("former/depot.lua", &former)).unwrap());
@@ -168,7 +173,7 @@ fn wrappers_are_reported_with_their_callers() {
         on("Weighed", function(key)
           send("Cancelled", key)
         end)"#;
-    let story = story_of(post, r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#);
+    let story = story_of(post, &once("Weighed", "Cancelled"));
     assert_has(&story, &["follows Weighed at post.lua:5", "[through post.lua:2]", r#"post.lua:4: on("Weighed""#]);
 }
 
@@ -189,7 +194,7 @@ fn the_line_that_decides_is_named_behind_wrappers_in_a_shared_module() {
         return kit";
     const HEAD: &str = r#"bus:register("post") local kit = require("kit")
         local function cancel(key) kit.tell("Cancelled", key) end"#;
-    let rule = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#;
+    let rule = once("Weighed", "Cancelled");
     for (handler, line) in [
         ("kit.on('Weighed', function(key)\n cancel(key)\n end)", 4),
         ("kit.on('Weighed', cancel)", 2),
@@ -293,9 +298,13 @@ fn a_violation_at_a_response_is_reported_with_the_line_of_its_call() {
 fn a_timer_that_still_waits_or_a_needed_jump_is_reported_first() {
     let post = r#"bus:register("post")
         bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 86400 }) end)"#;
-    assert_has(&story_of(post, r#"bus:followed_by("due", "Booked", "Due")"#), &["follows\nThe run was cut short."]);
-    let rules = r#"bus:at_most_one("never", "Booked", "Due") bus:time_passes(3, 90000)"#;
-    assert_has(&story_of(post, rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
+    let rule = r#"bus:at_the_end("due", function(events)
+          for _, event in ipairs(events) do if event.type == "Due" then return end end
+          return false, "parcel-1 has Booked, and no Due follows"
+        end)"#;
+    assert_has(&story_of(post, rule), &["follows\nThe run was cut short."]);
+    let rules = once("Booked", "Due") + "bus:time_passes(3, 90000)";
+    assert_has(&story_of(post, &rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
 }
 
 #[test]
@@ -336,19 +345,17 @@ fn a_shrunk_plan_keeps_the_requests_that_end_its_workflows() {
           end
           return requests
         end)"#;
-    let workflow = r#"bus:workflow("order", { begins = "Placed", ends = "Done" })"#;
-    for rule in [r#"bus:followed_by("order", "Placed", "Done")"#, workflow] {
-        let workload = Script::of("workload.lua", &format!("{REQUESTS}\n{rule}"));
-        let [wrong, fixed] = [ORDERS, &ORDERS.replace("not redis:get(key)", "true")]
-            .map(|text| LuaScenario::of("lua:test", vec![Script::of("orders.lua", text)], &workload).expect("loads"));
-        let on_events = RunOptions { engine: Engine::Event, ..RunOptions::default() };
-        let options = ShrinkOptions { run: on_events.clone(), ..ShrinkOptions::default() };
-        let shrunk = shrink(&Simulator(&wrong), &Plan::draw(&wrong, 1, &Profile::calm()), &options).expect("fails");
-        let paths: Vec<&str> = shrunk.plan.operations.iter().map(|it| it.path.as_str()).collect();
-        assert_eq!(paths, ["/orders/3/Placed", "/orders/3/Revised", "/orders/3/Finished"], "{rule}");
-        assert!(shrunk.runs <= 30, "{} runs", shrunk.runs);
-        assert!(run(&fixed, &shrunk.plan, &on_events).expect("runs").passed(), "{rule}");
-    }
+    let rule = r#"bus:workflow("order", { begins = "Placed", ends = "Done" })"#;
+    let workload = Script::of("workload.lua", &format!("{REQUESTS}\n{rule}"));
+    let [wrong, fixed] = [ORDERS, &ORDERS.replace("not redis:get(key)", "true")]
+        .map(|text| LuaScenario::of("lua:test", vec![Script::of("orders.lua", text)], &workload).expect("loads"));
+    let on_events = RunOptions { engine: Engine::Event, ..RunOptions::default() };
+    let options = ShrinkOptions { run: on_events.clone(), ..ShrinkOptions::default() };
+    let shrunk = shrink(&Simulator(&wrong), &Plan::draw(&wrong, 1, &Profile::calm()), &options).expect("fails");
+    let paths: Vec<&str> = shrunk.plan.operations.iter().map(|it| it.path.as_str()).collect();
+    assert_eq!(paths, ["/orders/3/Placed", "/orders/3/Revised", "/orders/3/Finished"]);
+    assert!(shrunk.runs <= 30, "{} runs", shrunk.runs);
+    assert!(run(&fixed, &shrunk.plan, &on_events).expect("runs").passed());
 }
 
 #[test]
@@ -356,18 +363,6 @@ fn a_failure_is_reported_with_its_line_and_without_its_secret() {
     let story =
         story_of(&EARLY.replace("return end", r#"local password = "h7Kq2mZp91xT"; error("no weight") end"#), "");
     assert_has(&story, &["Labelled cannot be handled in post at post.lua:4", r#"password = "***""#]);
-}
-
-#[test]
-fn a_rule_that_cannot_work_is_refused() {
-    for (post, rules, words) in [
-        (LATE, r#"bus:followed_by("Booked", "Weighed")"#, "argument 3"),
-        (LATE, r#"bus:followed_by("a", "Booked", "Booked")"#, "name other types"),
-        (LATE, r#"bus:at_most_one("a", "Booked") bus:at_most_one("a", "Weighed")"#, "choose another name"),
-        (r#"bus:register("post") bus:at_most_one("a", "Booked")"#, "", "belongs into a workload"),
-    ] {
-        assert_has(&load(post, rules).expect_err("is refused"), &[words]);
-    }
 }
 
 /// Ships an order if it is paid, which none ever is.
@@ -408,11 +403,11 @@ impl Service for Shipping {
 fn a_test_in_rust_reports_the_handler_that_emits_nothing() {
     let simulation = Simulation::of([service(Shipping, 1)])
         .workload(|_, _| vec![Operation::post("shipping", "/orders")])
-        .always(at_most_one("ordered_once", &["Ordered"]))
-        .eventually(followed_by("orders_ship", "Ordered", &["Shipped"]))
+        .declare(Workflow::new("orders_ship", ["Ordered"], ["Shipped"]))
         .faults(Faults::calm());
     let expected = [
-        "order-1 has Ordered, and no Shipped follows\nVIOLATED orders_ship: each Ordered is followed by Shipped",
+        "VIOLATED orders_ship",
+        "order-1: stuck after Ordered",
         "It reads order-1@1: false.",
         " in handle, which runs, and emits nothing",
         ", which reads the state that decides",
@@ -425,8 +420,8 @@ fn a_test_in_rust_reports_the_handler_that_emits_nothing() {
 fn a_timer_that_fires_long_after_it_was_due_says_why() {
     let post = r#"bus:register("post")
         bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 3600 }) end)"#;
-    let rules = r#"bus:at_most_one("never", "Booked", "Due") bus:time_passes(3, 90000)"#;
-    assert_has(&story_of(post, rules), &["earlier, but the clocks have jumped past it."]);
+    let rules = once("Booked", "Due") + "bus:time_passes(3, 90000)";
+    assert_has(&story_of(post, &rules), &["earlier, but the clocks have jumped past it."]);
 }
 
 #[test]
@@ -437,7 +432,7 @@ fn a_handler_that_reads_a_later_change_of_another_workflow_is_reported() {
           bus:guard("office")
           if redis:get("office") == "open" then bus:send("Franked", key, false, nil, {}) end
         end)"#;
-    let workload = r#"bus:followed_by("franked", "Labelled", "Franked")
+    let workload = r#"bus:workflow("franked", { begins = "Labelled", ends = "Franked" })
         bus:publisher("town")
         bus:workload(function() return { { at = 2, service = "depot", path = "/parcels" },
           { at = 2.3, service = "town", path = "/events", body = { type = "Closed", key = "office", data = {} } } } end)

@@ -33,6 +33,10 @@ fn parse_line(text: &str) -> Line {
         LineKind::DifferencesHeading.line(text)
     } else if text.starts_with("Pattern: ") {
         LineKind::Pattern.line(text)
+    } else if text.starts_with("(Not listed") {
+        LineKind::Omission.line(text)
+    } else if text.split_once(' ').is_some_and(|(_name, rest)| rest.starts_with("fails for ")) {
+        LineKind::Failure.line(text)
     } else {
         LineKind::Sentence.line(text)
     }

@@ -241,7 +241,7 @@ impl Estimator<'_> {
     /// The hash chained over the records of the past.
     fn fingerprint(&self, step: u64) -> Fingerprint {
         // The records of programs are not kept as they were hashed: secrets are masked, and the directory is in them.
-        if self.plan.behaviour().portable {
+        if self.plan.is_of_programs() {
             let until = RunOptions { keep: Keep::None, until: Some(step), ..self.options.run.clone() };
             return self.runner.run(self.plan, &until).map(|past| past.fingerprint).unwrap_or_default();
         }

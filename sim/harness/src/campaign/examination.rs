@@ -184,7 +184,7 @@ impl Examination<'_> {
             *violated = examined;
             match &mut result.finding {
                 Some(finding) => finding.story = story,
-                None => result.set_story(&story),
+                None => result.set_story(story),
             }
         }
         Ok(FinishedRun { result, outcome: first.outcome, difference, calls: first.calls })

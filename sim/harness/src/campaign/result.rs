@@ -65,9 +65,14 @@ pub struct SeedResult {
     /// What the story shows of a violation that has no finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) diagnosis: Option<Box<Diagnosis>>,
-    /// The story of that violation in fewer lines, if it has such a form.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) brief_story: Vec<String>,
+    /// The story of that violation.
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        alias = "brief_story",
+        deserialize_with = "released::story"
+    )]
+    pub(crate) story: Vec<Line>,
     /// The acceptance that covers the run's warning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted_warning: Option<Acceptance>,
@@ -156,11 +161,6 @@ pub fn run_plan(
     options: &RunOptions,
 ) -> Result<FinishedRun, PlanError> {
     Examination { twice, telling, ..Examination::PLAIN }.run(runner, plan, options)
-}
-
-/// Runs a plan, and returns its violation with the story; `None` if it passes.
-pub fn violated_in(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Option<Violated>, PlanError> {
-    Ok(explained(runner, plan, engine)?.violated().cloned())
 }
 
 /// The result of a plan, with the story of its violation.
@@ -265,14 +265,22 @@ impl SeedResult {
 
     /// The story that a campaign's report prints instead of [`Violated::told`]. It is empty if both are the same.
     #[doc(hidden)]
-    pub fn brief_story(&self) -> &[String] {
-        &self.brief_story
+    pub fn brief_story(&self) -> Vec<String> {
+        explain::brief_text(&self.story)
+    }
+
+    /// The story of a violation that has no finding, in its brief form if it has one.
+    pub(crate) fn brief_lines(&self) -> Vec<Line> {
+        match self.violated() {
+            Some(violated) if self.story.is_empty() => released::story_in_text(violated),
+            _ => explain::brief_lines(&self.story),
+        }
     }
 
     /// Keeps what the story shows of a violation that has no finding.
-    pub(super) fn set_story(&mut self, story: &[Line]) {
-        let diagnosis = Diagnosis::of_story(story, None);
-        self.brief_story = explain::brief_text(story);
+    pub(super) fn set_story(&mut self, story: Vec<Line>) {
+        let diagnosis = Diagnosis::of_story(&story, None);
+        self.story = story;
         self.diagnosis = (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis));
     }
 
@@ -303,7 +311,7 @@ impl SeedResult {
     pub fn take_violation(&mut self, other: Self) {
         if other.violated().is_some() {
             (self.failure, self.finding, self.diagnosis) = (other.failure, other.finding, other.diagnosis);
-            self.brief_story = other.brief_story;
+            self.story = other.story;
         }
     }
 
@@ -356,7 +364,7 @@ impl SeedResult {
             failure: None,
             finding: None,
             diagnosis: None,
-            brief_story: Vec::new(),
+            story: Vec::new(),
             accepted_warning: None,
             accepted: None,
             accepted_as: None,

@@ -3,38 +3,35 @@
 //! 1. Its plan runs as it was drawn. Unless that passes, nothing follows.
 //!    For a few seeds, the invariants are then tested with [lies](crate::invariants): falsified versions of that run.
 //! 2. It may run again as in a strict campaign. What fails there is a warning.
-//! 3. Both runs may be compared with baselines. A deviation of the first gets a plan, whose run fails the seed.
 //!
 //! `sampling` says which of these a seed gets, and an [`Examination`] verifies and explains each.
 
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
     examination::Examination,
-    policy::{Needs, Policy},
-    result::{FinishedRun, SeedFailure, SeedResult},
-    sampling::{self, Baselines, RerunRule, RunFeatures},
+    policy::Policy,
+    result::{FinishedRun, SeedResult},
+    sampling::{self, RerunRule, RunFeatures},
 };
 use crate::{
     Family, Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
     invariants::LieTap,
     report::Telling,
     workflows::{
-        CommonBaselines, WorkflowSummary,
-        frozen_comparison::WorkflowJudge,
+        WorkflowSummary,
         variants::{PassedRun, run_recording},
     },
 };
 
 /// Why a run is made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Purpose {
     AsDrawn,
     AsIfStrict,
-    FinalReads,
-    Baseline,
-    Deviation,
 }
 
 impl Purpose {
@@ -42,10 +39,19 @@ impl Purpose {
         match self {
             Self::AsDrawn => "as drawn",
             Self::AsIfStrict => "as if strict",
-            Self::FinalReads => "with final reads",
-            Self::Baseline => "baselines",
-            Self::Deviation => "for a deviation",
         }
+    }
+
+    /// Reads a journal's counts of runs. Up to 0.8.0, a journal may also count the runs of a comparison, which are dropped.
+    pub(crate) fn read_counts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<Self, u64>, D::Error> {
+        #[derive(Deserialize)]
+        struct StoredCounts {
+            as_drawn: Option<u64>,
+            as_if_strict: Option<u64>,
+        }
+        let StoredCounts { as_drawn, as_if_strict } = StoredCounts::deserialize(deserializer)?;
+        let counts = [(Self::AsDrawn, as_drawn), (Self::AsIfStrict, as_if_strict)];
+        Ok(counts.into_iter().filter_map(|(purpose, runs)| Some((purpose, runs?))).collect())
     }
 }
 
@@ -66,13 +72,8 @@ pub struct SeedRuns<'a> {
 }
 
 impl SeedRuns<'_> {
-    /// Makes all runs of a seed, starting with `plan`. Returns the deciding run, with the counts and warnings of all.
-    pub fn run(
-        &self,
-        plan: &Plan,
-        options: &RunOptions,
-        common: &mut CommonBaselines,
-    ) -> Result<FinishedRun, PlanError> {
+    /// Makes all runs of a seed, starting with `plan`. Returns the first run, with the counts and warnings of all.
+    pub fn run(&self, plan: &Plan, options: &RunOptions) -> Result<FinishedRun, PlanError> {
         let lies = LieTap::of(self.runner.scenario(), plan);
         let (mut run, first) = self.examine(&self.examination, plan, options, lies.as_ref())?;
         run.result = run.result.watched_by(self.tester);
@@ -94,25 +95,10 @@ impl SeedRuns<'_> {
         let options = RunOptions { engine: options.engine, ..RunOptions::default() };
         let update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
         let facts = RunFeatures { update, programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
-        let (rerun, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
+        let rerun = sampling::rerun_rule(plan.seed, self.policy, facts);
         let second = self.rerun_as_strict(rerun, result, &options)?.filter(|second| second.plan != *plan);
         for passed in first.iter().chain(&second) {
             passed.count_variants(result);
-        }
-        if baselines == Baselines::None {
-            return Ok(run);
-        }
-
-        // Compares the workflows of both runs with baselines. Only a deviation of the first run fails the seed.
-        let profile = self.policy.profile(self.profile, scenario);
-        let draw = &|seed| Some(self.policy.mark_drawn((self.draw)(seed, &profile).ok()?, scenario));
-        let mut judge = WorkflowJudge { runner: self.runner, draw, accepted: self.examination.accepted, common };
-        let is_thorough = baselines == Baselines::Thorough;
-        if let Some(deviating) = first.and_then(|first| judge.deviating_plan(first, is_thorough, result)) {
-            return self.fail_with(deviating, &options, run.result);
-        }
-        if let Some(second) = second {
-            judge.warn(second, result);
         }
         Ok(run)
     }
@@ -134,7 +120,7 @@ impl SeedRuns<'_> {
         if !plan.has_workflows(self.runner.scenario()) {
             return Ok((run(&options)?, None));
         }
-        let (run, records) = run_recording(&options, self.policy.fails(Needs::BASELINES), run)?;
+        let (run, records) = run_recording(&options, run)?;
         let had_faults = run.outcome.faults.iter().any(|fault| fault.begun > 0);
         let passed = PassedRun { plan: run.result.judged_plan(plan).clone(), records, had_faults };
         let passed = run.result.has_passed().then_some(passed);
@@ -177,18 +163,5 @@ impl SeedRuns<'_> {
             |kind: Family| kind.is_of_outsides() || (rerun == RerunRule::ForNewFaults && kind.is_of_deadlines());
         let has_fault = plan.new_faults().any(|fault| is_relevant(fault.family));
         Ok((rerun == RerunRule::Always || has_fault).then_some(plan))
-    }
-
-    /// Runs a plan that deviates from its baseline, and makes its violation the seed's result.
-    fn fail_with(&self, plan: Plan, options: &RunOptions, mut result: SeedResult) -> Result<FinishedRun, PlanError> {
-        let run = self.examination.run(self.runner, &plan, options)?;
-        if run.result.violated().is_none() {
-            let why = "a workflow ended otherwise than in its baseline, and in a second run it did not";
-            result.failure = Some(SeedFailure::Differs(why.to_owned()));
-        }
-        result.take_violation(run.result);
-        result.tested.count_runs(Purpose::Deviation, 1);
-        result.local.other_plan = Some(Box::new(plan));
-        Ok(FinishedRun { result, ..run })
     }
 }

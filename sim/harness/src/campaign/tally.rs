@@ -124,7 +124,6 @@ impl Tally {
         }
         let acceptance = result.accepted.as_ref().or(result.accepted_warning.as_ref());
         self.used.extend(acceptance.cloned());
-        self.used.extend(result.tested.workflows.accepted().map(|(it, _)| it.clone()));
         if let (Some(identity), Some(acceptance)) = (result.accepted_as.clone(), acceptance) {
             match self.accepted.iter_mut().find(|(earlier, _)| earlier.is_like(&identity)) {
                 Some((earlier, _)) => earlier.extend(identity),

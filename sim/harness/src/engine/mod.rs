@@ -44,15 +44,6 @@ pub mod waits;
 mod wall_clocks;
 pub mod wanted_state;
 
-/// The former name of [`pending_operations`].
-#[deprecated(note = "renamed to `pending_operations`")]
-pub mod book {
-    pub use super::pending_operations::Next;
-
-    /// The former name of [`PendingOperations`](super::pending_operations::PendingOperations).
-    pub type Book = super::pending_operations::PendingOperations;
-}
-
 use serde::{Deserialize, Serialize};
 
 pub use self::{chance::Branch, clock::EPOCH_US};

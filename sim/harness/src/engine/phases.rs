@@ -19,8 +19,7 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || policy::demanded_of_services(plan, scenario.properties());
     let details = &plan.details;
     let trusts_bus = details.trusts_bus && plan.bug.is_none();
-    // Calls that were never tried are judged only in plans whose bus and couriers record them.
-    let records_calls = !trusts_bus && details.couriers_doubt && plan.behaviour_with(&details).bus_routines;
+    let records_calls = !trusts_bus && !scenario.calls().is_empty();
     let with_operators = |judge: Judge| {
         let judge = judge.judging_pauses(plan.pauses_service());
         judge.judging_untried_calls(records_calls).judging_forgettings(plan.forgets_persons())
@@ -167,10 +166,6 @@ pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[
 /// The final reads, which customers send when all is done.
 pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
     let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan));
-    if inspections.is_empty() {
-        let reads = plan.details.final_reads.iter().cloned().zip(first_inspection(plan)..u64::MAX);
-        inspections.extend(reads.map(|(read, id)| Operation { id, after: Vec::new(), ..read.without_waits() }));
-    }
     for inspection in &mut inspections {
         inspection.customer %= plan.settings.customers;
         inspection.at_us = 0;

@@ -22,19 +22,12 @@ use crate::{
 
 /// Creates the instances of a run, each of the release that its host runs at the time.
 #[derive(Clone, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a behaviour of its own")]
 pub struct Releases {
     previous: Vec<ServiceSpec>,
     /// Each host that begins with a previous release, and the time at which its turn to be updated begins.
     until_us: Vec<(NodeName, u64)>,
     /// The files of read models outlast crashes and updates, and end with the run.
     data: DataDirectory,
-    /// Whether the plan predates steps that wait for many states at once. This flag and the next three make instances
-    /// behave as they did when an older plan was drawn.
-    wakes_for_each_state: bool,
-    trusts_failures: bool,
-    trusts_responses: bool,
-    is_of_0_6: bool,
     /// Whether any rule is declared. Rules can ask for the time that a route saw, so that must be recorded.
     has_rules: bool,
     forgets_persons: bool,
@@ -51,10 +44,6 @@ impl Releases {
         Self {
             previous: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() },
             until_us,
-            wakes_for_each_state: !plan.behaviour().states_together,
-            trusts_failures: !plan.behaviour().doubts_failures,
-            trusts_responses: !plan.behaviour().doubts_responses,
-            is_of_0_6: !plan.behaviour().survives_waits,
             forgets_persons: plan.forgets_persons(),
             has_rules: scenario.declarations().rules().next().is_some(),
             ..Self::default()
@@ -72,23 +61,11 @@ impl Releases {
             None => (present.make)(config),
         };
         machine.keep_data_in(&self.data);
-        if self.trusts_failures {
-            machine.trust_failures();
-        }
-        if self.trusts_responses {
-            machine.trust_responses();
-        }
         if self.has_rules {
             machine.record_times();
         }
         if self.forgets_persons {
             machine.record_forgettings();
-        }
-        if self.is_of_0_6 {
-            machine.behave_as_0_6();
-        }
-        if self.wakes_for_each_state {
-            machine.wake_for_each_state();
         }
         machine
     }

@@ -49,9 +49,19 @@ pub(super) struct ListedRequest {
 
 /// Returns the lines of a story's brief form; empty if it has none.
 pub(crate) fn text(story: &[Line]) -> Vec<String> {
-    if story.iter().all(|line| line.brief.is_none()) {
-        return Vec::new();
-    }
+    if has_brief_form(story) { as_text(&shortened(story)) } else { Vec::new() }
+}
+
+/// Returns the brief form of a story, or the whole story if it has none.
+pub(crate) fn lines(story: &[Line]) -> Vec<Line> {
+    if has_brief_form(story) { shortened(story) } else { story.to_vec() }
+}
+
+fn has_brief_form(story: &[Line]) -> bool {
+    story.iter().any(|line| line.brief.is_some())
+}
+
+fn shortened(story: &[Line]) -> Vec<Line> {
     // A line with a role is a suspect, and the lowest rank is the likeliest. Only a *deciding* line shows its code.
     let likeliest = story.iter().filter_map(|line| Some((line.rank, line.role?))).min();
     let mut lines = Vec::new();
@@ -61,7 +71,7 @@ pub(crate) fn text(story: &[Line]) -> Vec<String> {
         line.is_deciding &= is_likeliest || (line.role == Some(Role::StepBefore) && !is_outranked(&line, story));
         lines.push(line);
     }
-    as_text(&lines)
+    lines
 }
 
 /// Whether a line's source is missing from the suspects that the report lists under `look at`.

@@ -57,7 +57,7 @@ use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
 pub(crate) use self::{
     breach::build_breach as breach_of,
-    brief::text as brief_text,
+    brief::{lines as brief_lines, text as brief_text},
     cause::add_undone,
     failing_id::FailingId,
     handlings::{callers::choose as choose_lines, sources::complete as complete_sources},

@@ -22,8 +22,7 @@ pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
 
     let mut lines = Vec::from_iter(request.as_ref().map(|request| LineKind::Sentence.line(request.clone())));
     let (invariant, line) = (past.violation.property, &breach.line);
-    lines
-        .push(LineKind::Sentence.line(format!("{invariant} fails for {} by its rule for {name}. [{line}]", breach.id)));
+    lines.push(LineKind::Failure.line(format!("{invariant} fails for {} by its rule for {name}. [{line}]", breach.id)));
     for lookup in lookups.iter().take(LOOKUPS_MAX) {
         let state = lookup.state.as_ref().map_or("it has no event".to_owned(), ToString::to_string);
         lines.push(LineKind::Detail.line(format!("It reads {}: {}", lookup.id, clipped(&state, VALUE_CHARS_MAX))));

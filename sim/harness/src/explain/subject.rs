@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::{Event, Key, Position, bookkeeping::is_bookkeeping, trace::What};
+use dacapo_core::{Event, Key, Position, bookkeeping::is_bookkeeping};
 
 use super::{Past, calls, key::History, named_id};
 use crate::{invariants::Retelling, plan::Plan};
@@ -120,8 +120,6 @@ impl<'a> Subject<'a> {
         let mut subject = Self::of_key(past, history.key())?;
         if let Some(event) = history.violating() {
             (subject.last, subject.ending) = (event, Ending::Violates);
-        } else if let Some((event, types)) = subject.unfollowed_event(past) {
-            (subject.last, subject.ending) = (event, Ending::Stuck(types));
         } else {
             subject.end_at_named_event(past);
         }
@@ -141,18 +139,6 @@ impl<'a> Subject<'a> {
         let mut subject = Self::of_events(id, events, last);
         subject.end_at_named_event(past);
         Some(subject)
-    }
-
-    /// The event that violates a `followed_by`, and the types of that rule. Such a violation is seen at the end of the run,
-    /// and so has the step 0. Its only evidence is the commit of that event.
-    fn unfollowed_event(&self, past: &Past<'a>) -> Option<(&'a Event, BTreeSet<String>)> {
-        let violation = past.violation;
-        let (0, [step]) = (violation.step, &violation.steps[..]) else { return None };
-        let What::CommitDurable { commit } = &past.at(*step)?.what else { return None };
-        let rule = past.scenario.properties().into_iter().find(|it| it.name() == violation.property)?;
-        let types = rule.reading()?.types.remove(violation.property)?;
-        let event = commit.events.iter().rfind(|it| self.has(it) && types.contains(it.event_type.as_str()))?;
-        Some((&**event, types))
     }
 }
 

@@ -130,7 +130,7 @@ impl Timeline {
         let others: Vec<String> =
             others.iter().filter(|(n, ..)| *n > 0).map(|(n, one, many)| count(*n as u64, one, many)).collect();
         if !others.is_empty() {
-            story.push(LineKind::Sentence.line(format!("(Not listed: {}.)", others.join(", "))));
+            story.push(LineKind::Omission.line(format!("(Not listed: {}.)", others.join(", "))));
         }
         story.extend(self.cause);
         story

@@ -1,4 +1,4 @@
-//! Pairs a violation with its finding. The already released types for violations and bugs have no field for a finding.
+//! Pairs a violation with its finding. A stored violation or bug may have only the text of that.
 
 use std::sync::mpsc::{self, Receiver};
 

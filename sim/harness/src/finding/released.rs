@@ -1,16 +1,16 @@
 //! Writes and parses the text format in which released versions store findings. No other module parses a finding's text.
 //!
 //! The text is parsed where no [`Finding`] is available: in the `differs` of acceptances; in the bugs, regressions and journals of
-//! earlier releases; and in released functions that are given only a message.
+//! earlier releases; and in functions that are given only a message.
 
 use std::collections::BTreeSet;
 
 use dacapo_core::{
-    finding::{Finding, LineKind, Location, Severity, Verdict},
+    finding::{Finding, Line, LineKind, Location, Severity, Verdict},
     trace::InProgram,
 };
 use dacapo_picture::story::lines_of;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::Place;
 use crate::{
@@ -101,6 +101,31 @@ pub(crate) fn finding_with_story(plan: &Plan, violated: &Violated) -> Option<Fin
         }
     }
     Some(finding)
+}
+
+/// The story of a violation whose journal has only its text.
+pub(crate) fn story_in_text(violated: &Violated) -> Vec<Line> {
+    lines_of(&violated.told, false)
+}
+
+/// Reads the story of a seed's result. A journal up to 0.8.0 has only the text of the brief form.
+pub(crate) fn story<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Line>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum StoredStory {
+        Lines(Vec<Line>),
+        BriefText(Vec<String>),
+    }
+    Ok(match StoredStory::deserialize(deserializer)? {
+        StoredStory::Lines(lines) => lines,
+        StoredStory::BriefText(texts) => {
+            let mut lines = lines_of(&texts, false);
+            for line in &mut lines {
+                line.brief = Some(line.text.clone());
+            }
+            lines
+        }
+    })
 }
 
 /// Parses a location such as `likes of GET /stats`. A field alone stands for that field in the responses of any route.

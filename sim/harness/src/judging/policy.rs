@@ -36,7 +36,6 @@ pub struct Needs {
 /// How a user asks for one property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Demand {
-    Baselines,
     Check,
     Webhook,
     Verify,
@@ -45,10 +44,9 @@ pub(crate) enum Demand {
 
 impl Policy {
     /// The policy of a campaign with the profile of this name.
-    pub fn new(strict: bool, profile: &str, scenario: &dyn Scenario) -> Self {
+    pub fn new(strict: bool, profile: &str) -> Self {
         Self {
             named_faults: Family::ALL.iter().copied().filter(|kind| kind.is_named_in(profile)).collect(),
-            demanded: scenario.demands_baseline_endings().then_some(Demand::Baselines),
             ..Self::strict_if(strict)
         }
     }
@@ -108,7 +106,6 @@ impl Needs {
     pub const STRICT: Self = Self { strict: true, ..Self::NOTHING };
     /// Something was not tested, such as a handler. Partial coverage is no wrong result.
     pub const GAP: Self = Self::STRICT;
-    pub(crate) const BASELINES: Self = Self::demand(Demand::Baselines);
     pub(crate) const NEVER: Self = Self::demand(Demand::Impossible);
 
     pub(crate) const fn demand(demand: Demand) -> Self {
@@ -134,7 +131,6 @@ impl Needs {
         match self.demand {
             None if self.strict => "strict",
             None => "always",
-            Some(Demand::Baselines) => "if called",
             Some(Demand::Check) => "--check",
             Some(Demand::Webhook) => "--test-webhook",
             Some(Demand::Verify) => "--verify",

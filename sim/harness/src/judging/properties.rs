@@ -37,8 +37,6 @@ pub const LOST_EVENTS_COME_BACK: Words = (
     "lost_events_come_back",
     "after a restore, the lost events come back with their ids, once however often that is asked for",
 );
-pub(crate) const ENDS_AS_IN_BASELINE: Words =
-    ("ends_as_in_baseline", "a workflow ends as it does without faults, unless the code knows the case");
 pub(crate) const LOSS_IS_NOTICED: Words =
     ("loss_is_noticed", "what a lying or rotting disk loses is refused by the store or seen as a broken promise");
 
@@ -88,7 +86,6 @@ fn table() -> Vec<Row> {
         ("services", Needs::NOTHING, promises(vec![&pause_is_obeyed::PROMISE])),
         ("services", Needs::NOTHING, words(&outside::properties())),
         ("services", Needs::STRICT, promises(vec![&one_key_per_intent::PROMISE])),
-        ("services", Needs::BASELINES, vec![ENDS_AS_IN_BASELINE]),
         ("Lua, Rust", Needs::NOTHING, promises(of_engines)),
         ("Lua, Rust", Needs::NOTHING, promises([cluster::PROMISES, &[&follower_holds_a_commit::PROMISE]].concat())),
         ("Lua, Rust", Needs::NOTHING, promises(vec![&untried_calls::PROMISE, &forgetting_is_obeyed::PROMISE])),

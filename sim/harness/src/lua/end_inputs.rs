@@ -7,7 +7,7 @@ use dacapo_service::lua::LuaWorkload;
 use serde_json::{Value, json};
 
 use super::mocks::MockCalls;
-use crate::simulation::{Exchange, Eye, Observation};
+use crate::simulation::{Eye, Observation};
 
 /// One check's handle to the inputs that all checks share.
 #[derive(Clone)]
@@ -56,25 +56,25 @@ impl EndInputs {
     fn add_record(&mut self, record: &Record) {
         self.added += 1;
         let mut eye = std::mem::take(&mut self.eye);
-        let looked = eye.look_closely(record, &mut |observation, exchange| {
-            self.see(observation, exchange);
+        let looked = eye.look(record, |observation| {
+            self.see(observation);
             Ok(())
         });
         debug_assert!(looked.is_ok(), "gathering objects to nothing");
         self.eye = eye;
     }
 
-    fn see(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>) {
-        match (observation, exchange) {
+    fn see(&mut self, observation: Observation<'_>) {
+        match observation {
             // An event that was only later proved durable is observed a second time.
-            (Observation::Event(event), _) if self.has_bus && event.position > self.position => {
+            Observation::Event(event) if self.has_bus && event.position > self.position => {
                 (self.position, self.time) = (event.position, event.time);
                 self.events.extend(LuaWorkload::shown(event));
             }
-            (Observation::Called(called), _) => self.mocks.record(called),
-            (_, Some(exchange)) => self.others.push(super::exchange(exchange)),
+            Observation::Called(called) => self.mocks.record(called),
+            Observation::Answer(answer) => self.others.push(super::answer(answer)),
             _ if self.has_bus => {}
-            (other, _) => self.others.extend(of_program(other)),
+            other => self.others.extend(of_program(other)),
         }
     }
 }

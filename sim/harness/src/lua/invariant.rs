@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::{Event, EventType, Position, WallTime, trace::Record};
+use dacapo_core::{Event, Position, WallTime, trace::Record};
 use dacapo_picture::words::clipped;
 use dacapo_properties::{Property, Verdict, Violation, kinds::Kinds};
 use dacapo_service::{
     invariants::Reading,
-    lua::{AuditedFunction, LuaWorkload, Objection, SentFrom, TypeRule},
+    lua::{AuditedFunction, LuaWorkload, Objection, SentFrom},
 };
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ use crate::{
     engine::EPOCH_US,
     intern,
     mistake::MISTAKE,
-    simulation::{Exchange, Eye, Observation, at_most_one, followed_by},
+    simulation::{Eye, Observation},
 };
 
 /// The types of observations other than events, each with its fields.
@@ -102,23 +102,6 @@ impl Invariant {
         }
     }
 
-    /// The properties of `bus:followed_by` and `bus:at_most_one`, for one run.
-    pub fn of_types(workload: &LuaWorkload) -> Vec<Box<dyn Property>> {
-        fn names(types: &[EventType]) -> Vec<&str> {
-            types.iter().map(EventType::as_str).collect()
-        }
-        let mut properties = Vec::new();
-        for (name, rule) in workload.type_rules() {
-            properties.push(match rule {
-                TypeRule::FollowedBy(first, types) => {
-                    followed_by(intern(name), first.as_str(), &names(types)).property()
-                }
-                TypeRule::AtMostOne(types) => at_most_one(intern(name), &names(types)).property(),
-            });
-        }
-        properties
-    }
-
     fn violation(&self, message: String) -> Box<Violation> {
         Box::new(Violation { property: self.name, sentence: self.sentence, step: 0, message, steps: Vec::new() })
     }
@@ -175,12 +158,12 @@ struct RunInvariant {
 }
 
 impl RunInvariant {
-    fn see(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>, now: WallTime) -> Verdict {
-        let seen = match (observation, exchange) {
-            (Observation::Event(event), _) => return self.see_event(event),
-            (_, Some(exchange)) if self.takes("answer") => Some(super::exchange(exchange)),
-            (Observation::Said(..), _) if self.takes("said") => end_inputs::of_program(observation),
-            (Observation::Message(..), _) if self.takes("message") => end_inputs::of_program(observation),
+    fn see(&mut self, observation: Observation<'_>, now: WallTime) -> Verdict {
+        let seen = match observation {
+            Observation::Event(event) => return self.see_event(event),
+            Observation::Answer(answer) if self.takes("answer") => Some(super::answer(answer)),
+            Observation::Said(..) if self.takes("said") => end_inputs::of_program(observation),
+            Observation::Message(..) if self.takes("message") => end_inputs::of_program(observation),
             _ => None,
         };
         seen.map_or(Ok(()), |seen| self.ask(&seen, now))
@@ -270,8 +253,8 @@ impl Property for RunInvariant {
         }
         let (mut eye, mut verdict) = (std::mem::take(&mut self.eye), Ok(()));
         // The eye only learns that there is an objection, and returns the steps behind it. The violation is kept in `verdict`.
-        let looked = eye.look_closely(record, &mut |observation, exchange| {
-            verdict = self.see(observation, exchange, now);
+        let looked = eye.look(record, |observation| {
+            verdict = self.see(observation, now);
             if verdict.is_ok() { Ok(()) } else { Err(String::new()) }
         });
         self.eye = eye;

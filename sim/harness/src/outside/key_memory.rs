@@ -24,8 +24,6 @@ pub struct KeyMemory {
     forgets: bool,
     /// Whether a provider with a key lifetime of 0 acts on every request.
     judges_keyless: bool,
-    /// False in older plans, where a key from before a restore ages from its next attempt.
-    keeps_keys_after_restore: bool,
     keys: BTreeMap<(ServiceName, String), KeyUse>,
 }
 
@@ -40,10 +38,7 @@ struct KeyUse {
 impl KeyMemory {
     pub fn of(plan: &Plan) -> Self {
         let forgets = plan.faults.iter().any(Fault::awaits_workflow);
-        // Plans of earlier releases lack this behaviour, and keep their old rules.
-        let is_current = plan.behaviour().survives_waits;
-        let judges_keyless = is_current && plan.has_strict_end();
-        Self { forgets, judges_keyless, keeps_keys_after_restore: is_current, keys: BTreeMap::new() }
+        Self { forgets, judges_keyless: plan.has_strict_end(), keys: BTreeMap::new() }
     }
 
     /// Records an attempt of a call that was delivered at this time, and renames its key if that was forgotten.
@@ -64,11 +59,10 @@ impl KeyMemory {
         }
     }
 
-    /// Must be called when a backup is restored.
+    /// Must be called when a backup is restored. The keys so far are then never forgotten.
     pub fn restart_ages(&mut self) {
         for used in self.keys.values_mut() {
-            used.last = None;
-            used.is_pinned = self.keeps_keys_after_restore;
+            used.is_pinned = true;
         }
     }
 }
@@ -88,7 +82,7 @@ mod tests {
         });
         let call: Event = serde_json::from_str(&call.to_string()).expect("is an event");
         for (is_restored, expected) in [(false, "charge-forgotten-1"), (true, "charge")] {
-            let mut memory = KeyMemory { forgets: true, keeps_keys_after_restore: true, ..KeyMemory::default() };
+            let mut memory = KeyMemory { forgets: true, ..KeyMemory::default() };
             let key_at = |memory: &mut KeyMemory, seconds: u64| {
                 let request = json!({ "method": "POST", "path": "/", "idempotency_key": "charge" });
                 let mut request: CallRequest = serde_json::from_value(request).expect("is a request");

@@ -66,8 +66,6 @@ pub struct CallFaults<'a> {
     pub active: Vec<&'a Fault>,
     /// Whether the drawn faults spare most calls; see the module `aim`.
     pub are_aimed: bool,
-    /// Whether a provider without idempotency keys is spared duplicated requests. No service could make those harmless.
-    pub spares_keyless: bool,
 }
 
 impl CallFaults<'_> {
@@ -94,7 +92,8 @@ impl CallFaults<'_> {
         let (may_break_off, may_be_copied) = match sender {
             Sender::Courier(call) => {
                 let is_first_attempt = attempt.number == 1;
-                let is_spared = self.spares_keyless && key_lifetime(call) == Some(Duration::ZERO);
+                // A provider without idempotency keys gets no duplicates. No service could make those harmless.
+                let is_spared = key_lifetime(call) == Some(Duration::ZERO);
                 (is_first_attempt, !is_spared)
             }
             Sender::Program => (false, true),

@@ -7,7 +7,7 @@ use std::{
 
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_picture::words::count;
-use dacapo_properties::{Operation, Scenario};
+use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::{Linux, Plan, PlanError, StoreKind, TimeJump, Trial, planned};
@@ -53,7 +53,7 @@ pub struct PlanDetails {
     /// The clients that run, each with the number of operations that it is told to do.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clients: BTreeMap<NodeName, u64>,
-    /// The revision of the simulator of programs for which the plan was drawn. Its runs behave as in that revision.
+    /// The revision of the simulator of programs for which the plan was drawn. It is only a label.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: u32,
     /// The revision of the bus and of services for which the plan was drawn.
@@ -88,18 +88,6 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brings_back: Option<BringsBack>,
-    /// Couriers retry a 409, and report an unknown effect. Only plans of services that make calls have this.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub couriers_doubt: bool,
-    /// Couriers judge ages by the bus's clock. Only plans of services that make calls have it.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub one_clock: bool,
-    /// A step in Rust or Lua that waits for many states runs again only when the last has come.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub states_together: bool,
     /// Drawn faults of external services spare most calls.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -116,14 +104,6 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "is_zero")]
     pub salt: u32,
-    /// The run violates `ends_as_in_baseline` if a workflow deviates in this way.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ending: Option<super::ending::Sought>,
-    /// Reads that are sent at the end of a run whose scenario has none of its own.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub final_reads: Vec<Operation>,
     /// After the faults, time jumps from timer to timer until the workflows rest.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -210,13 +190,11 @@ impl Plan {
     }
 
     /// How long a run of programs waits until those that customers use are ready. Only then does the time of the plan
-    /// begin. Unless its details say otherwise, a plan with planned faults or of a version before 3 does not wait.
+    /// begin. Unless its details say otherwise, a plan with planned faults does not wait.
     pub fn ready_within(&self) -> Duration {
         match self.details.ready_within_us {
             Some(us) => Duration::from_micros(us),
-            None if !self.behaviour().waits_for_programs || self.faults.iter().any(planned::is_planned) => {
-                Duration::ZERO
-            }
+            None if self.faults.iter().any(planned::is_planned) => Duration::ZERO,
             None => READY_WITHIN,
         }
     }
@@ -262,11 +240,6 @@ impl Plan {
         }
         if self.settings.store == StoreKind::Disk && self.details.brings_back.is_some() {
             return Err(PlanError::Malformed("`brings_back` needs a store in memory".to_owned()));
-        }
-        for read in &self.details.final_reads {
-            if scenario.cast().iter().all(|(service, _)| *service != read.service) {
-                return Err(PlanError::Stranger { operation: read.id, name: format!("the service {}", read.service) });
-            }
         }
         self.check_time_jumps()?;
         trial.as_ref().map(|trial| trial.check(scenario)).transpose()?;
@@ -322,8 +295,8 @@ mod tests {
     }
 
     #[test]
-    fn older_plans_and_planned_faults_keep_the_time_of_the_run() {
-        assert_eq!((plan(2).ready_within(), plan(3).ready_within()), (Duration::ZERO, READY_WITHIN));
+    fn planned_faults_keep_the_time_of_the_run() {
+        assert_eq!(plan(3).ready_within(), READY_WITHIN);
         let mut planning = plan(3);
         planned::add(&mut planning, &[at(Duration::ZERO).crash("shop-0")]);
         assert_eq!(planning.ready_within(), Duration::ZERO);

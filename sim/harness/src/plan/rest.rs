@@ -23,7 +23,7 @@ impl Plan {
     /// Records in a new plan how its run ends, and its bus revision. On a bus, clocks recover after the faults.
     /// An id that can get stuck is judged only at rest.
     pub(super) fn mark_end(&mut self, scenario: &dyn Scenario) {
-        self.details.bus_revision = if has_bus(scenario) { super::behaviour::BUS_REVISION } else { 0 };
+        self.details.bus_revision = if has_bus(scenario) { super::BUS_REVISION } else { 0 };
         let outlasts = |fault: &Fault| matches!(fault.what, Harm::ClockStep { .. } | Harm::ClockDrift { .. });
         self.details.clocks_recover = self.faults.iter().any(outlasts) && has_bus(scenario);
         if scenario.declarations().list().iter().any(Declaration::demands_rest) {

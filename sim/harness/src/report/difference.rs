@@ -23,8 +23,7 @@ fn traces_of_seed(difference: &Difference) -> String {
         return lines.remove(0) + "\nfurther runs of the plan were equal: it is not deterministic only now and then";
     };
     lines.extend(records);
-    let (contexts, _) = difference.context_and_calls();
-    for context in contexts {
+    for context in &difference.led {
         lines.push(format!("earlier records of {}:", context.about));
         lines.extend(context.records.iter().map(|record| line(record).to_string()));
     }
@@ -46,8 +45,7 @@ pub(crate) fn of_check(difference: &Difference) -> String {
 }
 
 fn with_calls(traces: String, difference: &Difference) -> String {
-    let (_, differing_calls) = difference.context_and_calls();
-    differing_calls.into_iter().fold(traces, |text, calls| text + "\n" + calls)
+    difference.calls.iter().fold(traces, |text, calls| text + "\n" + calls)
 }
 
 /// The warning that two runs with equal traces make different system calls; `calls` is what [`of_calls`] says.

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::finding::{as_text, reworded, whole_sentences};
+use dacapo_core::finding::{Line, LineKind, as_text, reworded, whole_sentences};
 use dacapo_picture::words::{clipped, says_more};
 
 use super::{FailureReport, Layout, Printer, Style};
@@ -27,7 +27,7 @@ const COLUMNS: usize = 98;
 
 /// How long to wait for the full report before printing the story of this plan. `took` is the duration of one run.
 pub fn patience(plan: &Plan, took: Duration) -> Duration {
-    let is_slow = plan.behaviour().costly_runs || took >= MOMENT / SHRINKING_RUNS_LEAST;
+    let is_slow = plan.is_of_programs() || took >= MOMENT / SHRINKING_RUNS_LEAST;
     if is_slow { Duration::ZERO } else { MOMENT }
 }
 
@@ -54,7 +54,7 @@ pub fn print(out: &dyn Printer, result: &SeedResult, plan: &Plan, next: &str) {
     let Some(violated) = result.violated() else { return };
     out.blank();
     let report = FailureReport::of(violated, plan);
-    match result.brief_story() {
+    match &result.brief_story()[..] {
         [] => report.print_beginning(out, result.finding().as_ref(), &result.diagnosis()),
         story => report.print_abridged_beginning(out, story, &result.diagnosis()),
     }
@@ -75,10 +75,9 @@ pub fn print_glimpse(out: &dyn Printer, result: &SeedResult) {
     // The blank line, the headline and the last sentence are always there.
     let room = GLIMPSE_LINES_MAX - 3 - usize::from(title.is_some()) - diagnosis.suspects.len();
     // The story of a trial begins with what went wrong. Any other ends with it.
-    let story = match (finding.filter(|it| !it.story.is_empty()), result.brief_story()) {
-        (Some(finding), _) => as_text(&whole_sentences(&finding.story)).into_iter().take(room).collect(),
-        (None, []) => last_sentences(&violated.told, &violated.property, room),
-        (None, brief) => last_sentences(brief, &violated.property, room),
+    let story = match finding.filter(|it| !it.story.is_empty()) {
+        Some(finding) => as_text(&whole_sentences(&finding.story)).into_iter().take(room).collect(),
+        None => last_rows(result.brief_lines(), room),
     };
 
     out.blank();
@@ -97,17 +96,26 @@ pub fn print_glimpse(out: &dyn Printer, result: &SeedResult) {
     out.print(Layout::Sentence, WHILE_SHRINKING);
 }
 
-/// The last lines of a story before the failure of a property, at most `lines_max`. The first sentence may lose some details.
-fn last_sentences(story: &[String], property: &str, lines_max: usize) -> Vec<String> {
-    let failure = story.iter().rposition(|line| line.starts_with(property)).unwrap_or(story.len());
-    let shown: Vec<&String> = story[..failure].iter().filter(|line| !line.starts_with("(Not listed")).collect();
-    let first = shown.len().saturating_sub(lines_max);
-    let mut last: Vec<String> = shown[first..].iter().map(|line| (*line).clone()).collect();
-    // Details are indented. If the cut falls among them, the first line is replaced by the sentence that they belong to.
-    if let Some(sentence) = shown.iter().take(first + 1).rfind(|line| !line.starts_with(' ')) {
-        last[0].clone_from(sentence);
+/// The last rows of a story's text before its failure, at most `rows_max`. The first sentence may lose some details.
+fn last_rows(mut story: Vec<Line>, rows_max: usize) -> Vec<String> {
+    if let Some(failure) = story.iter().rposition(|line| line.kind == LineKind::Failure) {
+        story.truncate(failure);
     }
-    last
+    story.retain(|line| line.kind != LineKind::Omission);
+    let mut rows = as_text(&story);
+    let cut = rows.len().saturating_sub(rows_max);
+    // If the cut falls among details, the first row is replaced by the sentence that they belong to.
+    let sentences = story.iter().enumerate().filter(|(_, line)| !is_detail(line));
+    // A line that shows its code takes two rows.
+    let sentence_rows = sentences.map(|(index, _)| as_text(&story[..index]).len());
+    if let Some(sentence) = sentence_rows.take_while(|row| *row <= cut).last() {
+        rows.swap(sentence, cut);
+    }
+    rows.split_off(cut)
+}
+
+fn is_detail(line: &Line) -> bool {
+    matches!(line.kind, LineKind::Detail | LineKind::Step | LineKind::Difference | LineKind::FurtherRow)
 }
 
 /// What follows the story of a plan that is being shrunk.
@@ -129,10 +137,28 @@ mod tests {
 
     #[test]
     fn a_glimpse_has_the_sentences_before_the_failure() {
-        let story = ["A.", "B.", " one", " two", " three", "(Not listed: 2 other steps.)", "paid fails.", "Later."];
-        let story = story.map(str::to_owned);
-        assert_eq!(last_sentences(&story, "paid", 3), ["B.", " two", " three"]);
-        assert_eq!(last_sentences(&story, "paid", 9), story[..5]);
-        assert_eq!(last_sentences(&[], "paid", 3), [""; 0]);
+        let story = vec![
+            LineKind::Sentence.line("A."),
+            LineKind::Sentence.line("B."),
+            LineKind::Detail.line("one"),
+            LineKind::Detail.line("two"),
+            LineKind::Detail.line("three"),
+            LineKind::Omission.line("Two more."),
+            LineKind::Failure.line("It fails."),
+            LineKind::Sentence.line("Later."),
+        ];
+        assert_eq!(last_rows(story.clone(), 3), ["B.", "    two", "    three"]);
+        assert_eq!(last_rows(story.clone(), 9), as_text(&story[..5]));
+        assert_eq!(last_rows(Vec::new(), 3), [""; 0]);
+    }
+
+    #[test]
+    fn a_story_that_a_journal_has_as_text_is_printed_alike_and_has_a_glimpse() {
+        let text = ["A.", "    one", "(Not listed: 2 other steps.)", "paid fails for order-1 at rest. [a.lua:3]"];
+        let mut stored = serde_json::json!(SeedResult::default());
+        stored["brief_story"] = serde_json::json!(text);
+        let result: SeedResult = serde_json::from_value(stored).expect("is read");
+        assert_eq!(result.brief_story(), text);
+        assert_eq!(last_rows(result.brief_lines(), 9), text[..2]);
     }
 }

@@ -93,18 +93,6 @@ impl<'a> FailureReport<'a> {
         self.print_with(out, finding.as_ref(), &diagnosis_of(finding.as_ref()));
     }
 
-    /// Prints only its first part: what is violated, and what led to it.
-    pub fn print_story(&self, out: &dyn Printer) {
-        self.print_story_with(out, self.parsed_finding().as_ref());
-    }
-
-    /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
-    #[doc(hidden)]
-    pub fn print_briefly(&self, out: &dyn Printer, remark: &str) {
-        let finding = self.parsed_finding();
-        self.print_briefly_with(out, finding.as_ref(), &diagnosis_of(finding.as_ref()), remark);
-    }
-
     /// Like [`print`](Self::print), for a caller that has the violation's finding.
     #[doc(hidden)]
     pub fn print_with(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
@@ -171,7 +159,7 @@ impl<'a> FailureReport<'a> {
         }
     }
 
-    #[doc(hidden)]
+    /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
     pub fn print_briefly_with(
         &self,
         out: &dyn Printer,
@@ -191,10 +179,6 @@ impl<'a> FailureReport<'a> {
             self.print_plan(out);
         }
         self.commands.iter().for_each(|(label, command)| out.print(Layout::Command(label), command));
-    }
-
-    fn print_story_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
-        self.print_beginning(out, finding, &diagnosis_of(finding));
     }
 
     /// Prints the title, the story and the lines to look at.

@@ -125,7 +125,7 @@ impl Violated {
             let (again, detail) = recording::run_in_detail(runner, plan, engine)?;
             build(&again.records, &detail)
         };
-        if telling == Telling::Attributed && !plan.behaviour().costly_runs {
+        if telling == Telling::Attributed && !plan.is_of_programs() {
             violated.try_without_faults(runner, plan, engine)?;
         }
         Ok((violated, story))

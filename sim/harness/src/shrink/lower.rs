@@ -236,7 +236,7 @@ pub(super) fn sooner(plan: &Plan) -> impl Iterator<Item = Plan> {
     let first = plan.operations.iter().map(|operation| operation.at_us).min().unwrap_or(0);
     let changes: [Option<Change>; 4] = [
         Some(u64::saturating_sub),
-        plan.behaviour().costly_runs.then_some(|us, _| rounded(us / 16, 3)),
+        plan.is_of_programs().then_some(|us, _| rounded(us / 16, 3)),
         Some(|us, _| rounded(us / 2, 3)),
         Some(|us, _| rounded(us / 10 * 9, 3)),
     ];

@@ -6,7 +6,7 @@
 //! one item does not change the timing of another.
 //! The store in memory and the event engine are tried early, since they make all further runs cheaper.
 //! Shrinking never makes a plan larger. If it finds a smaller plan that breaks the same property in another way,
-//! [`shrink_both`] returns that one too.
+//! [`shrink_run`] returns that one too.
 //!
 //! | module | what lives there |
 //! |---|---|
@@ -49,7 +49,7 @@ use dacapo_properties::Violation;
 
 pub(crate) use self::watch::automatic_runs;
 #[doc(hidden)]
-pub use self::watch::{Watch, budget_for, default_budget};
+pub use self::watch::{Watch, budget_for};
 use self::{
     items::Item,
     sendable::FixedNumbers,
@@ -145,30 +145,8 @@ pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Resu
     Ok(shrink_until(runner, (plan, &first), options, &mut limits, Watch::NOBODY)?.0)
 }
 
-/// Shrinks a plan. If a still smaller plan was met that breaks the property in another way, that is shrunk as well, within the
-/// same budget: it may be another mistake.
-pub fn shrink_both(
-    runner: &dyn Runner,
-    plan: &Plan,
-    options: &ShrinkOptions,
-) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
-    shrink_watched(runner, plan, options, Watch::NOBODY)
-}
-
-/// Shrinks like [`shrink_both`], and reports its progress.
-#[doc(hidden)]
-pub fn shrink_watched(
-    runner: &dyn Runner,
-    plan: &Plan,
-    options: &ShrinkOptions,
-    watch: Watch<'_>,
-) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
-    let limits = Limits::of(options, None);
-    shrink_with_other(runner, (plan, &with_records(runner, plan, options)?), options, limits, watch)
-}
-
-/// Shrinks the plan of an existing run, trying at most `runs_max` candidates.
-#[doc(hidden)]
+/// Shrinks the plan of an existing run, trying at most `runs_max` candidates. If a still smaller plan was met that breaks the
+/// property in another way, that is shrunk as well, within the same budget: it may be another mistake.
 pub fn shrink_run(
     runner: &dyn Runner,
     run: &DetailedRun,
@@ -209,7 +187,7 @@ fn on_event_engine(
     options: &ShrinkOptions,
     watch: Watch<'_>,
 ) -> Option<Shrunk> {
-    if options.run.engine == Engine::Event || plan.is_of_cluster() || plan.behaviour().costly_runs {
+    if options.run.engine == Engine::Event || plan.is_of_cluster() || plan.is_of_programs() {
         return None;
     }
     // The other half of the time is for the plan's own engine, in case the result passes there.
@@ -240,7 +218,7 @@ fn shrink_until(
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
     let records = &first.records;
     let named = explain::named_operations(runner.scenario(), records, violation);
-    let is_costly = plan.behaviour().costly_runs && size(plan) > OVERLAP_ITEMS_MIN;
+    let is_costly = plan.is_of_programs() && size(plan) > OVERLAP_ITEMS_MIN;
     // Guesses at a much smaller plan, in the order in which they are tried.
     let mut guesses = if is_costly { guess::candidates(plan, records, &named) } else { Vec::new() };
     let id = explain::FailingId::of(runner.scenario(), plan, records, violation);

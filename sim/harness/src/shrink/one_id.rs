@@ -49,12 +49,12 @@ fn as_sent(mut plan: Plan, sent_us: &BTreeMap<u64, u64>) -> Plan {
 impl Shrinker<'_> {
     /// Runs the passes of the shortcut. `own` are the requests of the failing id.
     pub(super) fn shrink_for_id(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
-        if self.plan.behaviour().costly_runs {
+        if self.plan.is_of_programs() {
             self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
             self.try_with_neighbours(own)?;
         }
         self.take_kinds_of_variations_out()?;
-        if self.plan.behaviour().costly_runs {
+        if self.plan.is_of_programs() {
             self.keep_one_fault()?;
         }
         loop {

@@ -20,7 +20,7 @@ const DURATION_LEAST_US: u64 = 100_000;
 
 /// The plan with its store in memory, which is the cheapest. Programs keep their disks.
 pub(super) fn in_memory(plan: &Plan) -> Option<Plan> {
-    if plan.settings.store == StoreKind::Memory || plan.behaviour().costly_runs || plan.is_of_programs() {
+    if plan.settings.store == StoreKind::Memory || plan.is_of_programs() {
         return None;
     }
     let mut plan = plan.clone();

@@ -5,12 +5,7 @@ use std::time::Duration;
 use dacapo_core::{Timestamp, duration, hooks::Clock as _, system::SystemClock};
 use dacapo_properties::Scenario;
 
-use crate::{
-    engine::Engine,
-    plan::{Plan, PlanError},
-    report::size,
-    run::{RunOptions, Runner},
-};
+use crate::{plan::Plan, report::size};
 
 /// The default budget is the time of this many runs of the failing plan. Smaller plans that pass run for longer than it does.
 const RUNS: u32 = 1_000;
@@ -27,16 +22,6 @@ const RUNS_OF_PROGRAMS_ON_BUS: usize = 30;
 /// The time between two progress reports.
 const NOTE_EVERY: Duration = Duration::from_secs(5);
 
-/// How long a plan may be shrunk unless somebody says otherwise. It runs the plan once, to see what a run costs.
-///
-/// This is kept for programs of 0.3.0. [`budget_for`] needs no run.
-pub fn default_budget(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Duration, PlanError> {
-    let clock = SystemClock::new();
-    let began = clock.now().monotonic;
-    runner.run(plan, &RunOptions { engine, ..RunOptions::default() })?;
-    Ok(budget_for(clock.now().monotonic.since(began)))
-}
-
 /// The default budget for a plan of which one run takes `cost`.
 pub fn budget_for(cost: Duration) -> Duration {
     Duration::from_secs((cost * RUNS).clamp(BUDGET_MIN, BUDGET_MAX).as_secs().next_multiple_of(10))
@@ -46,7 +31,7 @@ pub fn budget_for(cost: Duration) -> Duration {
 pub(crate) fn automatic_runs(scenario: &dyn Scenario, plan: &Plan) -> Option<usize> {
     let runs =
         if scenario.has_programs_on_bus() && !plan.has_trial() { RUNS_OF_PROGRAMS_ON_BUS } else { RUNS_OF_PROGRAMS };
-    plan.behaviour().costly_runs.then_some(runs)
+    plan.is_of_programs().then_some(runs)
 }
 
 /// Callbacks for the progress of shrinking.

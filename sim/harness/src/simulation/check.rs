@@ -116,7 +116,6 @@ impl Check<'_> {
                 missed,
                 failure,
                 strict: self.demands.is_strict,
-                compares: self.demands.baseline_endings,
                 cut_short: tally.cut_short,
                 undecided: runs.undecided,
             });
@@ -128,7 +127,7 @@ impl Check<'_> {
         }
         summarise(self, &tally.tested);
         warn_of_programs(&tally.tested);
-        workflows::conclude(self, &tally);
+        workflows::save_variants(self, &tally);
         for sentence in tally.cut_short.sentences() {
             print_uncaptured(&format!("accepted in {}: {sentence}", test().as_deref().unwrap_or("this check")));
         }
@@ -155,7 +154,7 @@ impl Check<'_> {
     }
 
     pub(super) fn policy(&self) -> Policy {
-        Policy::new(self.demands.is_strict, &self.profile.name, self.runner.scenario())
+        Policy::new(self.demands.is_strict, &self.profile.name)
     }
 
     pub(super) fn draw_from(&self, seed: u64, profile: &Profile) -> Result<Plan, SetupError> {
@@ -264,9 +263,6 @@ fn summarise(check: &Check<'_>, tested: &Tested) {
     }
     tested.print_answers(&plain);
     tested.print_incidents(&plain);
-    if let Some(sentence) = tested.workflows.sentence() {
-        plain.print(Layout::Status("workflows"), &sentence);
-    }
     if lines.is_empty() && has_bus(check.runner.scenario()) && tested.routes.is_empty() {
         plain.print(Layout::Sentence, "you have declared no invariant; add one with `.declare(…)`");
     }

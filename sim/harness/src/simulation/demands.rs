@@ -20,9 +20,6 @@ pub struct Demands {
     /// The kinds of faults that have to begin.
     #[doc(hidden)]
     pub faults: Vec<Family>,
-    /// Whether `ends_as_in_baseline` fails the check.
-    #[doc(hidden)]
-    pub baseline_endings: bool,
     /// The workflows and invariants.
     #[doc(hidden)]
     pub declarations: Declarations,

@@ -10,7 +10,6 @@
 //! | `definition` | what the builders named `Simulation` share |
 //! | `demands` | what must hold, and what must happen |
 //! | `promise`, `situation` | building those two from closures |
-//! | `type_rules` | invariants that only name types of events |
 //! | `outside` | mocks of external services |
 //! | `seen` | what the closures see |
 //! | `shape` | the size of a workload, and two ways to generate one |
@@ -40,7 +39,6 @@ mod save;
 mod seen;
 mod shape;
 mod situation;
-mod type_rules;
 mod which;
 mod workers;
 mod workflows;
@@ -57,14 +55,9 @@ pub use self::{
     part::MergedCheck,
     planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
-    seen::{Answer, Attempt, Exchange, Eye, Observation, Seen},
+    seen::{Answer, Attempt, Eye, Observation, Seen},
     shape::Shape,
     situation::{Situation, Sometimes, mark, situation},
-    type_rules::{at_most_one, followed_by},
     which::{Environment, Which, plan, seed, seeds},
 };
 pub use crate::{acceptance::Acceptance, plan::requests::INSPECTIONS_FROM};
-
-/// Deprecated: use [`Observation`].
-// Not a type alias, through which variants cannot be imported.
-pub use self::Observation as Sight;

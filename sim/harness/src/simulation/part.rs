@@ -53,9 +53,6 @@ pub(super) struct End {
     pub(super) failure: Option<(u64, String)>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
-    /// Whether the test calls `ends_as_in_baseline`.
-    #[serde(default)]
-    pub(super) compares: bool,
     #[serde(default)]
     pub(super) cut_short: CutShort,
     /// The runs that decide nothing, in sentences.
@@ -115,9 +112,6 @@ impl MergedCheck {
             tally.cut_short.0.extend(end.cut_short.0.iter().cloned());
             missed.retain(|sentence| end.missed.contains(sentence));
         }
-        if !ends.iter().any(|end| end.compares) {
-            tally.tested.workflows.forget_comparison();
-        }
         // A partition may have been run twice.
         tally.cut_short.0.sort();
         tally.cut_short.0.dedup();
@@ -134,10 +128,8 @@ impl MergedCheck {
         let warnings = verdict.warnings().to_vec();
         let untested = undecided.into_iter().cloned().chain(reasons(&verdict)).collect();
         let parked = tally.tested.parked();
-        let (mut accepted, mut suspicious) = (tally.cut_short.sentences(), tally.tested.suspicious());
-        accepted.extend(tally.tested.workflows.accepted().map(|(_, sentence)| sentence));
+        let (accepted, mut suspicious) = (tally.cut_short.sentences(), tally.tested.suspicious());
         suspicious.extend_from_slice(verdict.doubts());
-        suspicious.extend(tally.tested.workflows.brief_warnings().map(|warning| warning.text));
         Ok(Self {
             test: whole.test,
             seeds,

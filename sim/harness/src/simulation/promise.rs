@@ -6,7 +6,7 @@ use dacapo_core::{Event, EventType, Key, trace::Record};
 use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::Service;
 
-use super::seen::{Exchange, Eye, Observation, Seen};
+use super::seen::{Answer, Eye, Observation, Seen};
 
 /// Creates a property for each run.
 pub(super) type PropertyFactory = Arc<dyn Fn() -> Box<dyn Property> + Send + Sync>;
@@ -122,17 +122,22 @@ impl Promise {
     pub fn exchanges<S: Clone + Send + Sync + 'static>(
         self,
         start: S,
-        judge: impl Fn(&mut S, &Exchange) -> Result<(), String> + Send + Sync + 'static,
+        judge: impl Fn(&mut S, &Answer) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
-        let judge = move |state: &mut S, _: Observation<'_>, exchange: Option<&Exchange>| {
-            exchange.map_or(Ok(()), |exchange| judge(state, exchange))
-        };
-        Always(self.rule(start, Arc::new(judge), None))
+        self.all_sights(start, move |state, observation| match observation {
+            Observation::Answer(answer) => judge(state, answer),
+            _ => Ok(()),
+        })
     }
 
-    /// Checks all exchanges at the end of the run, where an order of overlapping requests can be searched for.
-    pub fn history(self, judge: impl Fn(&[Exchange]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
-        self.gathering(Vec::new(), |all, _, exchange| all.extend(exchange.cloned()), move |all| judge(all))
+    /// Checks all answers at the end of the run, where an order of overlapping requests can be searched for.
+    pub fn history(self, judge: impl Fn(&[Answer]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
+        let gather = |all: &mut Vec<Answer>, observation: Observation<'_>| {
+            if let Observation::Answer(answer) = observation {
+                all.push(answer.clone());
+            }
+        };
+        self.all_sights_at_the_end(Vec::new(), gather, move |all| judge(all))
     }
 
     /// Like [`events_and_answers`](Self::events_and_answers), for observations of every kind.
@@ -141,7 +146,7 @@ impl Promise {
         start: S,
         judge: impl Fn(&mut S, Observation<'_>) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
-        Always(self.rule(start, Arc::new(move |state, observation, _| judge(state, observation)), None))
+        Always(self.rule(start, Arc::new(judge), None))
     }
 
     /// Like [`at_the_end`](Self::at_the_end), for observations of every kind.
@@ -151,19 +156,8 @@ impl Promise {
         gather: impl Fn(&mut S, Observation<'_>) + Send + Sync + 'static,
         judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
     ) -> Eventually {
-        self.gathering(start, move |state, observation, _| gather(state, observation), judge)
-    }
-
-    /// Like [`all_sights_at_the_end`](Self::all_sights_at_the_end), but an answer comes with its exchange.
-    #[doc(hidden)]
-    pub fn gathering<S: Clone + Send + Sync + 'static>(
-        self,
-        start: S,
-        gather: impl Fn(&mut S, Observation<'_>, Option<&Exchange>) + Send + Sync + 'static,
-        judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
-    ) -> Eventually {
-        let gather = move |state: &mut S, observation: Observation<'_>, exchange: Option<&Exchange>| {
-            gather(state, observation, exchange);
+        let gather = move |state: &mut S, observation: Observation<'_>| {
+            gather(state, observation);
             Ok(())
         };
         Eventually(self.rule(start, Arc::new(gather), Some(Arc::new(judge))))
@@ -186,7 +180,7 @@ impl Promise {
     }
 }
 
-type Judge<S> = Arc<dyn Fn(&mut S, Observation<'_>, Option<&Exchange>) -> Result<(), String> + Send + Sync>;
+type Judge<S> = Arc<dyn Fn(&mut S, Observation<'_>) -> Result<(), String> + Send + Sync>;
 type JudgeEnd<S> = Arc<dyn Fn(&S) -> Result<(), String> + Send + Sync>;
 
 /// The `Property` that checks a promise in one run.
@@ -214,10 +208,10 @@ impl<S: Send> Property for Rule<S> {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         let Self { state, judge, checks, at_the_end, .. } = self;
-        let result = self.eye.look_closely(record, &mut |observation, exchange| {
+        let result = self.eye.look(record, |observation| {
             // A promise that is judged at the end only gathers here, which is no check.
             *checks += u64::from(at_the_end.is_none());
-            judge(state, observation, exchange)
+            judge(state, observation)
         });
         result.or_else(|(message, steps)| {
             let steps = steps.into_iter().filter(|step| *step != record.step).collect();

@@ -48,7 +48,6 @@ use crate::{
     shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, budget_for, shrink_run},
     tested::Tester,
     verify::{AuditedRun, Difference, RunComparison, verify},
-    workflows::CommonBaselines,
 };
 
 /// At most this many records are shown with a failure.
@@ -106,7 +105,6 @@ pub(super) struct Runs<'a> {
     pub(super) alarm: Alarm,
     workers: Option<Pool>,
     began: (SystemClock, Timestamp),
-    baselines: CommonBaselines,
     /// The runs without a verdict, in sentences.
     pub(super) undecided: Vec<String>,
     /// The first plan, and its run with all records.
@@ -156,24 +154,11 @@ impl Workers<CheckError> for Runs<'_> {
 
 impl<'a> Runs<'a> {
     pub(super) fn new(check: &'a Check<'a>, environment: Environment) -> Self {
-        let (alarm, workers, baselines, undecided, first, latest, seeds, regressions) = Default::default();
+        let (alarm, workers, undecided, first, latest, seeds, regressions) = Default::default();
         let (tester, clock) = (Tester::of(check.runner.scenario()), SystemClock::new());
         let now = clock.now().monotonic;
         let began = (clock, now);
-        Self {
-            check,
-            environment,
-            tester,
-            alarm,
-            workers,
-            began,
-            baselines,
-            undecided,
-            first,
-            latest,
-            seeds,
-            regressions,
-        }
+        Self { check, environment, tester, alarm, workers, began, undecided, first, latest, seeds, regressions }
     }
 
     /// In a worker of a parallel check, this does not return.
@@ -400,7 +385,7 @@ impl<'a> Runs<'a> {
                 explains: &|_| true,
                 repeat_strictly: Some(&|| format!("DACAPO_SEED={}, with `.strict()` in the test", plan.seed)),
             };
-            runs.run(plan, &options, &mut self.baselines)
+            runs.run(plan, &options)
         };
         Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| print_uncaptured(&it.to_string())), run)
     }

@@ -3,7 +3,7 @@
 //! For everything else in the trace (frames, deliveries, pending commits), implement
 //! [`Property`](dacapo_properties::Property).
 
-use std::{collections::BTreeMap, ops::Deref, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     Event, Key, NodeName, ServiceName,
@@ -22,8 +22,8 @@ const STEPS_KEPT: usize = 4;
 pub enum Seen<'a> {
     /// An event is durable. Events come in the order of the log, including those of the bus itself.
     Event(&'a Event),
-    /// A customer has received an answer. Attempts with unknown outcome (a timeout, a 5xx) are repeated; an
-    /// [`Exchange`] shows them.
+    /// A customer has received an answer. Attempts with unknown outcome (a timeout, a 5xx) are repeated;
+    /// [`Answer::unanswered`] lists them.
     Answer(&'a Answer),
 }
 
@@ -54,8 +54,9 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// A request of a customer, with the answer.
+/// A request of a customer, with the answer. Times are on the clock of [`Operation::at`](dacapo_properties::Operation::at).
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct Answer {
     /// The operation's id in the plan; `op-<id>` was its idempotency key.
     pub operation: u64,
@@ -77,28 +78,6 @@ pub struct Answer {
     pub body: String,
     /// Whether it was asked at the end, when everything was completed.
     pub at_the_end: bool,
-}
-
-impl Answer {
-    /// Whether the status is a 2xx.
-    pub fn succeeded(&self) -> bool {
-        (200..300).contains(&self.status)
-    }
-
-    /// The body as a `T`. The error is a sentence that a property can return with `?`.
-    pub fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
-        serde_json::from_str(&self.body)
-            .map_err(|error| format!("{} {} was answered with {}: {error}", self.method, self.path, self.body))
-    }
-}
-
-/// An [`Answer`] with all else that is known of it. Times are on the clock of
-/// [`Operation::at`](dacapo_properties::Operation::at).
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct Exchange {
-    /// The request and its answer. Its fields can be named directly: `exchange.status`.
-    pub answer: Answer,
     /// The headers of a program's answer, with names in lower case.
     pub headers: Vec<(String, String)>,
     /// When the request was first sent. It may have taken effect at any time from then on.
@@ -109,18 +88,21 @@ pub struct Exchange {
     pub unanswered: Vec<Attempt>,
 }
 
-impl Exchange {
+impl Answer {
+    /// Whether the status is a 2xx.
+    pub fn succeeded(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
     /// The value of the first header of this name.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
-}
 
-impl Deref for Exchange {
-    type Target = Answer;
-
-    fn deref(&self) -> &Answer {
-        &self.answer
+    /// The body as a `T`. The error is a sentence that a property can return with `?`.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
+        serde_json::from_str(&self.body)
+            .map_err(|error| format!("{} {} was answered with {}: {error}", self.method, self.path, self.body))
     }
 }
 
@@ -138,12 +120,10 @@ pub struct Attempt {
     pub error: String,
 }
 
-type JudgeFn<'a> = &'a mut dyn FnMut(Observation<'_>, Option<&Exchange>) -> Result<(), String>;
-
 /// A request that was sent.
 #[derive(Debug)]
 struct SentRequest {
-    exchange: Exchange,
+    answer: Answer,
     /// The step of its first attempt.
     step: u64,
     /// When its latest attempt was sent.
@@ -164,14 +144,7 @@ impl Eye {
         record: &Record,
         mut judge: impl FnMut(Observation<'_>) -> Result<(), String>,
     ) -> Result<(), (String, Vec<u64>)> {
-        self.look_closely(record, &mut |observation, _| judge(observation))
-    }
-
-    /// Like [`look`](Self::look), but an answer comes with its exchange.
-    #[doc(hidden)]
-    pub fn look_closely(&mut self, record: &Record, closely: JudgeFn<'_>) -> Result<(), (String, Vec<u64>)> {
         let now = Duration::from_micros(record.at.0);
-        let mut judge = |observation: Observation<'_>| closely(observation, None);
         match &record.what {
             What::CommitDurable { commit } => commit.events.iter().try_for_each(|event| {
                 let steps = self.steps.entry(event.key.clone()).or_default();
@@ -196,34 +169,38 @@ impl Eye {
                     status: 0,
                     body: String::new(),
                     at_the_end: *operation >= INSPECTIONS_FROM,
+                    headers: Vec::new(),
+                    began: now,
+                    ended: now,
+                    unanswered: Vec::new(),
                 };
-                let asked = self.requests.entry(*operation).or_insert_with(|| {
-                    let (headers, unanswered) = Default::default();
-                    let exchange = Exchange { answer: answer(), headers, began: now, ended: now, unanswered };
-                    SentRequest { exchange, step: record.step, latest: now }
+                let asked = self.requests.entry(*operation).or_insert_with(|| SentRequest {
+                    answer: answer(),
+                    step: record.step,
+                    latest: now,
                 });
-                asked.exchange.answer.attempts += 1;
+                asked.answer.attempts += 1;
                 asked.latest = now;
                 Ok(())
             }
             What::OperationUnknown { operation, error, .. } => {
-                if let Some(SentRequest { exchange, latest, .. }) = self.requests.get_mut(operation) {
+                if let Some(SentRequest { answer, latest, .. }) = self.requests.get_mut(operation) {
                     let status = asking::unsettled_status(error);
-                    exchange.unanswered.push(Attempt { began: *latest, ended: now, status, error: error.clone() });
+                    answer.unanswered.push(Attempt { began: *latest, ended: now, status, error: error.clone() });
                 }
                 Ok(())
             }
             What::Program(InProgram::Headers { operation, headers }) => {
                 if let Some(asked) = self.requests.get_mut(operation) {
-                    asked.exchange.headers.clone_from(headers);
+                    asked.answer.headers.clone_from(headers);
                 }
                 Ok(())
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                let Some(SentRequest { exchange, step, .. }) = self.requests.get_mut(operation) else { return Ok(()) };
-                (exchange.answer.status, exchange.ended) = (*status, now);
-                exchange.answer.body.clone_from(body);
-                closely(Observation::Answer(exchange), Some(exchange)).map_err(|message| (message, vec![*step]))
+                let Some(SentRequest { answer, step, .. }) = self.requests.get_mut(operation) else { return Ok(()) };
+                (answer.status, answer.ended) = (*status, now);
+                answer.body.clone_from(body);
+                judge(Observation::Answer(answer)).map_err(|message| (message, vec![*step]))
             }
             What::Called { called } => judge(Observation::Called(called)).map_err(|message| (message, Vec::new())),
             What::Said { text } => {

@@ -320,34 +320,11 @@ impl Routes {
         all
     }
 
-    /// The findings that would fail a strict campaign: the heading of each, its diagnosis, and its text.
-    pub fn diagnoses(&self) -> Vec<(&str, &Diagnosis, String)> {
-        let mut all = Vec::new();
-        for (heading, instances) in &self.warnings {
-            all.extend(
-                instances.values().filter_map(|it| Some((heading.as_str(), it.diagnosis.as_ref()?, it.describe()))),
-            );
-        }
-        all
-    }
-
     /// Prints the table, and then the warnings.
     pub fn print(&self, out: &dyn Printer) {
         self.print_table(out);
         for (heading, instances) in &self.warnings {
             print_warning(out, heading, instances);
-        }
-    }
-
-    /// Prints one line for each warning without a story, which names its routes or hosts with their seeds.
-    pub fn print_warnings_briefly(&self, out: &dyn Printer) {
-        for (heading, instances) in &self.warnings {
-            if instances.values().any(|instance| !instance.story.is_empty()) {
-                print_warning(out, heading, instances);
-                continue;
-            }
-            let (heading, about) = (reworded(heading), with_seeds(instances.iter()));
-            out.print(Layout::Item, &format!("{} {heading} ({about})", out.styled(Style::Strong, &"WARNING")));
         }
     }
 

@@ -24,6 +24,7 @@ use super::{
     conflicts::OpenEvents,
     exposure::ExposureFinder,
     known_types,
+    never_called::EntryPoint,
     parked::Finder,
     traffic::{self, Counter},
     waits,
@@ -167,7 +168,10 @@ impl Tester {
         for (service, types) in types {
             let types =
                 types.into_iter().filter(|(taken, _)| !taken.is_reserved() && !is_exempt(&exempt, taken.as_str()));
-            tested.called.extend(types.map(|(taken, called)| (super::never_called::handler(&service, &taken), called)));
+            for (taken, called) in types {
+                let handler = EntryPoint::Handler { service: service.to_string(), event_type: taken.to_string() };
+                tested.called.insert(handler, called);
+            }
         }
         for (service, routes) in &routes {
             for route in
@@ -175,7 +179,8 @@ impl Tester {
             {
                 let method = route.method_name();
                 let called = called_routes.contains(&(service.clone(), method, route.path));
-                tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
+                let (method, template, service) = (method.to_owned(), route.template().to_owned(), service.to_string());
+                tested.called.insert(EntryPoint::Route { method, template, service }, called);
             }
         }
         // Only what comes from the scenario is kept for the next run.

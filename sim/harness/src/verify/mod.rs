@@ -11,10 +11,7 @@
 mod context;
 mod field;
 
-use dacapo_core::{
-    Timestamp,
-    trace::{Fingerprint, Record, What},
-};
+use dacapo_core::trace::{Fingerprint, Record};
 
 pub use self::{
     context::{Context, Subject},
@@ -23,7 +20,6 @@ pub use self::{
 #[doc(hidden)]
 pub use crate::run::calls::Calls;
 use crate::{
-    engine::phases::simulator,
     plan::{Plan, PlanError},
     recorder::{CHECKPOINT_RECORDS, Keep},
     report,
@@ -52,8 +48,9 @@ pub struct Difference {
     /// The record of that step in the other run.
     pub other: Option<Record>,
     /// What led to them: of each event, operation, connection, key and node that they are about, the last records.
-    /// If the system calls of programs differ too, the last entry says how, in a record of step 0.
     pub led: Vec<Context>,
+    /// How the system calls of programs differ, if they do.
+    pub calls: Option<String>,
 }
 
 impl Difference {
@@ -73,26 +70,13 @@ impl Difference {
             one: ones.get(first_differing).cloned(),
             other: others.get(first_differing).cloned(),
             led: Vec::new(),
+            calls: None,
         }))
     }
 
     /// What differs in the two records.
     pub fn field(&self) -> Option<Field> {
         Field::of(self.one.as_ref()?, self.other.as_ref()?)
-    }
-
-    /// Splits `led` into the context of the differing records and the description of how the system calls differ.
-    pub(crate) fn context_and_calls(&self) -> (&[Context], Option<&str>) {
-        match self.led.split_last().map(|(last, others)| (&last.records[..], others)) {
-            Some(([Record { step: 0, what: What::Said { text }, .. }], others)) => (others, Some(text)),
-            _ => (&self.led, None),
-        }
-    }
-
-    /// Appends to `led` how the system calls differ. This struct is part of a released API, and cannot get a field for that.
-    fn add_calls(&mut self, text: String) {
-        let record = Record { step: 0, at: Timestamp(0), node: simulator(), what: What::Said { text } };
-        self.led.push(Context { about: Subject::Node(simulator()), records: vec![record] });
     }
 }
 
@@ -156,9 +140,7 @@ impl RunComparison {
             (None, None) => Self::Equal,
             (None, Some(calls)) => Self::Calls(report::difference::of_calls_alone(plan, &calls)),
             (Some(mut difference), calls) => {
-                if let Some(calls) = calls {
-                    difference.add_calls(calls);
-                }
+                difference.calls = calls;
                 Self::Traces(difference)
             }
         }

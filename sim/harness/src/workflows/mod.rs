@@ -1,13 +1,7 @@
-//! The workflows of a campaign: their variants, and where `ends_as_in_baseline` is called, their comparison with baselines.
+//! The variants of the workflows that the runs of a campaign have reached.
 
-pub(crate) mod frozen_comparison;
+mod file;
 mod summary;
-mod teller;
 pub(crate) mod variants;
 
-pub use self::{
-    frozen_comparison::{CommonBaselines, PROPERTY, run_seeking},
-    summary::{Origin, WorkflowSummary},
-    teller::Teller,
-};
-pub use crate::plan::ending::Sought;
+pub use self::summary::{Origin, WorkflowSummary};

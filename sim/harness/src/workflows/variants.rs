@@ -53,10 +53,9 @@ impl Plan {
     }
 }
 
-/// Calls `run`, and also returns the records of the log. If `is_compared`, adds those of requests, states and calls.
+/// Calls `run`, and also returns the records of the log.
 pub(crate) fn run_recording<T>(
     options: &RunOptions,
-    is_compared: bool,
     run: impl FnOnce(&RunOptions) -> Result<T, PlanError>,
 ) -> Result<(T, Vec<Record>), PlanError> {
     let recorded = Arc::new(Mutex::new(Vec::new()));
@@ -67,15 +66,7 @@ pub(crate) fn run_recording<T>(
         if record.step == 1 {
             records().clear();
         }
-        let is_kept = match record.what {
-            What::CommitDurable { .. } | What::LogReplaced { .. } => true,
-            What::OperationSent { .. }
-            | What::OperationAnswered { .. }
-            | What::Applied { .. }
-            | What::Called { .. } => is_compared,
-            _ => false,
-        };
-        if is_kept {
+        if matches!(record.what, What::CommitDurable { .. } | What::LogReplaced { .. }) {
             records().push(record.clone());
         }
     }))?;
@@ -83,7 +74,7 @@ pub(crate) fn run_recording<T>(
     Ok((outcome, records))
 }
 
-pub(super) fn count(steps: &Steps, workflows: &[Workflow], lost_keys: &BTreeSet<Key>) -> BTreeMap<Variant, u64> {
+fn count(steps: &Steps, workflows: &[Workflow], lost_keys: &BTreeSet<Key>) -> BTreeMap<Variant, u64> {
     let mut variants = BTreeMap::new();
     for workflow in workflows {
         // A restore leaves incomplete workflows, which are not the doing of the services' code.
@@ -95,7 +86,7 @@ pub(super) fn count(steps: &Steps, workflows: &[Workflow], lost_keys: &BTreeSet<
 }
 
 /// Whether the simulator's own operator or hostile client published the event.
-pub(super) fn is_from_simulator(event: &Event) -> bool {
+fn is_from_simulator(event: &Event) -> bool {
     let (source, event_type) = (event.source.as_str(), event.event_type.as_str());
     source == "stranger" || (source == "operator" && event_type == "Noted")
 }

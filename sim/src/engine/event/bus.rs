@@ -317,13 +317,7 @@ impl BusProcess {
         self.clients.durable = recovered.position;
         self.began_us = run_state.now_us;
         let config = bus::Config { limits: self.config.limits.clone(), planted: self.config.planted, record: true };
-        let bus = Bus::new(config, recovered, run_state.clock(self.host));
-        // A saved plan runs on a bus that behaves as it did when the plan was made.
-        let behaviour = run_state.plan.behaviour();
-        let bus = if behaviour.commit_wait { bus.with_commit_wait() } else { bus };
-        let bus = if behaviour.survives_waits { bus } else { bus.without_call_history() };
-        let bus = if behaviour.bus_routines { bus } else { bus.without_routines() };
-        self.bus = Some(if behaviour.least_commit_wait { bus } else { bus.without_least_commit_wait() });
+        self.bus = Some(Bus::new(config, recovered, run_state.clock(self.host)).with_commit_wait());
         self.state = State::Running;
     }
 

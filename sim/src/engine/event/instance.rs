@@ -88,12 +88,9 @@ impl InstanceProcess {
         );
         let machine = run_state.releases.make(service, config, run_state.now_us);
         let mut machine = crate::engine::holding::with_hold(run_state.faults.hold(), &service.name, machine);
-        // Instances without early deliveries represent clients of older releases.
+        // Early deliveries are an option of the protocol, so some instances do without them.
         if run_state.chance.happens("early deliveries", &run_state.names[host], 750) {
             machine.allow_early_deliveries();
-        }
-        if run_state.plan.behaviour().narrow_guards {
-            machine.allow_narrow_guards();
         }
         run_state.record(host, What::Started { incarnation: machine.incarnation() });
         Self {

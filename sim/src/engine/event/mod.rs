@@ -144,7 +144,7 @@ impl RunLoop {
             hosts.add(Role::Operator);
         }
         let chance = Chance::new(plan.seed, options.branch);
-        let mut run_state = RunState::new(Arc::new(plan.clone()), chance, recorder, names, regular_instances);
+        let mut run_state = RunState::new(scenario, Arc::new(plan.clone()), chance, recorder, names, regular_instances);
         run_state.releases = Releases::of(scenario, plan);
         run_state.progress = run_state.releases.progress(scenario);
         let services = services.into_iter().map(|service| service.name).collect();

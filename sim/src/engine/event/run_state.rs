@@ -13,7 +13,7 @@ use dacapo_core::{
     trace::What,
 };
 use dacapo_harness::engine::releases::Releases;
-use dacapo_properties::Violation;
+use dacapo_properties::{Scenario, Violation};
 
 use super::{
     network::Network,
@@ -138,6 +138,7 @@ pub(super) struct RunState {
 
 impl RunState {
     pub(super) fn new(
+        scenario: &dyn Scenario,
         plan: Arc<Plan>,
         chance: Chance,
         recorder: Recorder,
@@ -168,7 +169,7 @@ impl RunState {
             queue: Queue::default(),
             recorder,
             faults: FaultTable::of_plan(chance.clone(), &plan, clock::EPOCH_US),
-            store: RunStore::with_chance(&plan, &chance),
+            store: RunStore::new(scenario, &plan, &chance),
             backups: Backups::default(),
             answers: StoreAnswers::default(),
             progress: LogProgress::default(),

@@ -3,7 +3,6 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use dacapo_core::{NodeName, ServiceName, trace::What};
-use dacapo_harness::engine::releases::Releases;
 use dacapo_properties::Scenario;
 
 use super::{
@@ -43,13 +42,9 @@ pub(crate) fn initial_state(
     let chance = Chance::new(plan.seed, options.branch);
     let cast = Cast::of(scenario, plan.settings.customers);
     let instances = cast.services.iter().map(|(service, count)| (service.clone(), *count as u64)).collect();
-    let releases = Releases::of(scenario, plan);
-    let progress = releases.progress(scenario);
     let plan = Arc::new(plan.clone());
     let names = host_names(&cast, &plan);
-    let mut run_state = RunState::new(plan, chance, recorder, progress, names, instances, network);
-    run_state.releases = releases;
-    Arc::new(run_state)
+    Arc::new(RunState::new(scenario, plan, chance, recorder, names, instances, network))
 }
 
 /// The names of all hosts. Extra instances come after those of the cast, so that removing one from the plan does not change

@@ -17,7 +17,7 @@ use dacapo_core::{
     trace::What,
 };
 use dacapo_harness::engine::{releases::Releases, waits::News};
-use dacapo_properties::Violation;
+use dacapo_properties::{Scenario, Violation};
 use futures_util::FutureExt as _;
 use tokio::{sync::Notify, time::Instant};
 
@@ -129,14 +129,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl RunState {
     /// Must be called within the run's runtime, because its time begins now.
     pub(crate) fn new(
+        scenario: &dyn Scenario,
         plan: Arc<Plan>,
         chance: Chance,
         recorder: Recorder,
-        progress: LogProgress,
         names: Vec<NodeName>,
         instances: BTreeMap<ServiceName, u64>,
         network: impl FnOnce(Links) -> Box<dyn Sockets>,
     ) -> Self {
+        let releases = Releases::of(scenario, &plan);
+        let progress = releases.progress(scenario);
         let names: Arc<[NodeName]> = names.into();
         let (settings, drawn) = (plan.settings.clone(), chance.clone());
         let links = Links::new(&names, Box::new(move |one, other| times::link_us(&settings, &drawn, one, other)));
@@ -146,7 +148,7 @@ impl RunState {
             engine_time_us: AtomicU64::new(FROM_RUNTIME),
             recorder: Mutex::new(Some(recorder)),
             faults: Mutex::new(FaultTable::of_plan(chance.clone(), &plan, crate::engine::EPOCH_US)),
-            store: Mutex::new(RunStore::new(&plan)),
+            store: Mutex::new(RunStore::new(scenario, &plan, &Chance::new(plan.seed, None))),
             cluster: plan.is_of_cluster().then(|| Mutex::new(Cluster::new(&plan, &progress))),
             backups: Mutex::default(),
             progress: Mutex::new(progress),
@@ -163,7 +165,7 @@ impl RunState {
             inspecting: AtomicBool::new(false),
             healed: Arc::new(AtomicBool::new(false)),
             plan,
-            releases: Releases::default(),
+            releases,
             chance,
         }
     }

@@ -98,26 +98,6 @@ impl Hooks for SimHooks {
         true
     }
 
-    fn allows_narrow_guards(&self) -> bool {
-        self.run_state.plan.behaviour().narrow_guards
-    }
-
-    fn allows_least_commit_wait(&self) -> bool {
-        self.run_state.plan.behaviour().least_commit_wait
-    }
-
-    fn allows_call_history(&self) -> bool {
-        self.run_state.plan.behaviour().survives_waits
-    }
-
-    fn allows_routines(&self) -> bool {
-        self.run_state.plan.behaviour().bus_routines
-    }
-
-    fn allows_commit_wait(&self) -> bool {
-        self.run_state.plan.behaviour().commit_wait
-    }
-
     fn record(&self, node: &NodeName, _now: Now, what: What) {
         // Records have the run's time, not the node's own, since a destructor may record outside of any tick.
         if !self.incarnation.is_dead() {

@@ -34,7 +34,7 @@ use super::{chance::Chance, waiting_timers::WaitingTimers};
 use crate::{
     fault::{Fault, Harm, Trigger, Waits},
     outside::aim,
-    plan::{Behaviour, Plan},
+    plan::Plan,
 };
 
 /// The faults of a run that let deadlines pass.
@@ -54,8 +54,6 @@ pub(super) struct Deadlines {
     /// The keys that have ever had a timer.
     timed_keys: BTreeSet<Key>,
     aims_at_calls: bool,
-    /// False in older plans, in which mere waiting used up a call's deadline.
-    lets_calls_fail_first: bool,
 }
 
 /// An event or request at which a fault may begin.
@@ -120,12 +118,10 @@ impl Deadlines {
             return Self::default();
         }
         let followers = plan.operations.iter().filter(|it| !it.after.is_empty()).map(|it| it.id).collect();
-        let Behaviour { aims_at_calls, survives_waits: lets_calls_fail_first, .. } = plan.behaviour();
         Self {
             pending,
             followers,
-            aims_at_calls,
-            lets_calls_fail_first,
+            aims_at_calls: plan.details.aims_at_calls,
             hold: Some(Hold::default()),
             ..Self::default()
         }
@@ -267,19 +263,18 @@ impl Deadlines {
                         return None;
                     }
                     // With several deadlines, time jumps beyond the lifetime of the call's key, if the limit allows that.
-                    let (mut active, fails_first) = match key_forgotten_at(event) {
+                    let mut active = match key_forgotten_at(event) {
                         Some(deadline) if *deadlines > 1 && deadline <= context.limit => {
                             let call = Some(Call { deadline, outlives_key: true, ..call });
-                            (ActiveFault { call, ..active(Workflow::default(), 1, *lag_us) }, true)
+                            ActiveFault { call, ..active(Workflow::default(), 1, *lag_us) }
                         }
                         _ => {
                             let of_workflow = active(Workflow::of_event(event), *deadlines, *lag_us);
-                            (ActiveFault { call: Some(call), ..of_workflow }, self.lets_calls_fail_first)
+                            ActiveFault { call: Some(call), ..of_workflow }
                         }
                     };
-                    if fails_first {
-                        active.stage = Stage::Lags { until_us: now_us.saturating_add(*lag_us) };
-                    }
+                    // Mere waiting does not use up a call's deadline, so the call must fail before time jumps.
+                    active.stage = Stage::Lags { until_us: now_us.saturating_add(*lag_us) };
                     return Some((HoldTarget::Outside(outside), active));
                 }
                 // Deliveries are held back only while some timer is set.

@@ -153,7 +153,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             }
         }
         if all > in_brief.len() {
-            let mut line = LineKind::Sentence.line(not_listed(left_out.len()));
+            let mut line = LineKind::Omission.line(not_listed(left_out.len()));
             line.brief = Some(not_listed(all - in_brief.len()));
             story.push(line);
         }

@@ -109,9 +109,8 @@ impl<'a> Handlings<'a> {
     /// The suspects, the nearest to the violation first. Only the first can have a sign.
     pub(super) fn suspects(&self, subject: &Subject<'a>, needs: &Needs) -> Vec<Suspect<'_, 'a>> {
         let plain = |handling| Suspect::new(handling, Sign::None);
-        let mut suspects: Vec<_> = self.all.iter().filter(|it| self.is_pointed_at(it)).take(1).map(plain).collect();
-        let is_pointed_at = !suspects.is_empty();
-        if !is_pointed_at && subject.ending != Ending::Violates {
+        let mut suspects = Vec::new();
+        if subject.ending != Ending::Violates {
             suspects.extend(self.dead_ends(subject).into_iter().map(plain));
         }
         let wrong = self.asked_for(subject.last);
@@ -123,7 +122,7 @@ impl<'a> Handlings<'a> {
         if let Some(first) = suspects.first_mut() {
             first.sign = self.needed_sign(first.handling, subject, needs).unwrap_or(Sign::None);
         }
-        if is_pointed_at || suspects.first().is_some_and(|first| first.sign != Sign::None) {
+        if suspects.first().is_some_and(|first| first.sign != Sign::None) {
             return suspects;
         }
         suspects.retain(|suspect| !suspect.handling.is_silent());
@@ -146,13 +145,6 @@ impl<'a> Handlings<'a> {
     /// For the outcome of a call, the event that requested the call. For any other event, the event itself.
     pub(super) fn asked_for(&self, event: &'a Event) -> &'a Event {
         self.cause_of(event).filter(|cause| is_call(cause)).unwrap_or(event)
-    }
-
-    /// Whether a handling is the first in which a workflow differs from its baseline.
-    fn is_pointed_at(&self, handling: &Handling<'_>) -> bool {
-        let violation = self.past.violation;
-        violation.property == "ends_as_in_baseline"
-            && handling.completed.is_some_and(|(_, step)| violation.steps.last() == Some(&step))
     }
 
     /// The dead ends of an id, the latest first, except that those of timers come last.

@@ -156,7 +156,7 @@ impl<'a> Handlings<'a> {
         if let Some(line) = line {
             let when = if subject.ending == Ending::Violates { last.event_type.as_str() } else { "rest" };
             let name = self.past.violation.property;
-            story.push(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]")));
+            story.push(LineKind::Failure.line(format!("{name} fails for {id} at {when}. [{line}]")));
         }
         if let Some(pattern) = suspects.first().and_then(|suspect| self.pattern(*suspect)) {
             conclude(&mut story, pattern);
