@@ -1,7 +1,7 @@
 //! The flags of programs, and what each does to a program or a plan.
 //!
 //! To add a flag, add a field to [`ProgramArguments`] and a few lines to `apply` or `set_timing`. A scenario's name lists
-//! the flags in the order of the fields, so released fields keep their order.
+//! the flags in the order of the fields, and saved plans hold that name. So the fields keep their order.
 
 use std::path::{Path, PathBuf};
 

@@ -15,7 +15,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, BufRead, BufReader},
     os::unix::net::UnixStream,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
 use dacapo_core::{
@@ -33,8 +33,9 @@ use dacapo_properties::{Judge, Moment, Scenario, of_programs::folds::Folds};
 pub(crate) use self::branches::Branches;
 use crate::{
     assertions::Assertions,
+    attendance::Attendance,
     fork_server::{ForkServer, ForkServerError},
-    hold,
+    hold::Attendant,
     observe::story::Observer,
     prepared::Variant,
     refusals::Refusals,
@@ -56,6 +57,8 @@ pub(crate) struct Engine<S> {
     fixtures: Arc<fixtures::FixtureCache>,
     bytecode: Arc<bytecode::BytecodeCache>,
     pub(crate) branches: Arc<Branches>,
+    /// The attendance of the runs that the engine makes for comparison. It is set once somebody attends a plan.
+    comparison_attendance: OnceLock<Attendance>,
 }
 
 /// The consumers of the lines that a supervisor sends.
@@ -64,14 +67,15 @@ struct Receivers<'a, 'l> {
     calls: &'a mut Calls,
     folds: Option<&'a mut Folds>,
     listener: Option<Listener<'l>>,
+    attendant: Option<&'a Attendant>,
 }
 
 impl<S: Scenario> Engine<S> {
     /// Starts the first fork server.
     pub(crate) fn start(scenario: S, system: SystemSpec) -> Result<Self, ForkServerError> {
         let idle_servers = Mutex::new(vec![ForkServer::start(supervise)?]);
-        let (prepared, fixtures, bytecode, branches) = Default::default();
-        Ok(Self { scenario, system, idle_servers, prepared, fixtures, bytecode, branches })
+        let (prepared, fixtures, bytecode, branches, comparison_attendance) = Default::default();
+        Ok(Self { scenario, system, idle_servers, prepared, fixtures, bytecode, branches, comparison_attendance })
     }
 
     /// Makes this engine share the snapshots, fixtures and bytecode of another engine for the same system.
@@ -82,6 +86,12 @@ impl<S: Scenario> Engine<S> {
             bytecode: Arc::clone(&other.bytecode),
             ..self
         }
+    }
+
+    /// Makes the runs for comparison continue at each breakpoint, which the user has set for the attended run. They never hold.
+    pub(crate) fn skip_breakpoints(&self, attendant: &Attendant) {
+        let skipping = || Attendance { hold: None, typed: Some(Vec::new()), ..attendant.attendance };
+        self.comparison_attendance.get_or_init(skipping);
     }
 
     fn idle_servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
@@ -99,7 +109,7 @@ impl<S: Scenario> Engine<S> {
         RunRequest {
             inspections: phases::inspections(&self.scenario, &plan),
             branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
-            attendance: hold::for_comparison(),
+            attendance: self.comparison_attendance.get().cloned(),
             bytecode: self.bytecode(&plan),
             can_lose_power: can_lose_power(&plan),
             ..RunRequest::plain(plan, system, preparation, script.map_or(Task::Workload, Task::Play))
@@ -120,7 +130,10 @@ impl<S: Scenario> Engine<S> {
     /// Runs a request without keeping or judging its records.
     fn run_unjudged(&self, request: &RunRequest, listener: Option<Listener<'_>>) -> Result<Run, ForkServerError> {
         let recorder = &mut Recorder::new(Judge::without_bus(Vec::new()), Keep::None, None, None);
-        self.execute(request, Receivers { recorder, calls: &mut Calls::default(), folds: None, listener })
+        self.execute(
+            request,
+            Receivers { recorder, calls: &mut Calls::default(), folds: None, listener, attendant: None },
+        )
     }
 
     /// Runs a request, from a snapshot if possible, and passes each record to the recorder. The recorder may stop it early.
@@ -149,7 +162,7 @@ impl<S: Scenario> Engine<S> {
         request: &RunRequest,
         lines: &mut dyn BufRead,
         console: Option<&UnixStream>,
-        Receivers { recorder, calls, mut folds, mut listener }: Receivers<'_, '_>,
+        Receivers { recorder, calls, mut folds, mut listener, attendant }: Receivers<'_, '_>,
     ) -> Result<Run, ForkServerError> {
         let mut run = Run::default();
         let (hosts, plan) = (&request.system.hosts, &request.plan);
@@ -270,7 +283,10 @@ impl<S: Scenario> Engine<S> {
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
                 Line::SecondStart(found) => run.second_start = Some(found),
                 Line::Unloaded(id, reason) => drop(run.evidence.unloaded.insert(id, reason)),
-                Line::Stop(stop) => hold::handle_stop(stop, console.ok_or(ForkServerError::Ended)?)?,
+                Line::Stop(stop) => {
+                    let (attendant, socket) = attendant.zip(console).ok_or(ForkServerError::Ended)?;
+                    attendant.handle_stop(stop, socket)?;
+                }
                 Line::Frozen(_) | Line::BranchPoint(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),
                 Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),

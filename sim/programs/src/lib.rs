@@ -128,18 +128,12 @@ pub use self::{
     runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw, left_out_of, try_draw},
     scenario::ProgramScenario,
     simulation::Simulation,
-    trials::{ALL_TRIAL_PROPERTIES, Runs as TrialRuns, Suite, TRIAL_PROPERTIES, Test},
+    trials::{ALL_TRIAL_PROPERTIES, Runs as TrialRuns, Suite, Test},
     warning::Warning,
 };
 
-/// Deprecated: use [`ForkServerError`].
-// Not a type alias, through which variants cannot be imported.
-pub use self::error::ForkServerError as StageError;
-
 /// Everything that a test of programs needs.
 pub mod prelude {
-    pub use dacapo_harness::simulation::{at_most_one, followed_by};
-
     pub use crate::{
         Acceptance, Draw, Exchange, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan,
         program, promise, seed, seeds,

@@ -85,8 +85,6 @@ pub(crate) struct ProgramSpec {
     pub(crate) awaits_setup: bool,
     /// A command that succeeds on its host when it is ready.
     pub(crate) health: Option<Vec<String>>,
-    /// That command with the `SHELL` of its image, if it is a script. Older plans do not use it.
-    pub(crate) health_in_shell: Option<Vec<String>>,
     pub(crate) health_times: HealthTimes,
     /// The services that its first start waits for, each with the condition to be met.
     pub(crate) needs: Vec<(ServiceName, Condition)>,
@@ -105,8 +103,6 @@ pub(crate) struct ProgramSpec {
     pub(crate) root: Option<Root>,
     pub(crate) mounts: Vec<MountSpec>,
     pub(crate) runtime: RuntimeSpec,
-    /// Its volumes that have `driver_opts`, as they would be mounted without those options.
-    pub(crate) plain_volumes: Vec<MountSpec>,
     /// Whether it has its own `/tmp`, rather than sharing that of the other hosts of its machine.
     pub(crate) has_own_tmp: bool,
     /// Folders that hide those of the real machine.
@@ -176,7 +172,6 @@ impl ProgramSpec {
             without: Vec::new(),
             awaits_setup: false,
             health: None,
-            health_in_shell: None,
             health_times: HealthTimes::default(),
             needs: Vec::new(),
             restart: Restart::Always,
@@ -189,7 +184,6 @@ impl ProgramSpec {
             root: None,
             mounts: Vec::new(),
             runtime: RuntimeSpec::default(),
-            plain_volumes: Vec::new(),
             has_own_tmp: false,
             volumes: Vec::new(),
             links: Vec::new(),

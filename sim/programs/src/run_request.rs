@@ -171,28 +171,15 @@ impl RunRequest {
         self
     }
 
-    /// Ignores the `driver_opts` of volumes if the plan was recorded by a version that did not support them.
-    pub(crate) fn with_plan_volumes(mut self) -> Self {
-        if self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty()) && !self.plan.behaviour().compose_keys {
-            self.system.hosts.iter_mut().for_each(|host| host.program.ignore_drivers());
-        }
-        self
-    }
-
-    /// How the simulator behaves in this run.
-    pub(crate) fn behaviour(&self) -> dacapo_harness::plan::Behaviour {
-        let mut behaviour = self.plan.behaviour();
-        let mut roots = self.system.hosts.iter().filter_map(|host| host.root.as_ref()).peekable();
-        // One preparation of installed programs serves plans of any age, so it uses the current names.
-        behaviour.compose_keys |= self.prepares() && roots.peek().is_none();
-        // A plan from a version without images may still be run with images.
-        behaviour.direct_exec = behaviour.direct_exec || roots.any(|root| !root.has_command("env", "/usr/bin"));
-        behaviour
-    }
-
     /// Whether a part of the preparation is run, and not the plan.
     pub(crate) fn prepares(&self) -> bool {
         matches!(self.preparation, Preparation::Make(_)) || matches!(self.task, Task::StartAgain)
+    }
+
+    /// Whether the quirks of Linux are modelled: buffers and backlogs fill up, closed ports wait, and folders are unsorted.
+    /// The preparation has none, since all seeds begin with its result, and a failure there would belong to no plan.
+    pub(crate) fn has_quirks(&self) -> bool {
+        !self.prepares()
     }
 
     /// Whether a test is recorded or played.

@@ -1,10 +1,6 @@
 //! Runs and draws plans for programs outside a Rust test, given a scenario. Campaigns, shrinking and blame build on this.
 
-use std::{
-    panic::{RefUnwindSafe, UnwindSafe},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use dacapo_harness::{
     Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, plan::Aim, profile::Strength, simulation::planned,
@@ -35,10 +31,6 @@ pub fn can_meet(family: Family) -> bool {
 
 /// Carries out the plans of a scenario whose hosts are programs. Tests use [`Simulation`](crate::Simulation).
 pub struct ProgramRunner<S>(TrialRunner<S>);
-
-// Released code may rely on these traits. The baselines' scenario would remove them, although no run changes it.
-impl<S: UnwindSafe> UnwindSafe for ProgramRunner<S> {}
-impl<S: RefUnwindSafe> RefUnwindSafe for ProgramRunner<S> {}
 
 impl<S: Scenario> ProgramRunner<S> {
     /// Starts the fork server. When all operations of a run have ended, the run continues for `settling`, so that programs can

@@ -155,10 +155,6 @@ impl Scenario for ProgramScenario {
         properties
     }
 
-    fn demands_baseline_endings(&self) -> bool {
-        self.workload.as_deref().is_some_and(Scenario::demands_baseline_endings)
-    }
-
     fn action_paths(&self) -> Vec<String> {
         self.list_from_workload(|it| it.action_paths())
     }

@@ -231,13 +231,6 @@ impl Simulation {
         self
     }
 
-    /// An older form: [`declare`](Self::declare) a workflow instead. This fails the check if faults make a workflow end in a
-    /// way that the code does not handle, such as with a step doubled. It misses most bugs, and may report correct code.
-    pub fn ends_as_in_baseline(mut self) -> Self {
-        self.definition.demands.baseline_endings = true;
-        self
-    }
-
     /// Paths whose requests are all expected to be refused; a `*` at the end matches any suffix. Otherwise a check is
     /// inconclusive if it has requests that change something, and none of them succeeds.
     pub fn untested<'a>(mut self, paths: impl IntoIterator<Item = &'a str>) -> Self {
@@ -490,10 +483,6 @@ impl Scenario for HarnessAdapter {
 
     fn spared(&self) -> Vec<ServiceName> {
         program::names_where(&self.0.programs, |it| it.is_spared)
-    }
-
-    fn demands_baseline_endings(&self) -> bool {
-        self.0.definition.demands.baseline_endings
     }
 
     fn action_paths(&self) -> Vec<String> {

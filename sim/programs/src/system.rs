@@ -21,12 +21,6 @@ pub(crate) const DOUBT_VARIABLE: &str = "DACAPO_DOUBTFUL_COMMIT";
 pub(crate) const STORE_FOLDER: &str = "/var/lib/dacapo";
 pub(crate) const FOLDER_VARIABLE: &str = "DACAPO_STORE_FOLDER";
 pub(crate) const TERM_VARIABLE: &str = "DACAPO_USED_TERM";
-/// Set if the commits of the bus may wait for publishers.
-pub(crate) const COMMIT_WAIT_VARIABLE: &str = "DACAPO_COMMIT_WAIT";
-/// Set if the bus tells couriers what it knows of a call's earlier deliveries.
-pub(crate) const CALL_HISTORY_VARIABLE: &str = "DACAPO_CALL_HISTORY";
-/// Set if the bus runs its [routines](dacapo_harness::plan::Behaviour::bus_routines).
-pub(crate) const ROUTINES_VARIABLE: &str = "DACAPO_ROUTINES";
 /// The services that asked a previous incarnation of the bus to retry their parked keys, as a JSON list.
 pub(crate) const PROBED_VARIABLE: &str = "DACAPO_PROBED";
 

@@ -1,10 +1,10 @@
 //! The saved plan of each mistake shows it, and its twin passes that plan. The binary looks for them anew.
 
-use std::{fs, path::Path, time::Duration};
+use std::time::Duration;
 
 use dacapo_example_mistakes::{MISTAKES, Mistake, Topic};
 use dacapo_example_stacks::SetupError;
-use dacapo_programs::{dacapo_harness::Plan, prelude::*};
+use dacapo_programs::prelude::*;
 
 /// Replays every third mistake of a topic, and with `DACAPO_THOROUGH` all.
 fn replay(topic: Topic) {
@@ -41,19 +41,6 @@ fn a_plan_is_shrunk_to_the_variations_that_it_needs_and_the_report_names_them() 
         let error = simulation.shrink_within(Duration::from_secs(60)).try_check(seeds(100)).expect_err("it is found");
         let linux = error.broken().and_then(|failure| failure.plan.details.linux.clone()).expect("it has variations");
         assert!((1..=4).contains(&linux.only.len()) && error.to_string().contains(words), "{linux:?}\n{error}");
-    }
-}
-
-#[test]
-fn a_plan_of_a_former_version_has_nothing_of_what_linux_always_does() {
-    for name in ["listing_order", "short_write", "no_timeout", "no_reuseaddr", "monotonic_in_file"] {
-        let Some((mistake, simulation)) = made(name) else { return };
-        let mut former =
-            Plan::from_json(&fs::read_to_string(mistake.plan()).expect("it is there")).expect("it is a plan");
-        former.details.linux = None;
-        let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("former-{name}.json"));
-        fs::write(&file, former.to_json()).expect("can be written");
-        simulation.check(plan(file));
     }
 }
 

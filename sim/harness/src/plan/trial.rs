@@ -2,6 +2,8 @@
 //!
 //! A trial stores no expected response. The engine derives baselines from it to compare with, so it stays valid after a fix.
 
+mod upgrade;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{ServiceName, finding::TrialKind};
@@ -34,7 +36,7 @@ const PAUSE_MAX_US: u64 = 3_600_000_000;
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the stored format")]
 pub struct Trial {
-    /// 0 in the trials of version 0.2, which keep their requests and timing, and are judged by their responses alone.
+    /// A label for the release that has made it. Only [`upgrade`](Self::upgrade) derives anything from it.
     #[serde(skip_serializing_if = "is_default")]
     pub revision: u32,
     /// Such as `POST /orders/{id}/pay`. Findings are grouped by it.
@@ -64,8 +66,12 @@ pub struct Trial {
     pub look: Vec<u32>,
     /// The rest of the test.
     pub after: Vec<u32>,
-    /// In revision 0, the names of the fields that differ between baselines.
-    pub noise: BTreeSet<String>,
+    /// The noise as version 0.2 has stored it. [`upgrade`](Self::upgrade) moves it into `fields`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) noise: BTreeSet<String>,
+    /// Its steps are numbered as if a request in a pipeline of PostgreSQL ended only at its `Sync`, and not at a `Flush`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub pipelines_end_at_sync: bool,
     /// The fields that baselines have shown to be noise, identifiers or quantities.
     #[serde(skip_serializing_if = "is_default")]
     pub fields: Vec<FieldRule>,
@@ -120,7 +126,7 @@ pub struct TrialRequest {
     /// How long the test waited before it.
     pub pause_us: u64,
     pub is_read: bool,
-    /// Such as `GET /orders/{id}`. Empty in revision 0.
+    /// Such as `GET /orders/{id}`. Version 0.2 has stored none.
     #[serde(default, skip_serializing_if = "is_default")]
     pub route: String,
     /// For how long after its response its background work goes on.

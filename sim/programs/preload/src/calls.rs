@@ -54,7 +54,7 @@ pub(crate) fn after_lock(number: usize) {
         threads::turns::count_call(me);
         variations::after(me, number, [0; 6], 0);
         run_handlers();
-    } else if let Some(me) = threads::me().filter(|_| linux::rules().ends_lock_loops && is_in_lock_loop()) {
+    } else if let Some(me) = threads::me().filter(|_| is_in_lock_loop()) {
         threads::turns::yields(me);
         run_handlers();
     }

@@ -7,8 +7,6 @@ use core::{
     mem::transmute,
 };
 
-#[expect(deprecated, reason = "released names")]
-pub use crate::former::{pthread_create, pthread_join};
 use crate::{
     abi::{self, Timespec, nr},
     gate, libc,

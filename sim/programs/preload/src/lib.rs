@@ -76,8 +76,6 @@ pub mod filter;
 #[cfg(target_os = "linux")]
 mod fixup;
 #[cfg(target_os = "linux")]
-mod former;
-#[cfg(target_os = "linux")]
 mod gate;
 #[cfg(target_os = "linux")]
 mod image;
@@ -157,16 +155,6 @@ mod variations;
 mod vdso;
 #[cfg(target_os = "linux")]
 pub mod waiting;
-
-/// The former name of [`shared_page`].
-#[cfg(target_os = "linux")]
-#[deprecated(note = "renamed to `shared_page`")]
-pub mod desk {
-    pub use crate::shared_page::{
-        ABORTED, CONNECTED, CONTROL_SOCKET_FD as DOOR_FD, Caller, ENDED, FDS_MAX, LAYOUT, LONG, NAME_BYTES_MAX,
-        NAMES_MAX, Name, ORIGIN_NS, SHARED_PAGE_FD as DESK_FD, SHORT, SharedPage as Desk, Stamp, Tell, Told, VARIABLE,
-    };
-}
 
 /// The compiled library, to be loaded into programs. `None` on platforms where it cannot work.
 #[cfg(carried)]

@@ -7,9 +7,6 @@ use core::{
     sync::atomic::{AtomicPtr, Ordering::Relaxed},
 };
 
-#[expect(deprecated, reason = "released names")]
-pub use crate::former::{DESTRUCTOR_ROUNDS, new_key, set_specific, specific};
-
 #[link(name = "c")]
 unsafe extern "C" {
     safe fn getauxval(kind: usize) -> usize;

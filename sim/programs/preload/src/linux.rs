@@ -15,27 +15,14 @@ const ONLY_MAX: usize = 4_096;
 #[expect(clippy::struct_excessive_bools, reason = "each is a rule of its own")]
 pub struct Rules {
     /// Linux's quirks are modelled: closed ports stay in use for a while, folders are unsorted, a filling disk gives short writes.
-    pub is_on: bool,
-    /// Each reading of a clock moves it, and a timed wait ends a little late.
+    /// Only then can variations happen. The customers and the preparation have none.
+    pub has_quirks: bool,
+    /// Each reading of a clock moves it, and a timed wait ends a little late. The customers keep the plan's times exactly.
     pub clock_moves: bool,
-    /// A name server knows the other hosts, and `/etc/hosts` does not.
-    pub has_name_server: bool,
-    /// This many names at the end of the table of names are in `/etc/hosts` nevertheless.
+    /// This many names at the end of the table of names are in `/etc/hosts`. Only the name server knows the other hosts.
     pub extra_hosts: usize,
-    /// Files in memory have neither the faults nor the delays of the disk.
-    pub has_tmpfs: bool,
-    /// The names in a large folder are read once for a listing, so it may lack those that are created meanwhile.
-    pub keeps_listings: bool,
-    /// Programs that use musl get the exports, so threads can be switched at their locks.
-    pub preloads_musl: bool,
-    /// A thread that only takes locks in a loop yields to others.
-    pub ends_lock_loops: bool,
-    /// Consecutive look-ups of paths count as one call.
-    pub joins_lookups: bool,
     /// The real machine's time zone seems to be UTC.
     pub hides_time_zone: bool,
-    /// `/proc/net` lists its sockets also outside of a container, and `/proc/PID/fd` has the same inodes for them.
-    pub shows_sockets: bool,
     /// A shared mapping of a file changes its real `st_ctime`, by which a snapshot knows what to roll back.
     pub stamps_mapped_files: bool,
     /// A folder that is used without having been created does not appear by itself.

@@ -5,7 +5,7 @@
 
 use core::ffi::CStr;
 
-use crate::{files::system, linux, turn_cell::TurnCell};
+use crate::{files::system, turn_cell::TurnCell};
 
 const NAME: &[u8] = b"LD_PRELOAD=";
 /// Descriptor 1003 is this library. The space separates it from the libraries that `LD_PRELOAD` already names.
@@ -19,7 +19,7 @@ static REPLACED: TurnCell<Option<(usize, usize)>> = TurnCell::new(None);
 /// # Safety
 /// `variables` is a writable array of C strings that ends with null, and stays on the first stack.
 pub(crate) unsafe fn preload(interpreter: &[u8], variables: *mut usize) {
-    if !linux::rules().preloads_musl || !system::last_name(interpreter).starts_with(b"ld-musl") {
+    if !system::last_name(interpreter).starts_with(b"ld-musl") {
         return;
     }
     // SAFETY: the caller guarantees the array and its strings. The new text has a zero behind it, and is never unmapped.

@@ -71,11 +71,7 @@ fn local(page: &SharedPage) -> impl Iterator<Item = &Name> {
 
 /// Writes `/etc/resolv.conf`.
 pub(crate) fn write_resolver(fd: i32) {
-    if linux::rules().has_name_server {
-        raw::write(fd, b"nameserver 127.0.0.11\noptions ndots:0\n");
-    } else {
-        raw::write(fd, b"nameserver 127.0.0.1\noptions timeout:1 attempts:1\n");
-    }
+    raw::write(fd, b"nameserver 127.0.0.11\noptions ndots:0\n");
 }
 
 /// The name of the host at an address.
@@ -92,7 +88,7 @@ fn letters(name: &Name) -> impl Iterator<Item = u8> {
 pub fn write(fd: i32) {
     raw::write(fd, b"127.0.0.1 localhost\n::1 localhost\n");
     let Some(page) = threads::shared_page() else { return };
-    let is_listed = |name: &&Name| !linux::rules().has_name_server || local(page).any(|it| core::ptr::eq(it, *name));
+    let is_listed = |name: &&Name| local(page).any(|it| core::ptr::eq(it, *name));
     for name in entries(page).filter(is_listed).filter(|name| letters(name).next() != Some(b'*')) {
         let (mut line, mut length) = ([0_u8; 80], 0);
         let mut put = |byte: u8| {
@@ -123,7 +119,7 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         found[0] = LOOPBACK;
         return Ok(1);
     }
-    // In the runs of older plans, which have no `runtime`, the container's own `/etc/hosts` only adds names, each with one address.
+    // For an installed program, its own `/etc/hosts` only adds names, each with one address.
     let (reads_file, limit) = if runtime::is_on() {
         (container::has_custom_hosts(), found.len())
     } else {
@@ -133,7 +129,7 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         return Ok(count);
     }
     // The supervisor can make the name server slow, or fail.
-    let needs_server = || !linux::rules().has_name_server || !local(page).any(|name| is_same(name, wanted));
+    let needs_server = || !local(page).any(|name| is_same(name, wanted));
     if let delay_ns @ 1.. = page.lookup_ns.load(Relaxed)
         && needs_server()
     {

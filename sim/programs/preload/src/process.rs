@@ -145,11 +145,6 @@ pub fn refuses_number(what: &[u8], number: u64, error: i32) -> isize {
     failed(error)
 }
 
-/// Refuses a call that is listed in `nr`. Its name is in capitals.
-pub fn refuses_call(name: &str, error: i32) -> isize {
-    refuse_named(Refusal::Call, name, error)
-}
-
 /// Refuses a call that is listed in `nr`, and derives the kind of refusal from its number.
 pub(crate) fn refuse_listed(number: usize, name: &str, error: i32) -> isize {
     let kind = match number {

@@ -1,5 +1,5 @@
 //! What a container runtime gives to a host that runs an image: limits, a gateway, and the settings of its first process.
-//! Hosts that run installed programs, and the runs of older plans, have none of this.
+//! Hosts that run installed programs have none of this.
 //!
 //! As in Linux, process 1 gets only the signals that it handles or blocks. There are two exceptions:
 //!

@@ -46,9 +46,6 @@ pub struct Name {
 pub struct SharedPage {
     /// [`LAYOUT`].
     pub layout: AtomicU32,
-    /// Not used.
-    #[deprecated(note = "each process has a word of its own")]
-    pub go: AtomicU32,
     /// The futex on which the supervisor waits. The host sets it to 1 when it gives the turn back.
     pub rests: AtomicU32,
     /// 1 if something may have arrived on the host's sockets.

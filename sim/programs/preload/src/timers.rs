@@ -1,8 +1,6 @@
 //! Simulated timers: their common type, and the POSIX timers, `alarm` and `setitimer`, which send signals.
 
 pub use crate::descriptors::kind::timerfd::{create, set_or_get};
-#[expect(deprecated, reason = "released name")]
-pub use crate::former::closes;
 use crate::{
     abi::{self, Timespec, errno, nr},
     descriptors,

@@ -6,8 +6,6 @@
 
 use core::{ops::Range, sync::atomic::Ordering::Relaxed};
 
-#[expect(deprecated, reason = "released names")]
-pub use crate::former::{leave_thread, prepare_thread};
 pub use crate::signals::actions::action;
 use crate::{
     abi::{self, nr},

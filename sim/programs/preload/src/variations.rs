@@ -106,27 +106,24 @@ pub(crate) fn before(me: usize, number: usize) {
 /// Called after each call of a thread. Updates its place, and may let a fault begin, delay the thread, or switch to another.
 pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isize) {
     let rules = linux::rules();
-    if !rules.is_on {
+    if !rules.has_quirks {
         return;
     }
     let (search, mut number) = (&threads::get(me).search, number);
-    if rules.joins_lookups {
-        let is_miss =
-            matches!(result.wrapping_neg() as i32, abi::errno::ENOENT | abi::errno::ENOTDIR | abi::errno::EACCES);
-        let is_open_miss = is_miss && matches!(number, nr::OPEN | nr::OPENAT);
-        let is_in_search = search.get() != Search::None && (is_open_miss || continues_search(number));
-        // Ignores the misses of `execvp`, whose number depends on the `PATH`, and `fchown`, which SQLite calls only as root.
-        let is_ignored = (is_miss && number == nr::EXECVE) || number == nr::FCHOWN;
-        if is_in_search || is_ignored {
-            return;
-        }
-        // A search begins, and counts as one `stat`.
-        if is_open_miss || is_lookup(number) {
-            search.set(Search::Open);
-            number = nr::NEWFSTATAT;
-        } else {
-            search.set(Search::None);
-        }
+    let is_miss = matches!(result.wrapping_neg() as i32, abi::errno::ENOENT | abi::errno::ENOTDIR | abi::errno::EACCES);
+    let is_open_miss = is_miss && matches!(number, nr::OPEN | nr::OPENAT);
+    let is_in_search = search.get() != Search::None && (is_open_miss || continues_search(number));
+    // Ignores the misses of `execvp`, whose number depends on the `PATH`, and `fchown`, which SQLite calls only as root.
+    let is_ignored = (is_miss && number == nr::EXECVE) || number == nr::FCHOWN;
+    if is_in_search || is_ignored {
+        return;
+    }
+    // A search begins, and counts as one `stat`.
+    if is_open_miss || is_lookup(number) {
+        search.set(Search::Open);
+        number = nr::NEWFSTATAT;
+    } else {
+        search.set(Search::None);
     }
     let is_small = is_clock(number) || number >= LOCK;
     let shifted = |place: u64| (place >> STEP_BITS << 9 | number as u64) << STEP_BITS;

@@ -43,8 +43,7 @@ use crate::{
     host_message::{HostMessage, OfBus},
     program,
     system::{
-        BUG_VARIABLE, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE,
-        ROUTINES_VARIABLE, STORE_FOLDER, TERM_VARIABLE, update_probed,
+        BUG_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE, STORE_FOLDER, TERM_VARIABLE, update_probed,
     },
 };
 
@@ -157,22 +156,6 @@ impl Hooks for SupervisorHooks {
 
     fn connects(&self, connection: u64, peer: std::net::SocketAddr) {
         report(OfBus::Peer(connection, peer));
-    }
-
-    fn allows_least_commit_wait(&self) -> bool {
-        std::env::var_os(COMMIT_WAIT_VARIABLE).is_some_and(|kind| kind == "least")
-    }
-
-    fn allows_call_history(&self) -> bool {
-        std::env::var_os(CALL_HISTORY_VARIABLE).is_some()
-    }
-
-    fn allows_routines(&self) -> bool {
-        std::env::var_os(ROUTINES_VARIABLE).is_some()
-    }
-
-    fn allows_commit_wait(&self) -> bool {
-        std::env::var_os(COMMIT_WAIT_VARIABLE).is_some()
     }
 }
 

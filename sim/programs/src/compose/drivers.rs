@@ -92,7 +92,6 @@ fn bind(spec: &mut ProgramSpec, mount: &MountSpec, folder: PathBuf) {
         // The folder must be copied before whatever is copied into it.
         let inner = spec.copies.iter().take_while(|(target, _)| !target.starts_with(&mount.target)).count();
         spec.copies.insert(inner, (mount.target.clone(), folder));
-        spec.plain_volumes.push(mount.clone());
     } else {
         replace(spec, mount, MountSource::Bind(folder));
     }
@@ -100,20 +99,6 @@ fn bind(spec: &mut ProgramSpec, mount: &MountSpec, folder: PathBuf) {
 
 fn replace(spec: &mut ProgramSpec, mount: &MountSpec, source: MountSource) {
     if let Some(own) = spec.mounts.iter_mut().find(|own| own.target == mount.target && own.source == mount.source) {
-        spec.plain_volumes.push(own.clone());
         own.source = source;
-    }
-}
-
-impl ProgramSpec {
-    /// Turns volumes with `driver_opts` back into ordinary ones, for a plan that was recorded without support for those options.
-    pub(crate) fn ignore_drivers(&mut self) {
-        for plain in std::mem::take(&mut self.plain_volumes) {
-            if let Some(mount) = self.mounts.iter_mut().find(|mount| mount.target == plain.target) {
-                *mount = plain;
-            } else if let Some(index) = self.copies.iter().position(|(target, _)| *target == plain.target) {
-                self.copies.remove(index);
-            }
-        }
     }
 }

@@ -42,8 +42,9 @@ pub(super) fn inherit(service: &Service, image: &Settings, spec: &mut ProgramSpe
     if let Some((kind, script)) = own_test.as_ref().unwrap_or(&check.test).split_first()
         && kind == "CMD-SHELL"
         && !image.shell.is_empty()
+        && spec.health.is_some()
     {
-        spec.health_in_shell = Some(image.shell.iter().cloned().chain([script.join(" ")]).collect());
+        spec.health = Some(image.shell.iter().cloned().chain([script.join(" ")]).collect());
     }
     let times = &mut spec.health_times;
     for (own, default) in [

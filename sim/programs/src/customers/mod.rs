@@ -91,8 +91,7 @@ pub(crate) struct Work {
     client: Option<usize>,
     /// When the time of the plan began.
     origin: SystemTime,
-    /// This is `None` for a plan of a version without cookies.
-    cookies: Option<RefCell<Cookies>>,
+    cookies: RefCell<Cookies>,
 }
 
 impl Work {
@@ -105,12 +104,12 @@ impl Work {
             settings: request.plan.settings.clone(),
             chance: Chance::new(request.plan.seed, None),
             patience: Patience::of(&request.plan),
-            slows_until_us: if request.plan.behaviour().long_outages { request.plan.settings.duration_us } else { 0 },
+            slows_until_us: request.plan.settings.duration_us,
             updated: updated_hosts(&request.plan),
             client: request.system.client,
             hosts: request.system.hosts.iter().map(|host| (host.name.clone(), host.service.clone())).collect(),
             origin: wall_time(request.plan.details.epoch_us(), origin_ns),
-            cookies: request.plan.behaviour().cookies.then(|| RefCell::new(memory.cookies.clone())),
+            cookies: RefCell::new(memory.cookies.clone()),
         }
     }
 
@@ -317,9 +316,7 @@ impl Customers {
         let (id, customer) = (operation.id, operation.customer);
         complete(&mut self.pending.borrow_mut(), id, &response);
         let Response { status, headers, body } = response;
-        if let Some(cookies) = &self.work.cookies {
-            cookies.borrow_mut().store(Visit::of(operation, now()), &headers);
-        }
+        self.work.cookies.borrow_mut().store(Visit::of(operation, now()), &headers);
         if !headers.is_empty() {
             record(customer, What::Program(InProgram::Headers { operation: id, headers }));
         }
@@ -338,7 +335,7 @@ impl Customers {
         // The addresses of customers come after those of all hosts.
         let from = self.work.hosts.len() + operation.customer as usize;
         let (path, body) = (&operation.path, operation.body.as_bytes());
-        let jar = self.work.cookies.as_ref().map(|it| it.borrow().get(Visit::of(operation, now()))).unwrap_or_default();
+        let jar = self.work.cookies.borrow().get(Visit::of(operation, now()));
         let is_after_faults = self.now_us() > self.work.settings.duration_us;
         let reply = http::ask(Attempt { from, to, method, path, headers: request.headers(host, jar), body }).await;
         match &reply {

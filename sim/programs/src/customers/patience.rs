@@ -31,9 +31,6 @@ impl Patience {
         };
         match plan.details.patience_us {
             Some(short_us) => Self { short_us, impatient: vec![0..end_us], is_default: false },
-            None if !plan.behaviour().patient_customers => {
-                Self { short_us: default_us, impatient: vec![0..u64::MAX], is_default: false }
-            }
             None => Self {
                 short_us: default_us,
                 impatient: plan.faults.iter().filter_map(period_of).collect(),

@@ -2,7 +2,6 @@
 //!
 //! A `Part` is a request's role. In their order: `Before`, `Unheard` (its response is ignored), `Tried` (what the trial is
 //! about), `LogIn` (repeated after a crash), `Look`, `Retry`, `LookAgain`, `After`. A status of 0 means no response.
-//! A saved trial keeps the behaviour of its `revision`; 0 is the oldest.
 
 use std::{
     cell::{Cell, RefCell},
@@ -160,7 +159,7 @@ impl Player {
                     // A page may show a message only once. So a second fetch counts, unless the page itself is gone by then.
                     if matches!(part, Part::Look | Part::LookAgain) && response.answer.is_page() {
                         let again = self.send(part, id, 0, 0).await;
-                        if again.answer.is_page() || again.answer.has_failed() || self.trial.revision == 0 {
+                        if again.answer.is_page() || again.answer.has_failed() {
                             response = again;
                         }
                     }
@@ -304,7 +303,7 @@ impl Player {
             let exchange = http::exchange(
                 Attempt { from, to, method, path: &path, headers: headers.clone(), body: &body },
                 *port,
-                self.spelling(request, &path),
+                Self::spelling(request, &path),
             );
             let result = timeout(if is_patient { TIMEOUT } else { SHORT_WAIT }, exchange).await;
             send_note(Note::Answered(part, id));
@@ -354,11 +353,9 @@ impl Player {
         }
     }
 
-    fn spelling(&self, request: &TrialRequest, path: &str) -> Spelling {
+    fn spelling(request: &TrialRequest, path: &str) -> Spelling {
         let mut spelling = Spelling { names: request.spellings.clone(), target: None };
-        if self.trial.revision >= 3 {
-            spelling.keep_target(path);
-        }
+        spelling.keep_target(path);
         spelling
     }
 
@@ -402,7 +399,7 @@ impl Player {
         if part == Part::Tried(0) {
             self.is_confirmed.set(is_confirmed);
         }
-        if matches!(part, Part::Before | Part::After) && self.trial.revision > 0 {
+        if matches!(part, Part::Before | Part::After) {
             state.idle_at = Some(Instant::now() + Duration::from_micros(wait_us(request)));
         }
         if self.trial.keeps_cookies {
@@ -424,9 +421,6 @@ impl Player {
 
     /// Whether a response confirms its request. A client cannot see effects, so it retries after one of an unusual structure.
     fn confirms(&self, part: Part, answer: &Answer) -> bool {
-        if self.trial.revision == 0 {
-            return answer.is_good();
-        }
         let state = self.state.borrow();
         let baseline = state.confirmation.as_ref().filter(|_| part == Part::Tried(0));
         answer.is_success() && baseline.is_none_or(|baseline| answer.has_shape_of(baseline))
@@ -434,7 +428,7 @@ impl Player {
 
     /// Whether the response to a repeated request lacks a value that others take from it, as a refusal with status 200 does.
     fn lacks_values(&self, part: Part, id: u32, answer: &Answer) -> bool {
-        if self.trial.revision == 0 || !matches!(part, Part::Tried(_) | Part::LogIn) {
+        if !matches!(part, Part::Tried(_) | Part::LogIn) {
             return false;
         }
         let places = Places::of(answer);

@@ -131,10 +131,6 @@ impl Disk {
         let (kind, name) = (entry.mode & S_IFMT, real.file_name().unwrap_or_default().as_bytes());
         if let Some((first, file)) = entry.shared.filter(|_| kind != S_IFDIR).and_then(|it| linked.get(&it)) {
             self.journal.iter_mut().for_each(|(_, tree)| tree.put(folder, name, *file, entry.mode));
-            if !self.has_pending_folders {
-                // In plans without pending folders, each hard link uses up an inode number.
-                self.next_inode()?;
-            }
             return fs::hard_link(first, real);
         }
         let file = self.next_inode()?;
@@ -153,7 +149,7 @@ impl Disk {
             fs::set_permissions(real, Permissions::from_mode(entry.mode & 0o7777))?;
         }
         // Such a folder is filled at once, since a file's first name must still exist when its next hard link is created.
-        let is_filled = kind == S_IFDIR && (entry.shared.is_some() || !self.has_pending_folders);
+        let is_filled = kind == S_IFDIR && entry.shared.is_some();
         if is_filled {
             self.add_all(file, real, &entry, linked)?;
         } else if let Some(shared) = entry.shared {
@@ -177,7 +173,7 @@ impl Disk {
     }
 
     fn set_attributes(&self, real: &Path, file: Inode, entry: &Entry) -> io::Result<()> {
-        match entry.time.filter(|_| self.keeps_times || entry.owner.is_some()) {
+        match entry.time {
             Some(time) => real::set_times(real, file, real::shifted(time))?,
             None => real::mark(real, file)?,
         }

@@ -126,10 +126,6 @@ pub(crate) struct Disk {
     copied: Vec<(PathBuf, Entry)>,
     /// The error with which a pending file or folder could not be filled.
     failure: Option<io::Error>,
-    /// Whether copies for installed programs keep their modification times.
-    pub(crate) keeps_times: bool,
-    /// Whether folders may be pending. Otherwise all files of a copy get their inode numbers at once.
-    pub(crate) has_pending_folders: bool,
     seed: u64,
     written_back_ns: u64,
     /// When ext4 last committed by itself. `committed_bytes` is the journal's length then, until the tree has applied that commit.
@@ -158,8 +154,6 @@ impl Disk {
             saved: None,
             copied: Vec::new(),
             failure: None,
-            keeps_times: true,
-            has_pending_folders: true,
             seed,
             written_back_ns: 0,
             committed_ns: 0,
@@ -183,13 +177,6 @@ impl Disk {
     pub(crate) fn keep_names_in_order(&mut self, are_ordered: bool) {
         if let Some((_, tree)) = &mut self.journal {
             tree.has_ordered_names = are_ordered;
-        }
-    }
-
-    /// Whether power cuts draw by the names of files from now on. Otherwise they draw by their numbers.
-    pub(crate) fn draw_by_names(&mut self, by_names: bool) {
-        if let Some((_, tree)) = &mut self.journal {
-            tree.draws_by_names = by_names;
         }
     }
 

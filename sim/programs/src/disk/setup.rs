@@ -116,7 +116,7 @@ impl<'a> Setup<'a> {
             let own = self.own_folder("tmp");
             self.disk.create(&own, S_IFDIR | 0o1_777, &[])?;
             if self.is_saved {
-                // Preparation steps share one `/tmp`, since plans of any age begin with what they leave. So it is copied here.
+                // Preparation steps share one `/tmp`, so what they have left there is copied.
                 self.disk.load_again("tmp", &own)?;
             }
             self.view.add(self.disk, layer(TMP.as_ref(), own, false))?;

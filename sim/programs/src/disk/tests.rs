@@ -13,7 +13,6 @@ use std::{
 use dacapo_disk::Cut;
 use dacapo_preload::{
     abi::{S_IFDIR, S_IFLNK, S_IFMT},
-    linux::Rules,
     message::Message,
 };
 
@@ -75,9 +74,6 @@ impl Machine {
             page.seed.store(self.lives, Relaxed);
             page.wall_origin_ns.store(1_767_225_600_000_000_000, Relaxed);
             self.disk.borrow_mut().prepare(page);
-            let mut rules = Rules::default();
-            rules.keeps_listings = true;
-            page.life().follows(rules, &[]);
             Some(Rc::clone(&self.disk))
         });
         process.expect("a process can be started")

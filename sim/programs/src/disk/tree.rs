@@ -58,11 +58,10 @@ pub(crate) struct Tree {
     pub(super) has_whole_sectors: bool,
     /// Whether names survive a cut as on ext4. Otherwise each change in a folder that was not synced may be lost.
     pub(super) has_ordered_names: bool,
-    /// Whether a cut draws by [`Namesakes`]. Otherwise it draws by inode numbers, which depend on the folders above the project.
-    pub(super) draws_by_names: bool,
 }
 
-/// Identifies files by the last part of their paths, and those with the same last part by their order.
+/// Identifies files by the last part of their paths, and those with the same last part by their order. A cut draws by this, since
+/// inode numbers depend on the folders above the project.
 #[derive(Default)]
 struct Namesakes(BTreeMap<u64, u64>);
 
@@ -168,8 +167,8 @@ impl Tree {
         let on_ext4 = self.cut_names(cut.entries_lost_permille, seed);
         let mut namesakes = Namesakes::default();
         for (inode, node) in &mut self.nodes {
-            let draws_by_name = self.draws_by_names && !node.content.is_synced();
-            let identity = (number, if draws_by_name { namesakes.identity(&node.name) as u32 } else { inode.0 });
+            let identity =
+                (number, if node.content.is_synced() { inode.0 } else { namesakes.identity(&node.name) as u32 });
             let mut fate = Drawn { draws: &seed, identity, cut, is_powersafe: true };
             if self.has_whole_sectors {
                 node.content.cut(&mut WholeSectors(fate));
@@ -196,13 +195,7 @@ impl Tree {
         let (journal, seen, number) = (std::mem::take(&mut self.ext4), self.names.clone(), self.cuts);
         if !self.has_ordered_names {
             let mut namesakes = Namesakes::default();
-            self.names.cut(|index, name| {
-                if self.draws_by_names {
-                    !seed.happens("entry lost", &(number, namesakes.identity(name)), lost_permille)
-                } else {
-                    !seed.happens("entry lost", &(number, name, index), lost_permille)
-                }
-            });
+            self.names.cut(|_, name| !seed.happens("entry lost", &(number, namesakes.identity(name)), lost_permille));
             let kept = journal.closest_to(&self.names);
             return journal.recover(seen, kept);
         }
@@ -354,8 +347,8 @@ mod tests {
     }
 
     /// What a cut leaves of 32 new files in a project that lies so deep.
-    fn left_at_depth(depth: u32, draws_by_names: bool) -> Vec<(String, Vec<u8>)> {
-        let (mut tree, mut project) = (Tree { draws_by_names, ..Tree::default() }, String::new());
+    fn left_at_depth(depth: u32) -> Vec<(String, Vec<u8>)> {
+        let (mut tree, mut project) = (Tree::default(), String::new());
         for folder in 2..2 + depth {
             project += "/folder";
             make(&mut tree, folder, S_IFDIR, &project);
@@ -371,9 +364,8 @@ mod tests {
     }
 
     #[test]
-    fn only_in_older_plans_a_power_cut_depends_on_the_depth_of_the_project() {
-        assert_eq!(left_at_depth(1, true), left_at_depth(4, true));
-        assert_ne!(left_at_depth(1, false), left_at_depth(4, false));
+    fn a_power_cut_does_not_depend_on_the_depth_of_the_project() {
+        assert_eq!(left_at_depth(1), left_at_depth(4));
     }
 
     #[test]

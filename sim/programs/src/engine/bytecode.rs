@@ -36,7 +36,7 @@ impl<S: Scenario> Engine<S> {
             return Bytecode::None;
         }
         let mut cache = self.bytecode.lock().unwrap_or_else(PoisonError::into_inner);
-        let disks = cache.entry((self.variant(plan), services.clone())).or_insert_with(|| {
+        let disks = cache.entry((Variant::of(plan), services.clone())).or_insert_with(|| {
             self.compile(plan)
                 .inspect_err(|why| announce_once(&format!("cannot compile Python for all runs: {why}")))
                 .ok()
@@ -63,11 +63,12 @@ impl<S: Scenario> Engine<S> {
 
 /// Returns the plan of the run that compiles. It is identical for all trials of a test.
 fn compile_plan(original: &Plan) -> Plan {
-    let (mut plan, source) = (blank(""), &original.details);
-    (plan.details.date_us, plan.details.revision, plan.details.ready_within_us) =
-        (source.date_us, source.revision, source.ready_within_us);
-    plan.details.precompiled.clone_from(&source.precompiled);
-    plan.details.trial = Some(Trial::default());
+    let (mut plan, mut trial) = (blank(""), Trial::default());
+    trial.revision = Trial::REVISION;
+    plan.details.trial = Some(trial);
+    plan.details.date_us = original.details.date_us;
+    plan.details.ready_within_us = original.details.ready_within_us;
+    plan.details.precompiled.clone_from(&original.details.precompiled);
     plan
 }
 

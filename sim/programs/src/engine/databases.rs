@@ -11,7 +11,7 @@ use dacapo_properties::Scenario;
 
 use super::Engine;
 use crate::{
-    prepared::{self, PreparedDisks},
+    prepared::{self, PreparedDisks, Variant},
     program::ProgramSpec,
     run_request::prepared_hosts,
     system::{CodeSpec, HostSpec, Stage, SystemSpec},
@@ -30,7 +30,7 @@ impl<S: Scenario> Engine<S> {
                 continue;
             }
             let alone = system_with_only(n, system);
-            let result = PreparedDisks::of(&alone.hosts, self.variant(&plan), |to| self.run_steps(&alone, &plan, to))?;
+            let result = PreparedDisks::of(&alone.hosts, Variant::of(&plan), |to| self.run_steps(&alone, &plan, to))?;
             let disk = prepared::disk_in(&result.folder, &system.hosts[n].machine);
             if disk.exists() {
                 system.hosts[n].program.first_start.stage = Stage::After(disk);

@@ -37,7 +37,7 @@ impl<S: Scenario> Engine<S> {
             let faultless = self.build_request(Plan { faults: Vec::new(), ..plan.clone() }, &RunOptions::default());
             self.read_fixtures(faultless, query).map_err(|why| format!("when it starts alone, {why}"))
         };
-        cache.entry((self.variant(plan), query.clone())).or_insert_with(read).clone()
+        cache.entry((Variant::of(plan), query.clone())).or_insert_with(read).clone()
     }
 
     /// Reads the fixtures from the disks that a run without faults begins with.

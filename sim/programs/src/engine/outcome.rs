@@ -15,7 +15,7 @@ use dacapo_properties::{
 
 use super::{Engine, Receivers, Run, masking};
 use crate::{
-    hold,
+    hold::Attendant,
     run_request::{
         Audit, EVERYTHING_ENDS, Ending, Exit, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest,
         STARTS_AGAIN, STEPS_COMMIT_WHOLE, UPDATE_PARKS_NO_KEY,
@@ -31,7 +31,9 @@ impl<S: Scenario> Engine<S> {
         if let Some(bug) = plan.bug.filter(|_| !self.scenario.has_programs_on_bus()) {
             return Err(PlanError::Malformed(format!("{bug} is a bug of the bus, and there is none; add --with-bus")));
         }
-        Ok(RunRequest { audit, attendance: hold::for_plan(), ..self.build_request(plan.clone(), options) })
+        let attendant = Attendant::of(options).inspect(|attendant| self.skip_breakpoints(attendant));
+        let attendance = attendant.map(|attendant| attendant.attendance.clone());
+        Ok(RunRequest { audit, attendance, ..self.build_request(plan.clone(), options) })
     }
 
     /// Performs a run, and feeds its records to the scenario's properties. The returned recorder is still open.
@@ -40,11 +42,15 @@ impl<S: Scenario> Engine<S> {
         let mut recorder = Recorder::new(judge, options.keep, options.until, options.tamper.clone())
             .tapped_by(options.tap.clone())
             .judging_declarations(&self.scenario, &request.plan);
-        if request.plan.behaviour().portable {
-            recorder.leave_out_directory(&std::env::current_dir().unwrap_or_default());
-        }
+        recorder.leave_out_directory(&std::env::current_dir().unwrap_or_default());
         let mut folds = Folds::default();
-        let receivers = Receivers { recorder: &mut recorder, calls, folds: Some(&mut folds), listener: None };
+        let receivers = Receivers {
+            recorder: &mut recorder,
+            calls,
+            folds: Some(&mut folds),
+            listener: None,
+            attendant: Attendant::of(options),
+        };
         match self.execute(request, receivers) {
             Ok(run) => (Run { folds, ..run }, recorder),
             Err(error) => (Run { folds, ending: Some(Ending::Broken(error.to_string())), ..Run::default() }, recorder),

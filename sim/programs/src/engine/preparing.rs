@@ -3,7 +3,7 @@
 
 use std::{io, path::Path, sync::PoisonError};
 
-use dacapo_harness::{Plan, PlanError, Settings};
+use dacapo_harness::{Plan, PlanError, Settings, plan};
 use dacapo_properties::Scenario;
 
 use super::Engine;
@@ -29,12 +29,11 @@ impl<S: Scenario> Engine<S> {
         if prepared_hosts(&self.system.hosts).is_empty() {
             return Ok(());
         }
-        let variant = self.variant(plan);
+        let variant = Variant::of(plan);
         let build = || {
             let plan = preparation_plan(variant);
             let base = self.prepare_system(self.system.clone(), &plan)?;
-            // With `single_start`, a first start is prepared only if the start in a run does not add to it.
-            if plan.behaviour().single_start { self.ensure_one_start(base, &plan) } else { Ok(base) }
+            self.ensure_one_start(base, &plan)
         };
         let mut cache = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
         let result = cache.entry(variant).or_insert_with(|| build().map_err(|error| error.to_string()));
@@ -44,21 +43,10 @@ impl<S: Scenario> Engine<S> {
     /// Returns the system and the preparation to put into the request of a run.
     pub(super) fn starting_state(&self, plan: &Plan) -> (SystemSpec, Preparation) {
         let cache = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(Ok(PreparedBase { system, prepared })) = cache.get(&self.variant(plan)) else {
+        let Some(Ok(PreparedBase { system, prepared })) = cache.get(&Variant::of(plan)) else {
             return (self.system.clone(), Preparation::None);
         };
         (system.clone(), prepared.as_ref().map_or(Preparation::None, |it| Preparation::Made(it.folder.clone())))
-    }
-
-    /// Returns the plan's settings that affect the preparation. A plan that is not portable uses revision 0 for installed programs,
-    /// unless `driver_opts` change their disks. Images need at least revision 1.
-    pub(super) fn variant(&self, plan: &Plan) -> Variant {
-        let details = &plan.details;
-        let has_images = self.system.hosts.iter().any(|host| host.root.is_some());
-        let has_driver_opts = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
-        let applies_driver_opts = has_driver_opts && plan.behaviour().compose_keys;
-        let follows_plan = plan.behaviour().portable || has_images || applies_driver_opts;
-        Variant { date_us: details.date_us, revision: if follows_plan { details.revision.max(1) } else { 0 } }
     }
 
     /// Prepares a system, or finds the result in the cache. `plan` is the preparation's plan.
@@ -67,10 +55,9 @@ impl<S: Scenario> Engine<S> {
             return Ok(PreparedBase { system, prepared: None });
         }
         let mut staged = system.clone();
-        let databases =
-            if plan.behaviour().single_start { self.prepare_databases(&mut staged, plan)? } else { Vec::new() };
+        let databases = self.prepare_databases(&mut staged, plan)?;
         let mut prepared =
-            PreparedDisks::of(&staged.hosts, self.variant(plan), |result| self.run_steps(&staged, plan, result))?;
+            PreparedDisks::of(&staged.hosts, Variant::of(plan), |result| self.run_steps(&staged, plan, result))?;
         prepared.bases = databases;
         Ok(PreparedBase { system, prepared: Some(prepared) })
     }
@@ -92,6 +79,6 @@ impl<S: Scenario> Engine<S> {
 /// The plan under which a preparation runs.
 fn preparation_plan(variant: Variant) -> Plan {
     let mut plan = Plan::empty("", PREPARATION_SEED, Settings::plain());
-    (plan.details.date_us, plan.details.revision) = (variant.date_us, variant.revision);
+    (plan.details.date_us, plan.details.revision) = (variant.date_us, plan::REVISION);
     plan
 }

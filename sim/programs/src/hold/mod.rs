@@ -17,7 +17,6 @@ mod terminal;
 pub(crate) mod wire;
 
 use std::{
-    cell::RefCell,
     io::{self, IsTerminal as _},
     os::unix::net::UnixStream,
     sync::{
@@ -41,25 +40,21 @@ use crate::attendance::{Attendance, Stop, Target};
 /// The value of `hold` that asks to hold at the violation.
 const VIOLATION: &str = "violation";
 
-thread_local! {
-    /// Set while an [`Attended`] runs a plan on this thread. `RunOptions` is a published type, and cannot carry this to the engine.
-    static CURRENT: RefCell<Option<(Attendance, Arc<Mutex<Console>>)>> = const { RefCell::new(None) };
+/// Who attends a run. It is the [`RunOptions::attendant`] of the runs of an [`Attended`].
+pub(crate) struct Attendant {
+    pub(crate) attendance: Attendance,
+    console: Arc<Mutex<Console>>,
 }
 
-/// Returns the interactive settings for the run of the plan itself.
-pub(crate) fn for_plan() -> Option<Attendance> {
-    CURRENT.with_borrow(|current| current.as_ref().map(|(attendance, _)| attendance.clone()))
-}
+impl Attendant {
+    pub(crate) fn of(options: &RunOptions) -> Option<&Self> {
+        options.attendant.as_deref()?.downcast_ref()
+    }
 
-/// Returns the interactive settings for a run that the engine makes for comparison. It never holds, and skips breakpoints.
-pub(crate) fn for_comparison() -> Option<Attendance> {
-    for_plan().map(|attendance| Attendance { hold: None, typed: Some(Vec::new()), ..attendance })
-}
-
-/// Lets the user respond to a supervisor that has stopped. Returns an error if the user quits the run.
-pub(crate) fn handle_stop(stop: Stop, socket: &UnixStream) -> io::Result<()> {
-    let (_, console) = CURRENT.with_borrow(Clone::clone).ok_or_else(|| io::Error::other("nobody attends this run"))?;
-    console.lock().unwrap_or_else(PoisonError::into_inner).handle_stop(stop, socket)
+    /// Lets the user respond to a supervisor that has stopped. Returns an error if the user quits the run.
+    pub(crate) fn handle_stop(&self, stop: Stop, socket: &UnixStream) -> io::Result<()> {
+        self.console.lock().unwrap_or_else(PoisonError::into_inner).handle_stop(stop, socket)
+    }
 }
 
 /// Wraps the runner of a test that repeats one seed, if `DACAPO_HOLD` asks for a hold.
@@ -116,33 +111,36 @@ impl<'a> Attended<'a> {
         self.console.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Calls `run` with these settings. `typed` is fed to pdb without asking; with `None`, the user is asked.
-    fn with_attendance<T>(&self, hold: Option<Target>, typed: Option<Vec<String>>, run: impl FnOnce() -> T) -> T {
+    /// Returns `options` with an attendant. `typed` is fed to pdb without asking; with `None`, the user is asked.
+    fn with_attendant(&self, options: &RunOptions, hold: Option<Target>, typed: Option<Vec<String>>) -> RunOptions {
         let attendance = Attendance { console: std::process::id(), hold, typed };
-        CURRENT.set(Some((attendance, Arc::clone(&self.console))));
-        let result = run();
-        CURRENT.set(None);
-        result
+        let attendant = Attendant { attendance, console: Arc::clone(&self.console) };
+        RunOptions { attendant: Some(Arc::new(attendant)), ..options.clone() }
     }
 
-    fn attend(&self, plan: &Plan, run: impl FnOnce() -> Result<Outcome, PlanError>) -> Result<Outcome, PlanError> {
+    fn attend(
+        &self,
+        plan: &Plan,
+        options: &RunOptions,
+        run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
+    ) -> Result<Outcome, PlanError> {
         if !self.is_enabled {
-            return run();
+            return run(options);
         }
         if self.has_begun.swap(true, SeqCst) {
             let typed = self.console().typed.clone();
-            return self.with_attendance(None, Some(typed), run);
+            return run(&self.with_attendant(options, None, Some(typed)));
         }
         if self.holds_at_violation {
             // A first pass, which neither holds nor prompts, finds out where the violation is.
             let options = RunOptions { keep: Keep::All, ..RunOptions::default() };
-            let outcome = self.with_attendance(None, Some(Vec::new()), || self.runner.run(plan, &options));
+            let outcome = self.runner.run(plan, &self.with_attendant(&options, None, Some(Vec::new())));
             // Programs that cannot start are held at their first crash, or when the run gives up.
             let unusable = Target::Violation { step: u64::MAX, at_us: 0 };
             self.console().awaited = Some(outcome.as_ref().map_or(unusable, violation_target));
         }
         let hold = self.console().awaited;
-        let outcome = self.with_attendance(hold, None, run);
+        let outcome = run(&self.with_attendant(options, hold, None));
         let mut console = self.console();
         console.gdb.take().map(Gdb::wait);
         if console.quit_code.is_some() {
@@ -188,10 +186,10 @@ impl Runner for Attended<'_> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.attend(plan, || self.runner.run(plan, options))
+        self.attend(plan, options, |options| self.runner.run(plan, options))
     }
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
-        self.attend(plan, || self.runner.run_audited(plan, options, calls))
+        self.attend(plan, options, |options| self.runner.run_audited(plan, options, calls))
     }
 }

@@ -14,6 +14,8 @@ use std::{
 };
 
 pub(crate) use self::inputs::Inputs;
+use dacapo_harness::Plan;
+
 use crate::{
     cache::{self, folders, has_prefix, new_folder, remove_unless_used, rename_unique},
     run_request::{Preparation, RunRequest, prepared_hosts},
@@ -39,7 +41,12 @@ pub(crate) struct PreparedDisks {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Variant {
     pub(crate) date_us: Option<u64>,
-    pub(crate) revision: u32,
+}
+
+impl Variant {
+    pub(crate) const fn of(plan: &Plan) -> Self {
+        Self { date_us: plan.details.date_us }
+    }
 }
 
 /// Where the disk of a machine is in the folder of a result.

@@ -236,7 +236,7 @@ impl Script {
         let mut writer = Writer { trial, moves: Vec::new() };
         writer.send_all(Part::Before, &trial.before);
         writer.pause();
-        writer.moves.extend(writer.is_current().then_some(Move::BranchPoint));
+        writer.moves.push(Move::BranchPoint);
         let circumstance = trial.circumstance().filter(|_| matches!(mode, SendMode::AsTried | SendMode::Control(_)));
         if let Some(job) = &trial.job {
             writer.add_job(job, mode, rest_us);
@@ -275,10 +275,10 @@ pub(crate) fn wait_us(request: &TrialRequest) -> u64 {
     if request.work_us == 0 { least_us } else { least_us.max(request.work_us + SETTLE_US / 2) }
 }
 
-/// Whether both racers of a trial only read. Saved trials before revision 2 never count as such.
+/// Whether both racers of a trial only read.
 pub(crate) fn races_two_reads(trial: &Trial) -> bool {
     let is_read = |id: &u32| trial.request(*id).is_some_and(|request| request.is_read);
-    trial.revision >= 2 && trial.tried.len() == 2 && trial.tried.iter().all(is_read)
+    trial.tried.len() == 2 && trial.tried.iter().all(is_read)
 }
 
 /// Adds the loading of fixtures to a script, and moves its branch point before the first load.
@@ -352,7 +352,7 @@ impl Writer<'_> {
     /// Adds the test's pause before the tried request, or the wait for the previous request's background work.
     fn pause(&mut self) {
         let trial = self.trial;
-        let previous = trial.before.last().and_then(|id| trial.request(*id)).filter(|_| self.is_current());
+        let previous = trial.before.last().and_then(|id| trial.request(*id));
         let pause_us = trial.request(trial.tried[0]).map_or(0, |request| request.pause_us);
         self.rest(pause_us.max(previous.map_or(0, wait_us)));
     }
@@ -376,14 +376,12 @@ impl Writer<'_> {
         let Some(&read) = reads.clone().find(can_be_formed).or_else(|| reads.next()).or(racer) else { return };
         self.moves.push(Move::Together([(Part::Unheard, read); 2], 0));
         // The warm-up's own background work would be a third racer.
-        if self.is_current() {
-            self.rest(SETTLE_US + self.work_us(read));
-        }
+        self.rest(SETTLE_US + self.work_us(read));
     }
 
     fn in_turn(&mut self, order: &[usize]) {
         for (turn, index) in order.iter().enumerate() {
-            if turn > 0 && self.is_current() {
+            if turn > 0 {
                 self.rest(REST_US + self.work_us(self.trial.tried[order[0]]));
             }
             self.moves.push(Move::Send(Part::Tried(*index), self.trial.tried[*index]));
@@ -428,7 +426,7 @@ impl Writer<'_> {
 
     fn later_requests(&mut self) {
         self.send_all(Part::After, &self.trial.after);
-        if let Some(last) = self.trial.after.last().filter(|_| self.is_current()) {
+        if let Some(last) = self.trial.after.last() {
             self.rest(SETTLE_US + self.work_us(*last));
             self.moves.push(Move::ReadTables(Part::After));
         }
@@ -436,9 +434,7 @@ impl Writer<'_> {
 
     fn add_look(&mut self, part: Part) {
         self.send_all(part, &self.trial.look);
-        if self.is_current() {
-            self.moves.push(Move::ReadTables(part));
-        }
+        self.moves.push(Move::ReadTables(part));
     }
 
     fn send_all(&mut self, part: Part, ids: &[u32]) {
@@ -455,11 +451,6 @@ impl Writer<'_> {
 
     fn work_us(&self, id: u32) -> u64 {
         self.trial.request(id).map_or(0, |request| request.work_us)
-    }
-
-    /// Whether the trial has revision 1 or later. Older saved trials must keep their scripts.
-    const fn is_current(&self) -> bool {
-        self.trial.revision > 0
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) fn baseline(plan: &Plan, trial: &Trial) -> Plan {
     let mut bare = Trial::default();
     (bare.seed, bare.keeps_cookies, bare.asks_one_instance) =
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
-    bare.revision = trial.revision;
+    (bare.revision, bare.pipelines_end_at_sync) = (trial.revision, trial.pipelines_end_at_sync);
     bare.requests.clone_from(&trial.requests);
     bare.tables.clone_from(&trial.tables);
     let mut details = plan.details.clone();

@@ -46,6 +46,7 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     split(request)?;
     let (trial, mut bare) = (whole.trial()?, Trial::default());
     (bare.revision, bare.seed, bare.keeps_cookies) = (trial.revision, trial.seed, trial.keeps_cookies);
+    bare.pipelines_end_at_sync = trial.pipelines_end_at_sync;
     // The start waits for every service that gets a request at any time.
     let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
@@ -54,7 +55,7 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
         plan.faults.clone_from(&whole.faults);
     }
-    let (plan, task) = (plan, Task::Play(Script(vec![Move::BranchPoint])));
+    let task = Task::Play(Script(vec![Move::BranchPoint]));
     let mut start = RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() };
     // Trials and baselines differ in this, and neither uses it.
     start.system.settle_us = 0;
@@ -149,7 +150,7 @@ mod tests {
     fn the_trunk_of_a_request_is_the_beginning_of_that_of_a_later_one() {
         let [earlier, later] = [2, 4].map(|tried| {
             let mut trial = Trial::default();
-            (trial.revision, trial.before, trial.tried) = (Trial::REVISION, (1..tried).collect(), vec![tried]);
+            (trial.before, trial.tried) = ((1..tried).collect(), vec![tried]);
             trial.requests.extend((1..=4).map(|id| TrialRequest::new(id, ServiceName::of("app"), 80, String::new())));
             let moves = Script::of(&trial, SendMode::AsTried, REST_US).0.into_iter();
             legs_of(Script(moves.take_while(|it| !matches!(it, Move::BranchPoint)).collect()), &trial)
@@ -160,7 +161,7 @@ mod tests {
     #[test]
     fn a_replay_has_the_first_leg_of_a_trial_and_pauses_only_once() {
         let mut trial = Trial::default();
-        (trial.revision, trial.before, trial.tried) = (Trial::REVISION, vec![1], vec![2]);
+        (trial.before, trial.tried) = (vec![1], vec![2]);
         trial.requests.extend((1..=2).map(|id| TrialRequest::new(id, ServiceName::of("app"), 80, String::new())));
         trial.requests[0].pause_us = 700_000;
         let first_leg = |Script(moves), trial: &Trial| {

@@ -65,10 +65,6 @@ fn own_lines(checkout: &mut Checkout<'_>, host: &str, frames: &[Frame], secrets:
             lines.extend(frame.file.is_empty().then(Source::default));
             continue;
         }
-        // Clients of 0.6.0 also report the line of a module that has started the event loop.
-        if frame.function == "<module>" && !lines.is_empty() {
-            break;
-        }
         match checkout.line_of(host, frame) {
             Origin::Own(line) => lines.push(checkout.show(&line, secrets)),
             Origin::Library => {}

@@ -29,10 +29,7 @@ use crate::{
     host_message::OfBus,
     program::ProgramSpec,
     run_request::{Ending, RunRequest},
-    system::{
-        BUG_VARIABLE, BUS_ADDRESS, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, PROBED_VARIABLE,
-        ROUTINES_VARIABLE, update_probed,
-    },
+    system::{BUG_VARIABLE, BUS_ADDRESS, DOUBT_VARIABLE, PROBED_VARIABLE, update_probed},
 };
 
 /// Once the faults are over, an event must be handled within this time, which is three delivery deadlines.
@@ -123,17 +120,12 @@ impl Run<'_> {
             bus.peers.clear();
             spec.variables.extend(self.request.plan.bug.map(|bug| (BUG_VARIABLE.into(), bug.name().into())));
             spec.variables.extend(bus.doubtful.as_ref().map(|it| (DOUBT_VARIABLE.into(), trace::encode(it))));
-            let waits = self.request.plan.behaviour().commit_wait;
-            let kind = if self.request.plan.behaviour().least_commit_wait { "least" } else { "1" };
-            spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), kind.into())));
-            spec.variables.extend(self.behaviour.survives_waits.then(|| (CALL_HISTORY_VARIABLE.into(), "1".into())));
-            spec.variables.extend(self.behaviour.bus_routines.then(|| (ROUTINES_VARIABLE.into(), "1".into())));
             if !bus.probed.is_empty() {
                 spec.variables.push((PROBED_VARIABLE.into(), serde_json::json!(bus.probed).to_string()));
             }
             return;
         }
-        for (ours, value) in [BUS_ADDRESS, FOLDS].into_iter().chain(self.behaviour.step_reports.then_some(STEPS)) {
+        for (ours, value) in [BUS_ADDRESS, FOLDS, STEPS] {
             if spec.variables.iter().all(|(name, _)| name != ours) {
                 spec.variables.push((ours.into(), value.into()));
             }

@@ -37,13 +37,13 @@ impl Run<'_> {
     /// Sets `TERM` for a container with a terminal, unless it has that variable.
     pub(super) fn name_terminal(&self, spec: &mut ProgramSpec) {
         let is_named = spec.variables.iter().any(|(name, _)| name == "TERM");
-        if self.behaviour.container_facts && spec.runtime.has_terminal && !is_named {
+        if spec.runtime.has_terminal && !is_named {
             spec.variables.push(("TERM".to_owned(), "xterm".to_owned()));
         }
     }
 
     fn container(&self, n: usize) -> Option<(&ProgramSpec, &Life)> {
-        let spec = self.specs.get(n).filter(|spec| spec.root.is_some() && self.behaviour.container_facts)?;
+        let spec = self.specs.get(n).filter(|spec| spec.root.is_some())?;
         Some((&spec.program, self.hosts[n].process.as_ref()?.page.life()))
     }
 }

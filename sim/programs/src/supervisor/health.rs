@@ -62,13 +62,8 @@ impl Run<'_> {
         // A preparation only waits for the hosts whose first start it prepares.
         let is_wanted = !self.request.prepares() || spec.first_start.is_prepared;
         let Some(words) = spec.health.as_ref().filter(|_| self.starts[n].awaits_health && is_wanted) else { return };
-        let (words, times) = if self.behaviour.health_times {
-            (spec.health_in_shell.as_ref().unwrap_or(words), spec.health_times)
-        } else {
-            (words, HealthTimes::default())
-        };
         let command = host::command(words, &spec.variables);
-        let schedule = Schedule::new(times, self.now_ns);
+        let schedule = Schedule::new(spec.health_times, self.now_ns);
         // A program that keeps exiting is not granted its time again with each incarnation.
         self.starts[n].grants_end_ns.get_or_insert(self.now_ns + schedule.requested_ns());
         self.hosts[n].health_check = Some(HealthCheck { command, schedule, running: None, due_ns: u64::MAX });

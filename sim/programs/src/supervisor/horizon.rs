@@ -39,7 +39,6 @@ impl Run<'_> {
         // A trial holds a step of a request, or two racing handlers are in a round of lockstep.
         let holds_step = || self.release_ns().is_some() || self.round_ends_ns().is_some();
         is_alone_on_machine
-            && self.behaviour.runs_ahead
             // The supervisor calls mocks, and copies the bus's store, at times that are not planned.
             && !self.network.mocks.contains(&n)
             && (!spec.is_bus || self.faults.will_restore().is_empty())

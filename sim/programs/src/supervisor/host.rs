@@ -3,10 +3,7 @@
 use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
 use dacapo_core::{NodeName, digest::digest_of};
-use dacapo_harness::{
-    engine::{faults::ClocksOff, faults::Down},
-    plan::Behaviour,
-};
+use dacapo_harness::engine::{faults::ClocksOff, faults::Down};
 use dacapo_preload::{
     linux::Point,
     names,
@@ -185,12 +182,11 @@ impl Host {
 }
 
 /// Builds the code that a process runs, with these environment variables.
-pub(super) fn build_code(spec: &CodeSpec, variables: &[(String, String)], behaviour: Behaviour) -> Code {
+pub(super) fn build_code(spec: &CodeSpec, variables: &[(String, String)]) -> Code {
     match spec {
         &CodeSpec::Function(offset) => Code::Function(variables.to_vec(), Box::new(move || entry::call_at(offset))),
         CodeSpec::Program(path, arguments) => Code::Program(executable(&path.to_string_lossy(), arguments, variables)),
-        CodeSpec::Command(words) if behaviour.direct_exec => Code::Program(command(words, variables)),
-        CodeSpec::Command(words) => Code::Program(executable("/usr/bin/env", words, variables)),
+        CodeSpec::Command(words) => Code::Program(command(words, variables)),
     }
 }
 
@@ -218,18 +214,13 @@ pub(crate) fn executable(path: &str, arguments: &[String], variables: &[(String,
 }
 
 /// The names that a host can look up, each with its address. Its `extra_hosts` come last, and hide all others.
-pub(super) fn known_names<'a>(
-    specs: &'a [HostSpec],
-    hosts: &'a [NodeName],
-    host: usize,
-    behaviour: Behaviour,
-) -> Vec<(&'a str, u32)> {
+pub(super) fn known_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName], host: usize) -> Vec<(&'a str, u32)> {
     let extra = specs.get(host).map_or(&[][..], |spec| &spec.extra_hosts);
     let is_hidden = |name: &str| extra.iter().any(|(own, _)| own == name);
     let mut known: Vec<_> = all_names(specs, hosts).filter(|(name, _)| !is_hidden(name)).collect();
     known.extend(linked_names(specs, host));
     // The names of containers are added where they are not taken, and as long as there is room.
-    for (n, spec) in specs.iter().enumerate().filter(|_| behaviour.compose_keys) {
+    for (n, spec) in specs.iter().enumerate() {
         let Some(container) = spec.network.containers.first() else { continue };
         let is_free = !is_hidden(container) && known.iter().all(|(name, _)| name != container);
         if is_free && known.len() + extra.len() < NAMES_MAX {

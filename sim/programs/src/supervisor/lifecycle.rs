@@ -39,9 +39,7 @@ impl Run<'_> {
             }
             match self.down(n, now_us) {
                 // The process had already ended, and the machine loses power only now.
-                Some(Down::Silent)
-                    if self.hosts[n].process.is_none() && !self.silent[n] && self.behaviour.idle_power_cuts =>
-                {
+                Some(Down::Silent) if self.hosts[n].process.is_none() && !self.silent[n] => {
                     self.silent[n] = true;
                     self.network.host_died(n, true);
                     self.cut_power(n)?;
@@ -54,9 +52,7 @@ impl Run<'_> {
                     }
                 }
                 // The program has ended permanently. With power back, its machine refuses connections again.
-                None if self.hosts[n].starts_ns == u64::MAX && self.behaviour.idle_power_cuts => {
-                    self.restore_power(n);
-                }
+                None if self.hosts[n].starts_ns == u64::MAX => self.silent[n] = false,
                 // It is running already, or its time to start has not come.
                 None if self.hosts[n].process.is_some() || self.hosts[n].starts_ns > self.now_ns => {}
                 None if self.may_start(n) => self.start(n)?,
@@ -128,7 +124,7 @@ impl Run<'_> {
         self.network.host_died(n, silent);
         self.wake_neighbours(n);
         self.network.exchanges.on_death(n, self.now_ns);
-        if self.behaviour.linux_network {
+        if self.request.has_quirks() {
             // Its peers learn at once that the system has closed its sockets.
             let (network, world) = self.network();
             network.collect(&world);
@@ -153,12 +149,11 @@ impl Run<'_> {
             self.faults.active().any(|(it, _)| it.family == Family::SectorNoise && it.what.takes_down(&name));
         self.reboot(machine);
         let mut disk = self.machines.disk(machine)?;
-        disk.keep_sectors_whole(self.behaviour.whole_sectors && !is_noisy);
+        disk.keep_sectors_whole(self.details.whole_sectors && !is_noisy);
         let mut neighbours = self.specs.iter().filter(|other| other.machine == *machine);
         disk.keep_names_in_order(
-            self.behaviour.ordered_names || neighbours.any(|it| it.without.contains(&Family::UnorderedNames)),
+            !self.details.unordered_names || neighbours.any(|it| it.without.contains(&Family::UnorderedNames)),
         );
-        disk.draw_by_names(self.behaviour.portable);
         let losses = disk.cut(cut)?;
         drop(disk);
         for (file, change) in losses {
@@ -175,9 +170,9 @@ impl Run<'_> {
     pub(super) fn start(&mut self, n: usize) -> io::Result<()> {
         let mut spec = self.specs[n].program.clone();
         let mut variables = self.client_variables(n);
-        variables.extend(
-            assertions::VARIABLES.iter().filter(|_| self.behaviour.assertions).map(|it| (it.0.into(), it.1.into())),
-        );
+        if self.judges_assertions() {
+            variables.extend(assertions::VARIABLES.iter().map(|it| (it.0.into(), it.1.into())));
+        }
         spec.variables.retain(|(name, _)| variables.iter().all(|(ours, _)| ours != name));
         spec.variables.extend(variables);
         let is_prepared_start = self.request.prepares() && spec.first_start.is_prepared;
@@ -188,7 +183,7 @@ impl Run<'_> {
         self.add_bus_settings(&mut spec);
         self.name_terminal(&mut spec);
         self.choose_release(n, &mut spec)?;
-        let mut code = host::build_code(&spec.code, &spec.variables, self.behaviour);
+        let mut code = host::build_code(&spec.code, &spec.variables);
         if spec.is_bus {
             code = self.restores.apply_to(code, self.hosts[n].incarnation + 1);
         }
@@ -198,16 +193,9 @@ impl Run<'_> {
         self.starts[n].on_start(self.now_ns);
         self.network.exchanges.on_start(n);
         self.set_impairment(n)?;
-        self.restore_power(n);
+        self.silent[n] = false;
         let (name, incarnation) = (self.names[n].clone(), self.hosts[n].incarnation);
         self.record(&name, What::Started { incarnation })
-    }
-
-    fn restore_power(&mut self, n: usize) {
-        if std::mem::take(&mut self.silent[n]) {
-            let (network, world) = self.network();
-            network.power_restored(n, &world);
-        }
     }
 
     /// Starts `code` as the process of host `n`, and fills its shared page. The customers' process has no `spec`.
@@ -222,7 +210,7 @@ impl Run<'_> {
         if self.request.prepares() && self.second_start.is_none() {
             clocks.wall_us -= preparation::earlier_us(self.specs);
         }
-        let names = host::known_names(self.specs, &self.names, n, self.behaviour);
+        let names = host::known_names(self.specs, &self.names, n);
         let machine = spec.map_or("customers", |host| &host.machine);
         self.machines.renew(machine, name, incarnation)?;
         let (machines, system) = (&self.machines, &self.request.system);

@@ -7,7 +7,7 @@ use dacapo_core::{
     digest::digest_of,
     hooks::{self, Identity},
 };
-use dacapo_harness::Trigger;
+use dacapo_harness::{Trigger, plan::Linux};
 use dacapo_preload::{
     linux::{Point, Rules},
     shared_page::ORIGIN_NS,
@@ -35,19 +35,16 @@ impl Run<'_> {
         rules.has_terminal = spec.is_client;
         // In an image, a program without a user of its own has the user id and group id of root.
         rules.user = user.or(spec.root.as_ref().map(|_| [0; 2]));
-        rules.is_on = self.behaviour.linux_calls;
-        rules.clock_moves = self.behaviour.clock_moves;
-        rules.has_name_server = self.behaviour.name_server;
+        rules.has_quirks = self.request.has_quirks();
+        rules.clock_moves = true;
         rules.extra_hosts = spec.extra_hosts.len();
-        rules.has_tmpfs = self.behaviour.tmpfs;
-        rules.keeps_listings = self.behaviour.kept_listings;
-        rules.preloads_musl = self.behaviour.musl_locks;
-        rules.ends_lock_loops = self.behaviour.lock_loops;
-        rules.joins_lookups = self.behaviour.portable;
-        rules.hides_time_zone = self.behaviour.portable && spec.root.is_none();
-        rules.shows_sockets = self.behaviour.visible_sockets;
+        rules.hides_time_zone = spec.root.is_none();
         rules.stamps_mapped_files = self.branching.whole.is_some();
-        let Some(linux) = &self.details.linux else { return rules };
+        if !rules.has_quirks {
+            return rules;
+        }
+        let unvaried = Linux::default();
+        let linux = self.details.linux.as_ref().unwrap_or(&unvaried);
         rules.has_strict_folders = self.details.strict_folders;
         rules.says_variations = linux.is_recorded();
         rules.switch_every = linux.switch_every;

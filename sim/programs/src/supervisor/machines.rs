@@ -51,16 +51,12 @@ impl Machines {
     /// Fills each disk with the files that its programs start with.
     pub(super) fn populate(&mut self, request: &RunRequest) -> io::Result<()> {
         let prepared = prepared_hosts(&request.system.hosts);
-        let behaviour = request.plan.behaviour();
         let hosts = if request.prepares() { prepared } else { &request.system.hosts };
         // The disks are laid out as they were prepared, without an added replica.
         let regular = request.system.hosts.iter().take_while(|host| host.presence != Presence::Added).count();
         for (n, host) in hosts.iter().enumerate().filter(|(_, host)| host.presence != Presence::Absent) {
             let is_first = !self.disks.contains_key(&host.machine);
             let mut disk = self.disk(&host.machine)?;
-            // One preparation is shared by plans of all versions, so it uses the newest behaviour.
-            disk.keeps_times = behaviour.kept_times || request.prepares();
-            disk.has_pending_folders = behaviour.pending_folders || request.prepares();
             // The saved disk to begin with: the result of the preparation, or else that of an earlier one.
             let saved = match &request.preparation {
                 Preparation::Made(result) if n < prepared.len() => Some(prepared::disk_in(result, &host.machine)),
@@ -72,7 +68,7 @@ impl Machines {
                 })?;
             }
             let setup = Setup::new(&mut disk, host, &request.system.hosts[..regular], saved.is_some());
-            let view = setup.finish(behaviour.own_tmp && !request.prepares())?;
+            let view = setup.finish(!request.prepares())?;
             if let Bytecode::Given(folder) = &request.bytecode
                 && host.is_precompiled(&request.plan.details.precompiled)
             {

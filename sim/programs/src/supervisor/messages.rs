@@ -160,9 +160,8 @@ impl Run<'_> {
         self.updates.routes.observe(&what);
         self.faults.observe_request(&node, &what);
         self.memory.observe(&what, self.now_ns);
-        // Trials before revision 2 keep their fingerprints, and so all their messages stay with the first customer.
         if matches!(what, What::OperationSent { .. })
-            && self.request.plan.trial().is_some_and(|trial| trial.revision >= 2)
+            && self.request.plan.trial().is_some()
             && let Some(customer) = self.index(&node)
         {
             self.network.lanes.on_request(customer, self.now_ns);

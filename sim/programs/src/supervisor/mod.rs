@@ -105,7 +105,7 @@ use dacapo_core::{
 use dacapo_harness::{
     Harm, cast,
     engine::{chance::Chance, faults::FaultTable, phases::simulator},
-    plan::{Behaviour, PlanDetails},
+    plan::PlanDetails,
 };
 use dacapo_picture::words::grouped;
 use dacapo_preload::{message::Message, shared_page::Tell};
@@ -153,7 +153,7 @@ fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
     socket.read_exact(&mut length)?;
     let mut text = vec![0; u64::from_le_bytes(length) as usize];
     socket.read_exact(&mut text)?;
-    Ok(serde_json::from_slice::<RunRequest>(&text)?.with_plan_volumes())
+    Ok(serde_json::from_slice(&text)?)
 }
 
 fn serve_request(socket: UnixStream) -> io::Result<()> {
@@ -184,7 +184,6 @@ struct Run<'a> {
     request: &'a RunRequest,
     specs: &'a [HostSpec],
     details: &'a PlanDetails,
-    behaviour: Behaviour,
     out: BufWriter<UnixStream>,
     chance: Chance,
     faults: FaultTable,
@@ -262,7 +261,6 @@ impl<'a> Run<'a> {
             request,
             specs: &request.system.hosts,
             details: &request.plan.details,
-            behaviour: request.behaviour(),
             out: BufWriter::new(socket),
             faults: FaultTable::of_plan(
                 chance.clone(),
@@ -480,11 +478,21 @@ impl<'a> Run<'a> {
     }
 
     fn network(&mut self) -> (&mut Network, World<'_>) {
-        let Self { network, hosts, faults, chance, silent, request, now_ns, details, behaviour, specs, .. } = self;
+        let Self { network, hosts, faults, chance, silent, request, now_ns, details, specs, .. } = self;
         let (settings, linux) = (&request.plan.settings, details.linux.as_ref());
         (
             network,
-            World { now_ns: *now_ns, faults, settings, behaviour: *behaviour, linux, chance, hosts, specs, silent },
+            World {
+                now_ns: *now_ns,
+                faults,
+                settings,
+                has_quirks: request.has_quirks(),
+                linux,
+                chance,
+                hosts,
+                specs,
+                silent,
+            },
         )
     }
 

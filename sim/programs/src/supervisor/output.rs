@@ -98,10 +98,15 @@ impl Run<'_> {
         self.record(&self.names[n].clone(), What::Said { text })
     }
 
+    /// Whether programs are told where to write assertions. Those of the preparation would belong to no plan.
+    pub(super) fn judges_assertions(&self) -> bool {
+        !self.request.prepares()
+    }
+
     /// Records the SDK assertions in a line. Returns whether the line needs no further handling. If the user has set where the
     /// program writes assertions, the line is also kept as output, because invariants may be meant to see it.
     fn handle_assertion(&mut self, n: usize, line: &str) -> io::Result<bool> {
-        let Some(spec) = self.specs.get(n).filter(|_| self.behaviour.assertions) else { return Ok(false) };
+        let Some(spec) = self.specs.get(n).filter(|_| self.judges_assertions()) else { return Ok(false) };
         let all = assertions::parse(line);
         let shown = || line.chars().take(LINE_CHARS_MAX).collect::<String>();
         let is_whole = !all.is_empty() && !all.contains(&assertions::Line::Damaged);

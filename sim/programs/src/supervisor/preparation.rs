@@ -135,7 +135,7 @@ impl Run<'_> {
 
     /// Runs a step to its end. Returns how it has failed, if it has.
     fn run_step(&mut self, n: usize, step: &CodeSpec) -> io::Result<Option<String>> {
-        self.launch(n, host::build_code(step, &self.specs[n].variables, self.behaviour))?;
+        self.launch(n, host::build_code(step, &self.specs[n].variables))?;
         self.set_impairment(n)?;
         self.run_until(STEP_MAX_MINUTES * 60 * SECOND_NS, |run| run.hosts[n].process.is_none())?;
         self.kill(n, false, "killed")?;

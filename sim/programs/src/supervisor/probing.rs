@@ -12,25 +12,20 @@ use crate::{
         access_set::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
         protocols::conversation::Pipelines,
     },
-    run_request::{Ending, Line, Packet, ProbeReport, Task},
+    run_request::{Bytecode, Ending, Line, Packet, ProbeReport, Task},
     script::{Move, Part},
     system::HostSpec,
 };
-
-/// From this revision on, trials count the meetings of racers, and end a request of a PostgreSQL pipeline at its flush.
-const MEETINGS_REVISION: u32 = 2;
 
 /// The index in `Part::Tried` of the second request of a race.
 const RIVAL: usize = 1;
 
 impl Run<'_> {
-    /// Gives a run its probe, before any program starts. Trials of revision 0 have none.
+    /// Gives the run of a trial its probe, before any program starts. The run that only compiles bytecode needs none.
     pub(super) fn begin_probe(&mut self) {
         let plays_script = matches!(self.request.task, Task::Play(_));
-        let has_probe = self.details.trial.as_ref().is_some_and(|trial| trial.revision > 0);
-        if !plays_script || !has_probe {
-            return;
-        }
+        let only_compiles = matches!(self.request.bytecode, Bytecode::Collect(_));
+        let Some(trial) = self.details.trial.as_ref().filter(|_| plays_script && !only_compiles) else { return };
         let program = |spec: &HostSpec| Program {
             name: spec.name.clone(),
             service: spec.service.clone(),
@@ -38,7 +33,7 @@ impl Run<'_> {
             is_server: spec.is_bus,
         };
         let probe = self.probe.insert(Probe::new(self.specs.iter().map(program).collect(), true));
-        if self.details.trial.as_ref().is_some_and(|trial| trial.revision < MEETINGS_REVISION) {
+        if trial.pipelines_end_at_sync {
             probe.pipelines = Pipelines::EndAtSync;
         }
         self.network.sent.get_or_insert_default();
@@ -55,8 +50,7 @@ impl Run<'_> {
         self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
         self.aim_state = super::aim_state::AimState::of(script);
         let is_race = |step: &Move| matches!(step, Move::Meet(_) | Move::Together([(Part::Tried(_), _), _], _));
-        let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= MEETINGS_REVISION);
-        probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
+        probe.race = script.0.iter().any(is_race).then(Race::default);
         let leaps = script.0.iter().any(|step| matches!(step, Move::Pass(_)));
         probe.journal.keeps_periodic = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
         probe.journal.keeps_stacks = script.0.iter().any(|step| matches!(step, Move::ReadStacks));

@@ -65,8 +65,7 @@ impl Run<'_> {
             instances.any(|n| self.hosts[n].incarnation > 0 && !self.starts[n].is_done && !self.starts[n].is_dead)
         };
         let mut needs = self.clients.keys().filter(|n| !self.starts[**n].is_done).flat_map(|n| &self.specs[*n].needs);
-        self.behaviour.waits_for_jobs
-            && needs.any(|(service, condition)| *condition == Condition::Completed && is_running(service))
+        needs.any(|(service, condition)| *condition == Condition::Completed && is_running(service))
     }
 
     /// Whether an awaited job may continue beyond the start-up limit. It also gets the time of a run and of its recovery.

@@ -20,7 +20,7 @@ const STABLE_NS: u64 = 10 * SECOND_NS;
 pub(super) fn grace_ns(plan: &Plan) -> u64 {
     let outages = plan.faults.iter().filter(|fault| is_outage(&fault.what)).map(|fault| fault.duration_us);
     let longest_ns = outages.max().unwrap_or_default().min(plan.settings.duration_us) * US_NS;
-    if plan.behaviour().long_outages && longest_ns > SHORT_OUTAGE_NS { 2 * longest_ns } else { 0 }
+    if longest_ns > SHORT_OUTAGE_NS { 2 * longest_ns } else { 0 }
 }
 
 impl Run<'_> {
@@ -36,7 +36,7 @@ impl Run<'_> {
 
     /// Delays the restart of a program that has exited with an error. During a fault, the delay doubles each time, as in Docker.
     pub(super) fn back_off(&mut self, n: usize) {
-        if !self.behaviour.long_outages || self.faults.active().next().is_none() {
+        if self.faults.active().next().is_none() {
             return;
         }
         let start = &mut self.starts[n];

@@ -25,7 +25,7 @@ impl Run<'_> {
     /// Handles an error exit of an incarnation that was up. If it is a relapse, the next start is delayed further.
     pub(super) fn count_relapse(&mut self, n: usize, code: i32, cause: &str) {
         let (start, spec) = (&self.starts[n], &self.specs[n]);
-        let is_judged = self.behaviour.relapses && start.was_stopped && !spec.is_client && !spec.may_exit;
+        let is_judged = start.was_stopped && !spec.is_client && !spec.may_exit;
         let lived_ns = self.now_ns - start.began_ns;
         let has_worked = self.network.exchanges.has_served(n) || lived_ns >= self.recovery_ns();
         if !is_judged || has_worked || self.faults.active().next().is_some() {

@@ -59,9 +59,7 @@ impl Run<'_> {
     }
 
     fn awaits_rest(&self) -> bool {
-        self.phase == Phase::Starting
-            && self.behaviour.rest_before_test
-            && matches!(self.request.task, Task::Record | Task::Play(_))
+        self.phase == Phase::Starting && matches!(self.request.task, Task::Record | Task::Play(_))
     }
 
     fn may_be_starting_silently(&self, n: usize) -> bool {

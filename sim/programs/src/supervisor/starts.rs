@@ -334,7 +334,6 @@ impl Run<'_> {
         if start.must_listen {
             !start.awaits_probe && ports.any(|(port, is_open)| is_open && wanted.is_none_or(|wanted| wanted == port))
         } else {
-            let wanted = wanted.filter(|_| self.behaviour.waits_for_port);
             ports.any(|(port, _)| wanted.is_none_or(|wanted| wanted == port))
                 || self.network.receives_datagrams(n, wanted)
         }

@@ -28,7 +28,7 @@ impl Run<'_> {
     /// Records a warning about a host. `text` continues a sentence that begins with the host's name.
     pub(super) fn warn(&mut self, n: usize, warning: Warning, text: String) -> io::Result<()> {
         let warned = self.suspects.warned.entry((n, warning)).or_default();
-        if !self.behaviour.warnings || warned.len() == WARNINGS_MAX || !warned.insert(text.clone()) {
+        if warned.len() == WARNINGS_MAX || !warned.insert(text.clone()) {
             return Ok(());
         }
         let property = warning.words().0.to_owned();
@@ -37,7 +37,7 @@ impl Run<'_> {
 
     /// Warns of each cluster that the traffic of this run shows, and that plans do not know.
     pub(super) fn warn_of_unsplit_peers(&mut self) -> io::Result<()> {
-        if !self.behaviour.watches_peers || !unsplit::has_partition(&self.request.plan) {
+        if !unsplit::has_partition(&self.request.plan) {
             return Ok(());
         }
         for group in unsplit::groups(self.specs, &self.network.met) {
@@ -85,7 +85,6 @@ impl Run<'_> {
     pub(super) fn judge_failure(&mut self, n: usize, failure: Failure, line: String) -> io::Result<()> {
         let spec = &self.specs[n];
         match failure {
-            _ if failure != Failure::Panic && !self.behaviour.runtime_failures => {}
             Failure::Panic | Failure::Fatal => _ = self.starts[n].panic.get_or_insert(line),
             // What is left is a failed assertion. It counts only in a client that must not exit.
             _ if spec.may_exit || !spec.is_client => {}
@@ -124,8 +123,7 @@ impl Run<'_> {
     /// In a test runner, any earlier exchange may be the one that the assertion is about.
     pub(super) fn is_assertion_excused(&self, n: usize) -> bool {
         let failures = &self.hosts[n].failures;
-        self.behaviour.runtime_failures
-            && self.has_had_fault
+        self.has_had_fault
             && matches!(failures.cause(self.now_ns), Some((Failure::Assertion, _)))
             && self.specs[n].is_client
             && (!self.was_answered(n) || (failures.is_test_runner && self.network.exchanges.failed_ns(n).is_some()))

@@ -102,7 +102,7 @@ pub(crate) fn is_default(profile: &str) -> bool {
 
 /// Whether a run is longer than usual although nobody has asked for that.
 pub(crate) fn is_lengthened(plan: &Plan) -> bool {
-    let is_longer = plan.behaviour().long_outages && plan.settings.duration_us > USUAL_RUN_US;
+    let is_longer = plan.settings.duration_us > USUAL_RUN_US;
     let may_grow = is_default(&plan.profile) || plan.faults.iter().any(splits::is_split);
     is_longer && may_grow && !plan.profile.contains(LASTING)
 }
@@ -140,8 +140,8 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
     plan.settings.store = StoreKind::Disk;
     plan.add_planned(scenario);
     plan.mask = swarm::mask(seed, profile);
-    let mut details = plan.details.clone();
     let cast = &FaultTargets::of(&plan, scenario, hosts);
+    let details = &mut plan.details;
     details.revision = REVISION;
     let clients = hosts::cast_of(scenario, |name| scenario.clients().contains(name)).instances();
     let each = profile.operations.div_ceil(clients.len().max(1)) as u64;
@@ -153,7 +153,6 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
         || plan.mask.contains_key(&Family::UnorderedNames)
         || plan.faults.iter().any(|planned| matches!(planned.what, Harm::PowerCut { .. }));
     details.linux = Some(Linux::draw(plan.seed, !profile.families.is_empty()));
-    plan.details = details;
     let can_begin = |family: Family| {
         profile.families.contains_key(&family)
             && is_met(family, scenario)

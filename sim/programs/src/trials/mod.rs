@@ -23,11 +23,7 @@ use std::path::{Path, PathBuf};
 use self::record::har;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 pub(crate) use self::runner::TrialRunner;
-pub use self::{
-    choose::Suite,
-    judge::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES},
-    runs::Runs,
-};
+pub use self::{choose::Suite, judge::ALL_TRIAL_PROPERTIES, runs::Runs};
 #[cfg(any(not(target_os = "linux"), elsewhere))]
 pub(crate) use crate::engine::Engine as TrialRunner;
 

@@ -18,7 +18,6 @@ use dacapo_harness::{
     recorder::Recorder,
     secrets::{masked, without},
     verify::Calls,
-    workflows::run_seeking,
 };
 use dacapo_picture::detail::{Action, Detail};
 use dacapo_properties::{Judged, Scenario, Violation};
@@ -27,6 +26,7 @@ use super::{Runs, Test, judge, record::hooks};
 use crate::{
     engine::{Engine, Run, masking},
     error::ForkServerError,
+    hold::Attendant,
     run_request::{Audit, Ending, RunRequest, Task},
     script::Encounter,
     sources::{self, Checkout, node, second_run},
@@ -51,14 +51,12 @@ impl<S: Scenario> Runner for TrialRunner<S> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        run_seeking(self, plan, options, |options| self.judged(plan, options, Audit::None, &mut Calls::default()))
+        self.judged(plan, options, Audit::None, &mut Calls::default())
     }
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
         let audit = if calls.wants_detail() { Audit::Detail } else { Audit::Hash };
-        run_seeking(self, plan, options, |options| {
-            self.judged(plan, options, if calls.wants_list() { Audit::List } else { audit }, calls)
-        })
+        self.judged(plan, options, if calls.wants_list() { Audit::List } else { audit }, calls)
     }
 }
 
@@ -98,6 +96,9 @@ impl<S: Scenario> TrialRunner<S> {
         if let Task::Play(script) = &mut request.task
             && let Ok(runs) = self.baseline_runs()
         {
+            if let Some(attendant) = Attendant::of(options) {
+                runs.engine.skip_breakpoints(attendant);
+            }
             runs.expect_confirmation(plan, script);
         }
         let (mut run, mut recorder) = self.engine.run(&request, options, calls);

@@ -227,9 +227,9 @@ impl Runs {
     }
 
     /// Tells the script of a plan that tries one request which response confirms that request: the one that its baseline gets.
-    /// The judge reports it if that run fails. Trials of revision 0, and bursts, expect none.
+    /// The judge reports it if that run fails. A burst expects none.
     pub(crate) fn expect_confirmation(&self, plan: &Plan, script: &mut Script) {
-        if let Some(trial) = plan.trial().filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
+        if let Some(trial) = plan.trial().filter(|trial| trial.tried.len() == 1)
             && trial.circumstance() != Some(&Circumstance::Burst)
             && let Ok(baseline) = self.play_in_turn(plan, trial)
             && let Some(response) = baseline.of(Part::Tried(0)).next()

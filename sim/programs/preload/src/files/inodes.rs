@@ -3,7 +3,7 @@
 //! The table follows the machine's [`Disk`](super::machine::Disk) in shared memory, so it outlives the processes.
 
 use super::{machine, marks, mounts, paths, system::Status};
-use crate::{abi::Timespec, linux, runtime, threads, turn_cell::TurnCell};
+use crate::{abi::Timespec, runtime, threads, turn_cell::TurnCell};
 
 /// A file's entry is reused after this many newer files. Only the pages that are used take space.
 const INODES_MAX: usize = 1 << 20;
@@ -57,7 +57,7 @@ pub(super) fn is_in_memory(file: u32) -> bool {
 }
 
 pub(super) fn is_in_tmpfs(path: &[u8]) -> bool {
-    (paths::is_in(path, TMPFS) && linux::rules().has_tmpfs) || mounts::options_at(path).is_in_memory
+    paths::is_in(path, TMPFS) || mounts::options_at(path).is_in_memory
 }
 
 fn get(file: u32) -> Inode {

@@ -1,5 +1,5 @@
 //! Lists a folder: the host's own files (the upper layer), merged with the real files that it sees (the lower layer).
-//! As in ext4, entries are ordered by a hash of their names. Under the rules of older plans, they are sorted by name.
+//! As in ext4, entries are ordered by a hash of their names. A host without Linux's quirks has them sorted by name.
 //!
 //! The position of the open folder, which the kernel stores, counts the entries that a program has read. A process that
 //! continues where it has stopped does so after the last name that it got, so it misses nothing if names come and go
@@ -104,7 +104,7 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
         bookmark.name.set(name);
         true
     });
-    if used > 0 && !listing.rest.is_empty() && !place.is_system() && linux::rules().keeps_listings {
+    if used > 0 && !listing.rest.is_empty() && !place.is_system() {
         bookmark.rest.exchange(Some(listing.into_cached()));
     }
     if let Some(error) = error.filter(|_| used == 0) {
@@ -282,7 +282,7 @@ fn by_length(name: &[u8]) -> [u8; 4] {
 fn hash(name: &[u8]) -> [u8; 4] {
     let rules = linux::rules();
     let hash = || name.iter().fold(rules.seed, |hash, byte| threads::mix(hash ^ u64::from(*byte))) as u32;
-    if rules.is_on { hash().to_be_bytes() } else { [0; 4] }
+    if rules.has_quirks { hash().to_be_bytes() } else { [0; 4] }
 }
 
 /// Whether the path is a whiteout: a link that marks a file as deleted.
@@ -320,21 +320,9 @@ pub(super) fn each_with(buffer: &mut [u8], fd: isize, mut work: impl FnMut(u8, &
     raw::close(fd as i32);
 }
 
-/// Calls `work` with each entry that the lower layer has in a folder, if the host sees those.
-pub fn each_real(place: &mut Place, work: impl FnMut(&Place)) {
-    if place.shows_real() {
-        let fd = place.open_lower_folder();
-        each_place(place, fd, work);
-    }
-}
-
 /// Calls `work` with each entry that the host's own disk has in a folder.
-pub fn each_own(place: &mut Place, work: impl FnMut(&Place)) {
+pub fn each_own(place: &mut Place, mut work: impl FnMut(&Place)) {
     let fd = system::open(&place.upper(), abi::O_DIRECTORY | abi::CLOEXEC, 0);
-    each_place(place, fd, work);
-}
-
-fn each_place(place: &mut Place, fd: isize, mut work: impl FnMut(&Place)) {
     each_in(fd, |_, name, _| {
         if !matches!(name, b"." | b"..") {
             place.inside(name, |inside| work(inside));

@@ -120,7 +120,7 @@ pub fn open(path: &[u8], flags: i32) -> Option<isize> {
         return Some(output::open(flags));
     }
     // The real file may leave out the name server.
-    if path == b"/etc/nsswitch.conf" && linux::rules().has_name_server {
+    if path == b"/etc/nsswitch.conf" {
         return Some(memory_file(|fd| {
             write(fd, &[b"passwd: files\ngroup: files\nshadow: files\nhosts: files dns\nservices: files\n"]);
         }));

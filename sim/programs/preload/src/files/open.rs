@@ -16,8 +16,6 @@ use super::{
     system::{self, Status, done},
     translation::folder_of,
 };
-#[expect(deprecated, reason = "released names")]
-pub use crate::former::{closes, duplicated};
 use crate::{
     abi::{self, errno, nr},
     descriptors::{self, Kind, kind::terminal},
@@ -34,9 +32,6 @@ use crate::{
 pub const OWN: u32 = 1;
 /// Flag: the file is the random device.
 pub const RANDOM: u32 = 2;
-/// What is written goes to the end.
-#[deprecated = "`fcntl` changes that for all descriptors of an open file; ask the system"]
-pub const APPENDS: u32 = 4;
 /// Flag: the file was written since its stored `mtime` was last set.
 pub const CHANGED: u32 = 8;
 /// Flag: a writable mapping of the file has already been handled for the journal.
@@ -100,7 +95,7 @@ pub(super) fn is_in_memory(fd: i32) -> bool {
         paths::path_of(fd, &mut start);
         start == *b"/memfd:"
     };
-    crate::linux::rules().has_tmpfs && get(fd).map_or_else(is_memfd, |open| open.is(IN_MEMORY))
+    get(fd).map_or_else(is_memfd, |open| open.is(IN_MEMORY))
 }
 
 /// Sets `st_ctime` of an open file to now.

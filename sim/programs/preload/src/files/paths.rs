@@ -97,12 +97,6 @@ pub struct Place {
 }
 
 impl Place {
-    /// Returns the path of the host's own file.
-    #[deprecated(note = "this names the real file only while nothing is mounted")]
-    pub fn own(&self) -> &CStr {
-        self.path.from(0)
-    }
-
     /// Returns the absolute path by which the program knows the file, without links. It is for comparisons and records; the
     /// kernel gets [`upper`](Self::upper), [`lower`](Self::lower) or [`merged`](Self::merged).
     pub(crate) fn name(&self) -> &[u8] {
@@ -158,18 +152,6 @@ impl Place {
             length @ 0.. if self.is_system() => to_name(text, length as usize) as isize,
             result => result,
         }
-    }
-
-    /// Returns the path by which the program knows the file.
-    #[deprecated(note = "this names the real file only while the lower root is `/`")]
-    pub fn real(&self) -> &CStr {
-        self.path.from(self.root)
-    }
-
-    /// Returns the path of the host's own file if it has one, and else that by which the program knows it.
-    #[deprecated(note = "this names the real file only while the lower root is `/`")]
-    pub fn seen(&self) -> &CStr {
-        self.path.from(if self.found == Found::Own { 0 } else { self.root })
     }
 
     /// Whether the path is in `/proc`, `/sys` or `/dev`, except for `/dev/shm`.
@@ -516,13 +498,6 @@ pub fn link_of(fd: i32) -> LinkOf {
     LinkOf(name)
 }
 
-/// Strips the host's folder or the lower root from a real path, or replaces the real process id in it by 0. Returns the new
-/// length.
-#[deprecated(note = "the path below a mount may need more room than the real one")]
-pub fn without_root(path: &mut [u8]) -> usize {
-    to_name(path, path.len())
-}
-
 /// The folder that is the host's own disk; empty if it has none.
 pub fn root() -> &'static [u8] {
     let Some(page) = threads::shared_page() else { return &[] };
@@ -587,7 +562,7 @@ fn may_appear(path: &[u8], reports: bool) -> bool {
         return false;
     }
     let rules = linux::rules();
-    match (reports && rules.is_on, rules.has_strict_folders) {
+    match (reports && rules.has_quirks, rules.has_strict_folders) {
         (true, true) => Message::Refused(Refusal::Folder, path).send(),
         (true, false) => Message::Appeared(path).send(),
         (false, _) => {}

@@ -143,7 +143,7 @@ pub(super) fn describe(path: &[u8], status: &mut Status) {
 }
 
 fn has_sockets(folder: &[u8]) -> bool {
-    folder.ends_with(b"/net") && (runtime::is_on() || listing::is_on()) && is_net_folder(folder)
+    folder.ends_with(b"/net") && is_net_folder(folder)
 }
 
 fn is_net_folder(folder: &[u8]) -> bool {

@@ -255,10 +255,6 @@ pub fn memory(size: usize) -> Option<&'static mut [u8]> {
     (address > 0).then(|| unsafe { core::slice::from_raw_parts_mut(address as *mut u8, size) })
 }
 
-/// Does nothing: a slice does not prove that it is a whole mapping.
-#[deprecated(note = "this has no effect; what `memory` returns stays mapped")]
-pub fn give_back(_: &'static mut [u8]) {}
-
 /// Zeroed anonymous memory, which is unmapped when this is dropped.
 pub(crate) struct Mapping(NonNull<[u8]>);
 

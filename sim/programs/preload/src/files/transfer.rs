@@ -130,7 +130,7 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
     let (mut arguments, mut first) = (arguments, one[0]);
     let limit = if is_limited { size(fd).saturating_add(disk.room_bytes.load(Relaxed)) } else { u64::MAX };
     let fits_partly = (at + 1..end).contains(&limit);
-    if fits_partly && linux::rules().is_on {
+    if fits_partly && linux::rules().has_quirks {
         let short = prefix_of(parts, (limit - at) as usize, &mut first);
         end = at + short.iter().map(|part| part.len as u64).sum::<u64>();
         let is_single = matches!(number, nr::WRITE | nr::PWRITE64);

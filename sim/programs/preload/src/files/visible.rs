@@ -53,7 +53,7 @@ pub fn withheld(path: &[u8]) -> Option<&[u8]> {
         return None;
     }
     // `ss -p` and `netstat -p` ask for each process's label of `SELinux`.
-    if path.ends_with(b"/attr/current") && crate::sockets::listing::is_on() {
+    if path.ends_with(b"/attr/current") {
         return None;
     }
     let is_withheld = is_system(path) && !is_visible(path) && !EXPECTED.iter().any(|known| is_in(path, known));

@@ -11,8 +11,6 @@ mod waits;
 use self::actions::{Action, Effect, effect};
 pub(crate) use self::waits::with_mask;
 pub use self::waits::{pause, suspend, wait_for};
-#[expect(deprecated, reason = "released name")]
-pub use crate::former::take;
 use crate::{
     abi::{self, errno},
     descriptors::kind::signalfd,

@@ -10,7 +10,7 @@ use crate::{
     abi,
     addresses::as_long,
     files::{made_up::put, system},
-    life::{self, life},
+    life::life,
     shared_page::CONNECTED,
 };
 
@@ -23,23 +23,16 @@ const LISTEN: u8 = 10;
 /// Listed inodes are large because tools look for them in `/proc/PID/fd`, where the real ones of Unix sockets must not match.
 const FIRST_INODE: u64 = 4_000_000_000;
 
-/// Returns whether every host sees its sockets, with their processes.
-pub(crate) fn is_on() -> bool {
-    life::current().is_some_and(|life| life.rules().shows_sockets)
-}
-
 /// Records the inode of the real socket behind a descriptor, if that is a simulated socket.
 pub(crate) fn record_inode(fd: i32) {
-    if is_on()
-        && let Some(socket) = socket(fd)
-    {
+    if let Some(socket) = socket(fd) {
         socket.real_inode.set(system::status_of(fd).map_or(0, |status| status.number));
     }
 }
 
 /// Returns the inode that the tables list for the socket with this real inode.
 pub(crate) fn listed_inode(real: u64) -> Option<u64> {
-    if is_on() { sockets().find(|socket| socket.real_inode.get() == real).map(inode_of) } else { None }
+    sockets().find(|socket| socket.real_inode.get() == real).map(inode_of)
 }
 
 /// Returns the listed inode of the socket that a real link such as `socket:[4711]` names.

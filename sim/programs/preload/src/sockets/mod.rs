@@ -17,8 +17,6 @@ pub use self::{
     options::{Tuning, option, set_option},
     table::socket,
 };
-#[expect(deprecated, reason = "released names")]
-pub use crate::former::{closes_socket as closes, duplicated};
 use crate::{
     abi::{self, POLLIN, POLLOUT, errno, nr},
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
@@ -264,7 +262,7 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
 
 /// Whether connections keep a socket from this port: open ones, and those in `TIME_WAIT`, also of earlier incarnations.
 fn is_lingering(me: usize, socket: &Socket, port: u32) -> bool {
-    let may_matter = linux::rules().is_on && !socket.has_datagrams() && !socket.has(REUSES_ADDRESS | SHARES_PORT);
+    let may_matter = linux::rules().has_quirks && !socket.has_datagrams() && !socket.has(REUSES_ADDRESS | SHARES_PORT);
     fate(socket).filter(|_| may_matter).is_some_and(|fate| {
         report(me, Told { what: WANTS_PORT, socket: socket.number.load(Relaxed), port, ..Told::default() }, None);
         threads::let_supervisor_work(me);

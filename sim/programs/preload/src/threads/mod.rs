@@ -11,11 +11,6 @@ pub(crate) mod turns;
 use core::{ptr::NonNull, sync::atomic::Ordering::Relaxed};
 
 pub use self::turns::{requeue, wait, wake, yields};
-#[expect(deprecated, reason = "released names")]
-pub use crate::former::{
-    arrives, begin, called, create, desk, end, interrupt, interrupts, is_called, let_keeper_work, process,
-    system_number, was_not_created,
-};
 use crate::{
     abi::PollFd,
     life::{self, life, news, own},
@@ -260,11 +255,6 @@ pub(crate) fn mark_active() {
         life.await_run();
         life.page.active.store(1, Relaxed);
     }
-}
-
-/// Marks the host as active. This is the released name of `mark_active`.
-pub fn is_active() {
-    mark_active();
 }
 
 /// Records that something was written or closed, so that threads which wait for descriptors poll them again.

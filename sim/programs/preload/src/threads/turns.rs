@@ -126,7 +126,7 @@ pub(crate) fn count_call(me: usize) {
     let (instant_ns, before) = AT_INSTANT.get();
     let instant_calls = if instant_ns == now_ns() { before.wrapping_add(1) } else { 1 };
     AT_INSTANT.set((now_ns(), instant_calls));
-    if instant_calls.is_multiple_of(10 * CALLS_MAX) && linux::rules().is_on && has_peers() {
+    if instant_calls.is_multiple_of(10 * CALLS_MAX) && linux::rules().has_quirks && has_peers() {
         delay(me, PAUSE_NS_MAX);
     }
 }

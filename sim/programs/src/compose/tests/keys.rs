@@ -32,10 +32,8 @@ fn a_volume_binds_a_folder_beside_the_file_that_defines_it() {
     let text = "{ include: [in/c.yaml], services: { a: { command: sh, volumes: [v:/v, w:/w] } } }";
     let compose = folder.read(&[text.as_bytes()]).unwrap();
     assert_eq!(compose.notes(), ["without effect in a simulation: driver_opts (w)"]);
-    let mut spec = compose.programs()[0].spec.clone();
+    let spec = compose.programs()[0].spec.clone();
     assert_eq!(spec.copies, [("/v".into(), folder.0.join("in/site").canonicalize().unwrap())]);
-    spec.ignore_drivers();
-    assert_eq!(spec.copies, []);
 }
 
 #[test]

@@ -154,8 +154,6 @@ impl Branches {
             self.state().pool.record_cost(keys[point], us);
         }
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
-        // Receipts are kept for long, and parsed fixtures are large.
-        let request = RunRequest { plan: request.plan.clone(), ..request };
         let receipt = BranchRecord { request, digest: branch.digest(Audit::None) };
         let needs_check = is_verified || is_sampled || !branch.is_done();
         if !needs_check {

@@ -24,7 +24,7 @@ fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {
         return None;
     };
     let (mut plan, mut trial, service) = (blank(""), Trial::default(), ServiceName::of("app"));
-    (trial.revision, trial.before, trial.tried) = (Trial::REVISION, vec![1], vec![2]);
+    (trial.before, trial.tried) = (vec![1], vec![2]);
     for (id, path) in [(1, "/"), (2, "/use")] {
         let mut request = TrialRequest::new(id, service.clone(), 80, "POST".to_owned());
         request.path.push(Piece::Text(path.to_owned()));

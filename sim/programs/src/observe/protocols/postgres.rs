@@ -42,7 +42,7 @@ pub(super) struct Postgres {
 pub(crate) enum Pipelines {
     #[default]
     EndAtFlush,
-    /// Trials before revision 2 count their steps this way.
+    /// A saved trial with `pipelines_end_at_sync` has numbered its steps this way.
     EndAtSync,
 }
 

@@ -33,8 +33,8 @@ impl Run<'_> {
     /// Called when a request is sent. Lockstep is on from the racing requests until the next request.
     pub(in crate::supervisor) fn switch_lockstep(&mut self, part: Part) {
         let Some(bus) = &mut self.bus else { return };
-        // The timing with lockstep is the one in which both racers are sent at once. Trials before revision 3 have none.
-        let is_at_once = |trial: &Trial| trial.revision >= 3 && trial.kind() == TrialKind::Timing && trial.gap_us == 0;
+        // The timing with lockstep is the one in which both racers are sent at once.
+        let is_at_once = |trial: &Trial| trial.kind() == TrialKind::Timing && trial.gap_us == 0;
         let switches_threads = self.details.linux.as_ref().is_some_and(|linux| linux.switch_every > 0);
         let is_on =
             matches!(part, Part::Tried(_)) && self.details.trial.as_ref().is_some_and(is_at_once) && !switches_threads;

@@ -294,8 +294,8 @@ impl Run<'_> {
         let without = &self.specs[route.mock].without;
         let active = self.faults.active().map(|(fault, _)| fault);
         CallFaults {
-            are_aimed: self.behaviour.aims_at_calls,
-            spares_keyless: self.behaviour.survives_waits,
+            are_aimed: self.details.aims_at_calls,
+            spares_keyless: true,
             chance: &self.chance,
             active: active.filter(|it| is_planned(it) || !without.contains(&it.family)).collect(),
         }

@@ -178,11 +178,4 @@ impl Network {
             }
         }
     }
-
-    /// Handles the return of a machine's power. In older plans, its peers learn at once that their connections are gone.
-    pub(in crate::supervisor) fn power_restored(&mut self, host: Host, world: &World<'_>) {
-        if !world.behaviour.linux_network {
-            self.reset_all(|it| it.hosts.iter().zip(it.gone).any(|(of, gone)| *of == host && gone), world);
-        }
-    }
 }

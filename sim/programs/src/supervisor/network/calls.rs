@@ -127,7 +127,7 @@ impl Network {
             return self.retry_call(call, world);
         }
         // On one host both ends are connected at once.
-        let is_at_once = world.are_together(from, to) && world.behaviour.linux_network;
+        let is_at_once = world.are_together(from, to) && world.has_quirks;
         let back_ns = world.now_ns + if is_at_once { 0 } else { world.latency_ns(to, from, identity, 1) };
         let (port, has_tls) = self.public_port(to, &call.notice, world).unwrap_or((call.notice.port, false));
         let routed = Call { notice: Told { port, ..call.notice }, ..call };
@@ -183,8 +183,7 @@ impl Network {
         let (to, Told { address, port, local: [_, own_port], families, .. }) = (socket.0, call.notice);
         let is_intercepted = call.from != to && self.mock_port(to, world) == Some(port);
         let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::NotFound)?;
-        let accepted =
-            world.life(to).filter(|_| world.behaviour.linux_network).and_then(|life| life.accepted(socket.1));
+        let accepted = world.life(to).filter(|_| world.has_quirks).and_then(|life| life.accepted(socket.1));
         let is_backlog_full =
             accepted.is_some_and(|accepted| listener.handed.saturating_sub(accepted) > listener.tuning.backlog.into());
         if is_backlog_full {

@@ -99,7 +99,7 @@ impl Datagrams {
                 }
                 stamp.as_bytes_mut().copy_from_slice(&buffer[..size]);
                 if [stamp.address, stamp.port] == names::SERVER
-                    && let Some(life) = world.life(host).filter(|life| life.rules().has_name_server)
+                    && let Some(life) = world.life(host)
                 {
                     receiver.is_resolver = true;
                     let nth = *self.queries.entry(host).and_modify(|count| *count += 1).or_default();

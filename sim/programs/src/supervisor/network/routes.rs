@@ -42,7 +42,7 @@ impl Network {
         let is_taken = machine.is_some_and(|machine| self.listening_host(machine, port, world).is_some());
         let mut others = (0..world.specs.len()).filter(|n| !world.has_mode(*n, &Mode::Host));
         let published = others.find_map(|n| Some((n, world.specs[n].port_behind(port as u16)?.into())));
-        published.filter(|_| world.behaviour.compose_keys && !is_taken).or(machine.map(|machine| (machine, port)))
+        published.filter(|_| !is_taken).or(machine.map(|machine| (machine, port)))
     }
 
     /// The host that listens on `port`, among those that share the network of `host`.

@@ -123,7 +123,7 @@ impl Connection {
         let sender = tuning(side).map(|it| it.send_bytes as usize).filter(|bytes| *bytes > 0).unwrap_or(SEND_BYTES);
         // If the receiver has set a buffer size, its real socket is that buffer.
         let receiver = if tuning(1 - side).is_some_and(|it| it.receive_bytes > 0) { 0 } else { RECEIVE_BYTES };
-        let in_flight = if world.behaviour.linux_network { flow.in_flight_bytes } else { 0 };
+        let in_flight = if world.has_quirks { flow.in_flight_bytes } else { 0 };
         sender.saturating_sub(in_flight + flow.unread.len().saturating_sub(receiver))
     }
 

@@ -9,7 +9,7 @@ use dacapo_harness::{
         chance::Chance,
         faults::{FaultTable, LinkState},
     },
-    plan::{Behaviour, Linux},
+    plan::Linux,
 };
 use dacapo_preload::{life::Life, shared_page::FDS_MAX};
 
@@ -28,7 +28,8 @@ pub(in crate::supervisor) struct World<'a> {
     pub(in crate::supervisor) now_ns: u64,
     pub(in crate::supervisor) faults: &'a FaultTable,
     pub(in crate::supervisor) settings: &'a Settings,
-    pub(in crate::supervisor) behaviour: Behaviour,
+    /// See [`RunRequest::has_quirks`](crate::run_request::RunRequest::has_quirks).
+    pub(in crate::supervisor) has_quirks: bool,
     /// The variations of the run, if it has any.
     pub(in crate::supervisor) linux: Option<&'a Linux>,
     pub(in crate::supervisor) chance: &'a Chance,

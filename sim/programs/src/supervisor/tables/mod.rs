@@ -101,9 +101,9 @@ impl<'a> Run<'a> {
                 self.read_store(&files, &path, &store, &mut raw)?;
             }
         }
-        // From revision 3 of trials on, the bus's log is read like a table.
+        // In a trial, the bus's log is read like a table.
         if let Some(bus) = &self.bus
-            && self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 3)
+            && self.details.trial.is_some()
         {
             log::read(bus.events(), &mut raw.reading);
         }

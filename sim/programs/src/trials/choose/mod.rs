@@ -298,11 +298,10 @@ impl Suite {
         let Analyser { runs, blank, model } = &self.analyser;
         let Draft { trial, form } = self.draft(seed)?;
         let mut plan = Plan { seed, ..blank.clone() };
-        let mut details = blank.details.clone();
         let mut trial = Trial::clone(&trial);
         match form {
             Form::Timing(nth) => {
-                let linux = details.linux.insert(trial.schedule(nth));
+                let linux = plan.details.linux.insert(trial.schedule(nth));
                 if nth == 0 && races_two_reads(&trial) {
                     // Without any delay the two stay in step, and so meet wherever they wait.
                     linux.file_call_us = 0;
@@ -334,8 +333,7 @@ impl Suite {
         trial.secrets = request::secrets_in(&trial.requests);
         trial.state_tables = model.state_tables(&trial);
         trial.doubtful_tables = model.doubtful_tables(&trial);
-        details.trial = Some(trial);
-        plan.details = details;
+        plan.details.trial = Some(trial);
         Ok(plan)
     }
 

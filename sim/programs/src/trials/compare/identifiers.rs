@@ -10,13 +10,13 @@ use std::{
 
 use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, TrialRequest};
 
-use super::{Rules, released::was_name_of_id, rows};
+use super::{Rules, rows};
 use crate::script::{
     Part, RunResponse, ScriptRun,
     places::LONG,
     request::{self, ID_WORDS, is_id_name, last_word, plain, without_flows},
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
-    words::{AFTER_BYTES_MAX, is_number, is_word_char},
+    words::{AFTER_BYTES_MAX, is_word_char},
 };
 
 /// A number in a text, or a word that is known to be an identifier.
@@ -146,18 +146,15 @@ impl Rules {
                 [.., PathStep::Attribute(name)] if name == "id" => false,
                 _ => issues(name_of(&path)),
             };
-            let is_bare_result = !response.is_read && matches!(name_of(&path), "body" | "result");
-            // Trials of revision 0 (`released`) took more numbers for identifiers.
-            let was_id = self.released.is_some() && (is_bare_result || was_name_of_id(name_of(&path)));
             let leads_to_new_object = !response.is_read && path == [PathStep::Url];
             for leaf in leaves {
                 let can_be_id = !matches!(&*leaf.text, "" | "true" | "false");
-                if (is_whole && can_be_id) || (was_id && is_number(&leaf.text)) {
+                if is_whole && can_be_id {
                     take_whole(leaf);
                 } else if !leaf.is_noise {
                     take_mentions(leaf, |mention| match mention.setting {
                         Setting::Named => issues(mention.after),
-                        Setting::Segment => leads_to_new_object || self.released.is_some() || addresses(mention.after),
+                        Setting::Segment => leads_to_new_object || addresses(mention.after),
                         _ => false,
                     });
                 }

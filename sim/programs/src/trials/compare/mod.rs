@@ -14,8 +14,6 @@
 //! 4. **Describe** each difference (`difference`, `sentence`, `harm`), and all that was left out (`summary`). The judge weighs
 //!    the differences, and a finding is identified by their `places`.
 //!
-//! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
-//!
 //! A `Part` is the role of a request in a run. In the order of parts, `Look`, the follow-up reads, comes after the tried requests.
 
 pub(super) mod calls;
@@ -28,7 +26,6 @@ mod mapping;
 mod noise;
 mod places;
 mod references;
-mod released;
 mod repeats;
 mod responses;
 mod rows;
@@ -115,7 +112,6 @@ impl Rules {
 
 impl Comparison<'_> {
     fn diff_runs(&self, runs: [&ScriptRun; 2]) -> Vec<Difference> {
-        let is_current = self.rules.released.is_none();
         let providers: BTreeSet<_> = runs.iter().flat_map(|run| &run.calls).map(|call| &call.provider).collect();
         let (mut found, mut misled_in) = (Vec::new(), None);
         for pair @ [own, _] in responses::pairs(runs).into_iter().filter(|[own, _]| own.part >= Part::Look) {
@@ -129,11 +125,11 @@ impl Comparison<'_> {
                 }
                 // A read of different objects says nothing, but leaves later requests comparable.
                 (true, true) => {}
-                (false, true) if is_current && asks_provider => {}
+                (false, true) if asks_provider => {}
                 (false, _) => found.extend(self.diff_responses(pair)),
             }
         }
-        let is_comparable = |part: Part| is_current && misled_in.is_none_or(|misled| part < misled);
+        let is_comparable = |part: Part| misled_in.is_none_or(|misled| part < misled);
         let tables = rows::pairs(runs);
         for pair in tables.iter().filter(|pair| is_comparable(pair.part)) {
             found.extend(self.diff_tables(pair, &tables));

@@ -53,8 +53,7 @@ impl Rules {
 
     /// Whether two responses to one request are compared at all, and are not byte for byte equal.
     pub(super) fn may_differ(&self, [own, baseline]: [&RunResponse; 2]) -> bool {
-        let is_unstable = self.is_unstable(&FieldScope::Request(own.id), &[])
-            || self.released.as_ref().is_some_and(|noise| noise.has_response(own.id));
+        let is_unstable = self.is_unstable(&FieldScope::Request(own.id), &[]);
         // A rate limit also counts the reads that a trial repeats.
         let is_limited = own.is_read && (own.answer.status == 429 || baseline.answer.status == 429);
         let [here, there] = [&own.answer, &baseline.answer].map(|it| (it.status, it.location(), &it.body));

@@ -1,13 +1,15 @@
 //! Stores the class of each field (noise, unstable, identifier) by scope and path, and masks what is noise or ignored.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::plan::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, Trial};
 
-use super::released::ReleasedNoise;
 use crate::script::{
-    tree::{Node, Syntax, dotted},
+    tree::{Node, dotted},
     words,
 };
 
@@ -22,8 +24,6 @@ pub(in crate::trials) struct Rules {
     /// The patterns that the user has asked to ignore.
     pub(super) ignored: Vec<String>,
     pub(super) secrets: BTreeSet<String>,
-    /// The noise in the format of version 0.2. Only a trial of revision 0 has it.
-    pub(super) released: Option<ReleasedNoise>,
 }
 
 impl Rules {
@@ -31,7 +31,6 @@ impl Rules {
         let mut rules = Self {
             ignored: ignored.to_vec(),
             secrets: crate::script::request::secrets_in(&trial.requests),
-            released: (trial.revision == 0).then(|| ReleasedNoise(trial.noise.clone())),
             ..Self::default()
         };
         for rule in &trial.fields {
@@ -73,7 +72,7 @@ impl Rules {
         self.at(scope, path).contains(&FieldClass::Unstable)
     }
 
-    /// The scope of a request's responses. A trial of revision 0 does not know its routes.
+    /// The scope of a request's responses. A saved request may lack its route.
     pub(super) fn scope_of(&self, request: u32) -> FieldScope {
         match self.requests.get(&request) {
             Some((_, route)) if !route.is_empty() => FieldScope::Route(route.clone()),
@@ -87,9 +86,6 @@ impl Rules {
         if self.ignores_line(&text) {
             let broken = text.replace("><", ">\n<");
             text = broken.split_inclusive('\n').filter(|line| !self.ignores_line(line)).collect();
-        }
-        if let Some(noise) = &self.released {
-            text = noise.masked(&text);
         }
         Node::of_text(&text)
     }
@@ -139,15 +135,35 @@ impl Rules {
 
     pub(super) fn mask_noise(&self, scope: &FieldScope, tree: &mut Node) {
         for (path, leaves) in tree.leaves() {
-            let classes = self.at(scope, &path);
+            let classes = self.classes_of_leaf(scope, &path);
             let has_noisy_words = classes.iter().any(|class| matches!(class, FieldClass::NoisyWord { .. }));
-            let was_noise = self.released.as_ref().is_some_and(|noise| noise.has_field(&path));
             for leaf in leaves {
-                leaf.is_noise |= classes.contains(&FieldClass::Noise) || (was_noise && leaf.syntax != Syntax::Prose);
+                leaf.is_noise |= classes.contains(&FieldClass::Noise);
                 if has_noisy_words {
-                    leaf.text = words::without_noise(&leaf.text, classes);
+                    leaf.text = words::without_noise(&leaf.text, &classes);
                 }
             }
         }
     }
+
+    /// The classes at a path, with the noise that holds everywhere. That applies to each path whose names end with its own.
+    fn classes_of_leaf(&self, scope: &FieldScope, path: &[PathStep]) -> Cow<'_, BTreeSet<FieldClass>> {
+        let mut classes = Cow::Borrowed(self.at(scope, path));
+        for (ending, shared) in self.classes.get(&FieldScope::Everywhere).into_iter().flatten() {
+            let noise = shared.iter().filter(|class| matches!(class, FieldClass::Noise | FieldClass::NoisyWord { .. }));
+            for class in noise.filter(|_| names_in(path).ends_with(&names_in(ending))) {
+                classes.to_mut().insert(class.clone());
+            }
+        }
+        classes
+    }
+}
+
+/// The names of the fields, elements and attributes on a path.
+fn names_in(path: &[PathStep]) -> Vec<&String> {
+    let names = path.iter().filter_map(|step| match step {
+        PathStep::Field(name) | PathStep::Attribute(name) | PathStep::Element { name, .. } => Some(name),
+        _ => None,
+    });
+    names.collect()
 }

@@ -19,8 +19,7 @@ const REPEATS_MAX: u32 = 3;
 impl Judge<'_> {
     /// Whether all is right after two minutes, or after hours.
     pub(super) fn recovers_in_time(&mut self, run: &ScriptRun) -> Result<bool, String> {
-        // Trials that were saved before revision 2 do not wait for leases.
-        let may_have_lease = self.trial.revision >= 2 && !self.trial.kind().is_race();
+        let may_have_lease = !self.trial.kind().is_race();
         // The hours cost no more than the two minutes, and mostly show that nothing ever changes.
         match may_have_lease.then(|| self.after_hours()) {
             Some(Ok(late)) if self.rules.between(&late, run).is_empty() => Ok(false),

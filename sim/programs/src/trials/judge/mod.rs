@@ -36,8 +36,8 @@
 //! A hold that outlasts its sender's timeout is not a race, and is not judged: silence and resets test that failure. A trial warns if
 //! its step is never reached, or if its rows cannot be read.
 //!
-//! A finding belongs to the route whose work was held or interrupted. A rule that checks a trial's `revision` does not apply to
-//! trials that an earlier version has saved. A verdict *may mend* if it says that state is wrong, which time may still repair.
+//! A finding belongs to the route whose work was held or interrupted.
+//! A verdict *may mend* if it says that state is wrong, which time may still repair.
 
 mod crash;
 mod detours;
@@ -73,7 +73,7 @@ use dacapo_harness::{
     plan::{Aim, Circumstance, Hold, Trial},
 };
 
-pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
+pub use self::verdict::ALL_TRIAL_PROPERTIES;
 use self::{story::Story, verdict::severity_of};
 pub(crate) use self::{unfinished::unfinished, verdict::checked_properties};
 use super::{
@@ -258,7 +258,6 @@ impl Anomaly {
     /// Work that is half done lies between its baselines, so all of those count.
     fn wrong_values(&self, trial: &Trial) -> BTreeSet<BTreeSet<Location>> {
         let mismatches = match self.nearest() {
-            _ if trial.revision == 0 => &[],
             Some(nearest) if trial.kind().is_race() => std::slice::from_ref(nearest),
             _ => &self.mismatches[..],
         };
@@ -288,10 +287,7 @@ impl Judge<'_> {
         }
         let known = self.rules.clone();
         let anomaly = self.without_noise(run)?;
-        // A saved trial of revision 0 knows noise by its name alone, which says nothing of the campaign's trials.
-        if self.trial.revision > 0 {
-            trial_noise.noise().extend(self.rules.noise_since(&known));
-        }
+        trial_noise.noise().extend(self.rules.noise_since(&known));
         let Some(mut anomaly) = anomaly else { return self.unread_rows(run) };
         if self.trial.circumstance().is_some() {
             return Ok(Some(anomaly));
@@ -339,7 +335,7 @@ impl Judge<'_> {
         };
         // A 5xx in a baseline is reported separately.
         let is_plain_race = matches!(self.trial.kind(), TrialKind::Timing | TrialKind::Hold);
-        if answer.status >= 500 && self.trial.revision >= 2 && is_plain_race {
+        if answer.status >= 500 && is_plain_race {
             return Ok(());
         }
         // A body that mentions errors is not a refusal if the request has an effect.

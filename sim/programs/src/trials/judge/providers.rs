@@ -47,7 +47,7 @@ impl Judge<'_> {
             let only_calls = it.kind == AccessKind::Control && !it.unseen.names.is_empty();
             it.unseen.is_sql && (only_calls || it.unseen.clarity != Clarity::Parsed)
         };
-        if self.trial.revision >= 2 && after.accesses.iter().any(may_write) {
+        if after.accesses.iter().any(may_write) {
             return true;
         }
         after.writes().into_iter().any(|resource| match resource {

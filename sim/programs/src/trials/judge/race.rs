@@ -1,7 +1,6 @@
 //! Judges races of two requests (the *racers*), and webhooks.
 //!
-//! The state must equal that of some serial order. Only then do the racers' own responses matter. A rule that checks a trial's
-//! `revision` does not apply to trials that an earlier version has saved.
+//! The state must equal that of some serial order. Only then do the racers' own responses matter.
 
 use dacapo_harness::plan::{Piece, TrialRequest};
 
@@ -135,11 +134,8 @@ impl Judge<'_> {
     pub(super) fn orders(&self) -> Vec<SendMode> {
         let first = self.trial.tried[0];
         // Later requests use the values of the first of two copies, which may have been served last.
-        let is_of_first = |piece: &Piece| match piece {
-            // A cookie that the first request only renews counts too: a session may hold a message for the next page.
-            Piece::Flow { from, .. } if self.trial.revision > 0 => from.contains(&first),
-            _ => piece.source() == Some(first),
-        };
+        // A cookie that the first request only renews counts too: a session may hold a message for the next page.
+        let is_of_first = |piece: &Piece| matches!(piece, Piece::Flow { from, .. } if from.contains(&first));
         let is_used = self.trial.requests.iter().flat_map(TrialRequest::pieces).any(is_of_first);
         let rival = self.trial.request(self.trial.tried[1]);
         let needs_first = rival.is_some_and(|rival| rival.pieces().any(|it| it.source() == Some(first)));
@@ -249,7 +245,7 @@ impl Judge<'_> {
             {
                 return Ok(Verdict::CreatedTwice);
             }
-            if self.trial.revision >= 3 && self.should_refuse_a_copy(racers)? {
+            if self.should_refuse_a_copy(racers)? {
                 return Ok(Verdict::OneIsRefused);
             }
         } else if self.orders().len() == 2
@@ -292,7 +288,7 @@ impl Judge<'_> {
         if !own.answer.is_success() || own_shape != confirmed || refused == confirmed {
             return Ok(false);
         }
-        let is_repeat = self.trial.revision >= 3 && self.are_racers_equal() && refusal.answer.is_good();
+        let is_repeat = self.are_racers_equal() && refusal.answer.is_good();
         if is_repeat && !repeats::is_refused(&refusal.answer, &confirmation.answer) {
             return Ok(false);
         }

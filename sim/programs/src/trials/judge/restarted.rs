@@ -30,8 +30,8 @@ pub(super) fn examine(
 ) -> Result<Attribution, String> {
     let differences = || anomaly.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
     let is_suspect = anomaly.verdict == Verdict::ForgetsAtRestart && differences().any(may_be_harm);
-    // Neither a circumstance nor a trial that was saved before revision 2 is examined.
-    let crash = plan.trial().filter(|it| is_suspect && it.revision >= 2 && it.circumstance().is_none());
+    // A circumstance is not examined.
+    let crash = plan.trial().filter(|it| is_suspect && it.circumstance().is_none());
     let Some((crash, restart)) = crash.and_then(|it| Some((it, in_place_of_crash(plan, it, run)?))) else {
         return Ok(Attribution::AsJudged);
     };

@@ -101,11 +101,10 @@ impl Judge<'_> {
     }
 
     /// Whether the trial's only anomaly is that it lacks the call which a job repeats in baselines. That repeat has its own trial.
-    /// A trial that was saved before revision 2 is not excused.
     pub(super) fn only_lacks_repeat_of_job(&self, anomaly: &Anomaly) -> Result<bool, String> {
         let is_repeat = |it: &Difference| excess_of(it).is_some() && it.lacks_only_a_repeat();
         let mismatch = anomaly.mismatches.iter().find(|it| it.differences.iter().all(is_repeat));
-        let Some(mismatch) = mismatch.filter(|_| self.trial.revision >= 2) else { return Ok(false) };
+        let Some(mismatch) = mismatch else { return Ok(false) };
         let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
         let repeat = repeated_call(&trace, &self.rules);
         Ok(repeat.is_some_and(|repeat| mismatch.differences.iter().all(|it| it.has_place_of(&repeat.differences[0]))))

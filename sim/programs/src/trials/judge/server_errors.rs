@@ -10,8 +10,8 @@
 //! All but the first must recur with another seed and clock.
 //!
 //! A request that is sent ahead of its place in the test may name an object that does not exist yet. Its 5xx is not reported, unless
-//! it is a webhook whose effect this order loses. A 503 then only warns, since it asks the sender to retry. None of this applies
-//! to a trial that was saved before revision 2. Parts of a run are compared by the order in which they are sent.
+//! it is a webhook whose effect this order loses. A 503 then only warns, since it asks the sender to retry.
+//! Parts of a run are compared by the order in which they are sent.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ impl Judge<'_> {
         anomaly: Option<&Anomaly>,
         hosts: &[HostSpec],
     ) -> Result<Option<(Story, Arc<ScriptRun>)>, String> {
-        if self.trial.revision < 2 || self.trial.circumstance().is_some() {
+        if self.trial.circumstance().is_some() {
             return Ok(None);
         }
         // A failure *spoils* a baseline if it alone keeps that from explaining the trial. A grave anomaly yields to no other failure.
@@ -82,7 +82,7 @@ impl Judge<'_> {
 
     /// The anomaly of swapped webhooks of which the early one got a 5xx, if its effect is missing to the end of the test.
     pub(super) fn lost_early_webhook(&self, run: &ScriptRun) -> Result<Option<Anomaly>, String> {
-        let is_swapped = self.trial.revision >= 2 && self.trial.kind() == TrialKind::Swapped;
+        let is_swapped = self.trial.kind() == TrialKind::Swapped;
         let Some(early) = racer(run, 1).filter(|it| is_swapped && is_server_error(it)) else { return Ok(None) };
         let Fit::Fails(mismatch) = self.fit(run, &*self.baseline(IN_ORDER)?, IN_ORDER) else { return Ok(None) };
         let lasts = self.trial.after.is_empty() || mismatch.differences.iter().any(|it| it.part == Part::After);

@@ -7,8 +7,8 @@
 //! * A session's row differs, no other row or call does, and the differing responses are built only from compared rows. That does not
 //!   excuse a different status if both racers write another table: a lost update there may hide in noise, as with a salted password.
 //!
-//! A request that fails is never excused, and neither is a race of two users, who have no session in common, or a trial that was
-//! saved before revision 2. `Part::Look` is the first part of a run that is compared after the tried requests.
+//! A request that fails is never excused, and neither is a race of two users, who have no session in common.
+//! `Part::Look` is the first part of a run that is compared after the tried requests.
 
 use dacapo_harness::plan::{Trial, TrialRequest};
 
@@ -24,7 +24,7 @@ impl Judge<'_> {
         let tried = || self.trial.tried.iter().filter_map(|id| self.trial.request(*id));
         let has_failure =
             run.responses.iter().any(|response| response.part >= Part::Look && response.answer.has_failed());
-        if self.trial.revision < 2 || has_failure || tried().any(|request| request.is_as_other_user) {
+        if has_failure || tried().any(|request| request.is_as_other_user) {
             return Ok(None);
         }
         for mismatch in &anomaly.mismatches {

@@ -145,7 +145,7 @@ impl Story {
     pub(super) fn after_wait(mut self, trial: &Trial, waited_us: u64) -> Self {
         let (finding, waited) = (&mut self.finding, in_words(waited_us));
         let has_job = trial.request(trial.tried[0]).is_some_and(|request| request.work_us > 0);
-        if finding.verdict == Verdict::MendsLate && trial.revision >= 2 {
+        if finding.verdict == Verdict::MendsLate {
             finding.summary.extend(["; all is right after a wait of ", &waited]);
         } else if finding.verdict.may_mend() && has_job && waited_us >= HOURS_US {
             finding.story.push(LineKind::Difference.line(format!("a wait of {waited} does not mend it")));
@@ -267,7 +267,6 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
     let mut mismatches: Vec<_> = anomaly.mismatches.iter().collect();
     // Only one order of two copies is reported. The more distant one also differs in whose cookies later requests carry.
     if let [first, second, ..] = mismatches[..]
-        && trial.revision > 0
         && is_copy(trial)
         && second.mode == super::REVERSED
         && second.differences.len() < first.differences.len()

@@ -143,8 +143,6 @@ fn later_requests_may_carry_the_renewed_cookie_of_either_copy() {
         assert_eq!(verdict(&trial, || page(message, 1), baseline), None);
         assert_eq!(verdict(&trial, || page(message, 2), baseline), Some(Verdict::AsIfInTurn));
     }
-    trial.revision = 0;
-    assert_eq!(verdict(&trial, || page("exists", 1), baseline), Some(Verdict::AsIfInTurn));
 }
 
 #[test]
@@ -390,14 +388,11 @@ fn a_store_that_only_the_trial_cannot_read_is_a_warning() {
 
 #[test]
 fn noise_that_only_a_trial_shows_is_no_violation_and_is_listed() {
-    let (mut trial, trial_noise) = (trying(&[1, 2], None), TrialNoise::default());
+    let (trial, trial_noise) = (trying(&[1, 2], None), TrialNoise::default());
     let run = |seats: u32| showing(seats).with_statuses(&[200, 200]);
     let play = &|conditions, _, _| Ok(Arc::new(run(if conditions == Conditions::Varied { 7 } else { 8 })));
-    for revision in [0, Trial::REVISION] {
-        trial.revision = revision;
-        let judge = Judge { play, plan: &blank(""), trial: &trial, rules: Rules::of(&trial, &[]), rest_us: REST_US };
-        assert!(judge.decide(&run(9), &trial_noise).unwrap().is_none());
-    }
+    let judge = Judge { play, plan: &blank(""), trial: &trial, rules: Rules::of(&trial, &[]), rest_us: REST_US };
+    assert!(judge.decide(&run(9), &trial_noise).unwrap().is_none());
     assert_eq!(Vec::from_iter(trial_noise.noise().clone()), ["seats of GET /seats"]);
 }
 
@@ -417,7 +412,7 @@ fn two_confirmed_copies_are_a_finding_if_the_second_is_refused_in_turn() {
     let copies = |first: u16, (second, body): (u16, &str)| {
         showing(1).with_statuses(&[first]).with_response(Part::Tried(1), 1, second, body)
     };
-    let mut trial = trying(&[1, 1], None);
+    let trial = trying(&[1, 1], None);
     for (first, repeat, expected) in [
         (200, (409, "{}"), Verdict::OneIsRefused),
         (204, (400, "{}"), Verdict::OneIsRefused),
@@ -426,8 +421,6 @@ fn two_confirmed_copies_are_a_finding_if_the_second_is_refused_in_turn() {
     ] {
         assert_eq!(verdict(&trial, || copies(first, (first, "{}")), |_| copies(first, repeat)), Some(expected));
     }
-    trial.revision = 2;
-    assert_eq!(verdict(&trial, || copies(200, (200, "{}")), |_| copies(200, (409, "{}"))), Some(Verdict::AnswersOnly));
 }
 
 #[test]

@@ -36,20 +36,14 @@ const PROPERTIES: [Verdict; 22] = [
 
 /// The properties that trials judge, each as its name and its sentence.
 #[doc(hidden)]
-pub const ALL_TRIAL_PROPERTIES: &[Words] = &first_properties::<{ PROPERTIES.len() }>();
-
-/// The first five of `ALL_TRIAL_PROPERTIES`. The length is part of a released type.
-#[doc(hidden)]
-pub const TRIAL_PROPERTIES: [Words; 5] = first_properties();
-
-const fn first_properties<const N: usize>() -> [Words; N] {
-    let (mut all, mut n) = ([("", ""); N], 0);
-    while n < N {
+pub const ALL_TRIAL_PROPERTIES: &[Words] = &{
+    let (mut all, mut n) = ([("", ""); PROPERTIES.len()], 0);
+    while n < all.len() {
         all[n] = PROPERTIES[n].words();
         n += 1;
     }
     all
-}
+};
 
 /// The properties that a trial like this can violate, each with whether this run has checked it.
 pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterator<Item = (Words, bool)> {
@@ -74,8 +68,8 @@ pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterato
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
     let has_events = run.readings.iter().flat_map(|it| &it.tables).any(|it| Trial::event_type_in(&it.name).is_some());
     let judged = judged.chain((has_events || !trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
-    // A crash can also find the harm of a restart, so it must be able to report that as fixed. Trials before revision 2 cannot.
-    let is_crash = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
+    // A crash can also find the harm of a restart, so it must be able to report that as fixed.
+    let is_crash = kind == TrialKind::Strike && trial.job.is_none();
     let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);
     let judged = judged.chain((is_crash && has_restarted).then_some(V::RestartIsHarmless));
     let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);

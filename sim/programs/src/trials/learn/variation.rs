@@ -30,10 +30,7 @@ impl Runs {
         mut script: Script,
         nth: usize,
     ) -> Result<Arc<ScriptRun>, String> {
-        // The trials of version 0.2, whose revision is 0, keep their timing.
-        if trial.revision > 0 {
-            vary_rests(&mut script.0, trial, nth);
-        }
+        vary_rests(&mut script.0, trial, nth);
         self.play_once(&self.varied(plan, trial, nth), reseeded(script, trial, nth))
     }
 
@@ -43,10 +40,8 @@ impl Runs {
         if last_signed_source(&trial).is_none() {
             trial.seed = trial.seed.wrapping_add(nth as u64 + 1);
         }
-        if trial.revision > 0 {
-            for request in &mut trial.requests {
-                request.pause_us += LONGER_PAUSE_US[nth];
-            }
+        for request in &mut trial.requests {
+            request.pause_us += LONGER_PAUSE_US[nth];
         }
         let mut varied = baseline(plan, &trial);
         for (id, host) in (1..).zip(&self.hosts) {

@@ -42,7 +42,6 @@ fn play(runs: &Runs, first: Move, tried: Move) -> ScriptRun {
 
 fn play_after(runs: &Runs, first: &[Move], tried: Move) -> ScriptRun {
     let mut trial = Trial::default();
-    trial.revision = Trial::REVISION;
     for (id, path) in (0..).zip(PATHS) {
         let mut request = TrialRequest::new(id, ServiceName::of("app"), 80, "POST".to_owned());
         request.path.push(Piece::Text(path.to_owned()));

@@ -19,7 +19,6 @@ const NONE: [&str; 0] = [];
 /// A trial with one request of each route, numbered from 1.
 pub(in crate::trials) fn trial(routes: &[&str]) -> Trial {
     let mut trial = Trial::default();
-    trial.revision = Trial::REVISION;
     for (id, route) in (1..).zip(routes) {
         let (method, path) = route.split_once(' ').unwrap();
         let mut request = TrialRequest::new(id, ServiceName::of("app"), 80, method.to_owned());

@@ -1,4 +1,4 @@
-//! Responses: noise, identifiers, pages, and the trials of version 0.2.
+//! Responses: noise, identifiers and pages.
 
 use serde_json::json;
 
@@ -171,13 +171,14 @@ fn of_an_error_only_the_status_counts_and_of_a_redirect_the_target() {
 }
 
 #[test]
-fn released_noise_and_ignored_names_apply_to_every_route() {
+fn upgraded_noise_and_ignored_names_apply_to_every_route() {
     let run = |n: u32| {
         let json = json!({ "a": [{ "now": n }], "seen": { "value": n }, "left": { "value": n } }).to_string();
         look(&[&json, &format!("<p>Views <b>{n}</b></p><i>Tea</i>"), &format!("Views {n}")])
     };
-    let mut saved = Trial::default();
-    saved.noise = ["now", "seen.value", "text after b #", "answer 3"].map(str::to_owned).into();
+    let noise = ["now", "seen.value", "text after b #", "answer 3"];
+    let mut saved: Trial = serde_json::from_value(json!({ "noise": noise })).unwrap();
+    saved.upgrade();
     for rules in [Rules::of(&saved, &[]), rules(&["a[].now", "seen", "Views"])] {
         assert_eq!(sentences(&rules, &run(1), &run(2)), ["left.value is 1, but 2"]);
     }
@@ -200,12 +201,4 @@ fn deep_and_long_bodies_need_little_stack_and_give_few_differences() {
         let found = differences(&form.replace('@', "7"), [&form.replace('@', "9"); 2]);
         assert_eq!(found.len(), 1);
     }
-}
-
-#[test]
-fn only_a_trial_of_revision_0_takes_any_name_that_ends_with_id_for_one() {
-    let (mut saved, [run, baseline]) = (trial(&["GET /"]), [r#"{"tid":34}"#, r#"{"tid":2}"#].map(|body| look(&[body])));
-    assert_eq!(sentences(&Rules::of(&saved, &[]), &run, &baseline), ["tid is 34, but 2"]);
-    saved.revision = 0;
-    assert_eq!(sentences(&Rules::of(&saved, &[]), &run, &baseline), NONE);
 }
