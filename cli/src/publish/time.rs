@@ -9,8 +9,9 @@ use dacapo_core::{
 
 use super::warnings::Warning;
 
-/// As microseconds, a smaller number is before 1974. It is more likely meant as seconds or milliseconds.
-const MICROSECONDS_MIN: u64 = 100_000_000_000_000;
+/// As microseconds, a smaller number is before 1974, and more likely meant as seconds or milliseconds. A larger one is
+/// at the end of the calendar or beyond it.
+const NUMBERS: Range<u64> = 100_000_000_000_000..8_200_000_000_000_000_000;
 
 /// The years 2000 to 2099, in microseconds.
 const CENTURY: Range<u64> = 946_684_800_000_000..4_102_444_800_000_000;
@@ -39,16 +40,12 @@ pub(super) fn parse(written: &str, warnings: &mut Vec<Warning>) -> Result<String
 /// Converts a date or a number of microseconds to RFC 3339. A time that is in RFC 3339 already is kept as it is.
 fn rfc3339(written: &str) -> Result<String, String> {
     let text = &with_full_zone(written).unwrap_or_else(|| written.to_owned());
-    // `calendar` cannot parse dates before 1970. It repeats every 400 years, so such a date is validated in a later year.
-    let parse_shifted = || {
-        let (year, rest) = text.split_at_checked(4)?;
-        calendar::parse(&format!("{}{rest}", 2_000 + year.parse::<u16>().ok()? % 400))
-            .filter(|it| it.form == TimeForm::Rfc3339)
-    };
-    match calendar::parse(text).or_else(parse_shifted) {
-        Some(parsed) if parsed.form == TimeForm::Rfc3339 => Ok(text.replace(' ', "T")),
+    if calendar::is_rfc3339(text) {
+        return Ok(text.replace(' ', "T"));
+    }
+    match calendar::parse(text) {
         // Besides RFC 3339 and its relaxed form, there is only a number of microseconds.
-        Some(parsed) if parsed.form == TimeForm::Relaxed || parsed.time.0 >= MICROSECONDS_MIN => {
+        Some(parsed) if parsed.form == TimeForm::Relaxed || NUMBERS.contains(&parsed.time.0) => {
             Ok(calendar::rfc3339_micros(parsed.time))
         }
         _ => Err(format!(
@@ -86,6 +83,14 @@ mod tests {
         }
         for zone in ["+130", "+2400", "+0é", " CET", " UTC+1", "+"] {
             assert!(time(zone).is_err_and(|why| why.contains(&format!(".5{zone}\""))), "{zone}");
+        }
+    }
+
+    #[test]
+    fn a_time_before_1970_is_kept_and_a_number_outside_the_calendar_is_refused() {
+        assert_eq!(rfc3339("1904-02-29 12:00:00+01").as_deref(), Ok("1904-02-29T12:00:00+01:00"));
+        for written in ["1900-02-29T12:00:00Z", "1614556800", "18446744073709551615"] {
+            assert!(rfc3339(written).is_err(), "{written}");
         }
     }
 
