@@ -4,22 +4,19 @@
 //! the same text for all of them, and refuses the rest with the reason and what to do. Every file that a user wrote is
 //! read through it. [`unmarked`] is for code that accepts only UTF-8, such as the server.
 
-use std::str;
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
 
 /// Why bytes are not valid text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// A byte that is not UTF-8, most likely a character in some older encoding.
-    #[error("line {line} holds the byte 0x{byte:02X}, which is not UTF-8; save the file as UTF-8")]
-    Encoding {
+    /// Most likely a character in some older encoding.
+    #[error("line {line} is not {encoding}; save the file as UTF-8")]
+    Malformed {
         /// Counted from 1.
         line: usize,
-        /// The first invalid byte.
-        byte: u8,
+        /// UTF-8, or what the byte-order mark says.
+        encoding: &'static str,
     },
-    /// The file has the byte-order mark of UTF-16, but is not valid UTF-16.
-    #[error("it begins as UTF-16 and does not go on so; save the file as UTF-8")]
-    Utf16,
     /// A binary file, or UTF-16 without a byte-order mark.
     #[error("line {line} holds a zero byte, as binary files and unmarked UTF-16 do; give a text, saved as UTF-8")]
     Binary {
@@ -37,16 +34,17 @@ impl From<NotText> for std::io::Error {
 
 /// Decodes a file into text without a byte-order mark, and with `\n` as its line ending.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    let text = match bytes {
-        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes)?,
-        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes)?,
-        [0xEF, 0xBB, 0xBF, rest @ ..] => decode_utf8(rest)?.to_owned(),
-        _ => decode_utf8(bytes)?.to_owned(),
-    };
-    if let Some(at) = text.find('\0') {
-        return Err(NotText::Binary { line: line_at(text.as_bytes(), at) });
+    let mut decoder = UTF_8.new_decoder();
+    let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len()).expect("the bytes fit into memory");
+    let mut text = String::with_capacity(room);
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
+    if let Some((before, _)) = text.split_once('\0') {
+        return Err(NotText::Binary { line: last_line(before) });
     }
-    Ok(if text.contains('\r') { text.replace("\r\n", "\n") } else { text })
+    if result != DecoderResult::InputEmpty {
+        return Err(NotText::Malformed { line: last_line(&text), encoding: decoder.encoding().name() });
+    }
+    Ok(text.replace("\r\n", "\n"))
 }
 
 /// The text is in an encoding that is not accepted.
@@ -54,34 +52,19 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
 #[error("is encoded as {0}, where only UTF-8 is read")]
 pub struct Foreign(&'static str);
 
-/// Strips the byte-order mark of UTF-8, if there is one. Other marks are refused with the name of their encoding, since the
+/// Strips the byte-order mark of UTF-8, if there is one. A mark of UTF-16 is refused with that name, since the
 /// error would otherwise only say that the first character is wrong.
 pub fn unmarked(text: &[u8]) -> Result<&[u8], Foreign> {
-    match text {
-        // UTF-32 is checked first, because its little-endian mark begins with that of UTF-16.
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => Err(Foreign("UTF-32")),
-        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => Err(Foreign("UTF-16")),
-        [0xEF, 0xBB, 0xBF, text @ ..] | text => Ok(text),
+    match Encoding::for_bom(text) {
+        None => Ok(text),
+        Some((encoding, length)) if encoding == UTF_8 => Ok(&text[length..]),
+        Some((encoding, _)) => Err(Foreign(encoding.name())),
     }
 }
 
-fn decode_utf8(bytes: &[u8]) -> Result<&str, NotText> {
-    str::from_utf8(bytes).map_err(|error| {
-        let at = error.valid_up_to();
-        NotText::Encoding { line: line_at(bytes, at), byte: bytes[at] }
-    })
-}
-
-fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    if !rest.is_empty() {
-        return Err(NotText::Utf16);
-    }
-    char::decode_utf16(pairs.iter().map(|pair| to_unit(*pair))).collect::<Result<_, _>>().map_err(|_| NotText::Utf16)
-}
-
-fn line_at(bytes: &[u8], at: usize) -> usize {
-    bytes[..at].split(|byte| *byte == b'\n').count()
+/// The number of the line in which the text ends.
+fn last_line(text: &str) -> usize {
+    text.split('\n').count()
 }
 
 #[cfg(test)]
@@ -112,10 +95,13 @@ mod tests {
 
     #[test]
     fn what_is_no_text_is_refused_with_its_place_and_the_cure() {
-        assert_eq!(decode(b"a\nZo\xEB\n"), Err(NotText::Encoding { line: 2, byte: 0xEB }));
+        let malformed = |line, encoding| Err(NotText::Malformed { line, encoding });
+        assert_eq!(decode(b"\xEF\xBF\xBD\n\n\xC3"), malformed(3, "UTF-8"));
+        assert_eq!(decode(b"\xFF\xFE\0\0{\0\0\0"), Err(NotText::Binary { line: 1 }), "is UTF-32");
+        assert_eq!(decode(b"a\nZo\xEB\n"), malformed(2, "UTF-8"));
         assert_eq!(decode(b"a\n\nb\0c"), Err(NotText::Binary { line: 3 }));
-        assert_eq!(decode(&[0xFF, 0xFE, 0x41]), Err(NotText::Utf16));
-        assert_eq!(decode(&[0xFF, 0xFE, 0x00, 0xD8]), Err(NotText::Utf16));
+        assert_eq!(decode(&[0xFF, 0xFE, 0x41]), malformed(1, "UTF-16LE"));
+        assert_eq!(decode(&[0xFF, 0xFE, 0x00, 0xD8]), malformed(1, "UTF-16LE"));
         let unmarked: Vec<u8> = CLEAN.replace('ë', "e").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(decode(&unmarked), Err(NotText::Binary { line: 1 }));
         for error in [decode(b"\xEB"), decode(b"\0"), decode(&[0xFF, 0xFE, 0x41])] {
@@ -128,10 +114,7 @@ mod tests {
         assert_eq!(unmarked(b"\xEF\xBB\xBF{}"), Ok(&b"{}"[..]));
         assert_eq!(unmarked(b"{}"), Ok(&b"{}"[..]));
         assert_eq!(unmarked(b""), Ok(&b""[..]));
-        for (text, name) in
-            [(&b"\xFF\xFE{\0"[..], "UTF-16"), (b"\xFE\xFF\0{", "UTF-16"), (b"\xFF\xFE\0\0{\0\0\0", "UTF-32")]
-        {
-            assert_eq!(unmarked(text), Err(Foreign(name)));
-        }
+        assert_eq!(unmarked(b"\xFF\xFE{\0"), Err(Foreign("UTF-16LE")));
+        assert_eq!(unmarked(b"\xFE\xFF\0{"), Err(Foreign("UTF-16BE")));
     }
 }

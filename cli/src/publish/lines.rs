@@ -2,15 +2,17 @@
 
 use std::io::{self, BufRead as _, BufReader, Read};
 
-use dacapo_core::text_file::{self, NotText};
-use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
+use dacapo_core::text_file;
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
 /// This limit is above the size of the largest event that a bus accepts.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
+const REMEDY: &str = "give JSON Lines that are not compressed, saved as UTF-8";
+
 /// An iterator over the non-empty lines, each trimmed and with its line number.
 pub(crate) struct Lines<R> {
-    input: BufReader<DecodeReaderBytes<R, Vec<u8>>>,
+    input: BufReader<Utf8Reader<R>>,
     number: u64,
     /// Whether the last line ended in CR, so that an LF that follows belongs to that ending.
     is_after_cr: bool,
@@ -18,7 +20,7 @@ pub(crate) struct Lines<R> {
 
 impl<R: Read> Lines<R> {
     pub(crate) fn of(input: R) -> Self {
-        let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input);
+        let decoded = Utf8Reader { input: BufReader::new(input), decoder: Some(UTF_8.new_decoder()), error: None };
         Self { input: BufReader::new(decoded), number: 0, is_after_cr: false }
     }
 
@@ -63,14 +65,40 @@ impl<R: Read> Iterator for Lines<R> {
     }
 }
 
-/// Decodes and trims a line. In concatenated files, any line may begin with a byte-order mark.
+/// Trims a line. In concatenated files, any line may begin with a byte-order mark.
 fn text(bytes: &[u8]) -> Result<String, String> {
-    match text_file::decode(bytes) {
-        Ok(text) => Ok(text.trim().to_owned()),
-        Err(NotText::Encoding { byte, .. }) => {
-            Err(format!("the byte 0x{byte:02X} is not UTF-8; save the file as UTF-8"))
+    let text = text_file::decode(bytes).map_err(|_| format!("it is no text; {REMEDY}"))?;
+    Ok(text.trim().to_owned())
+}
+
+/// Reads a text as UTF-8, and ends with an error at the first bytes that are malformed. The reader of `encoding_rs_io`
+/// would replace them without notice.
+struct Utf8Reader<R> {
+    input: BufReader<R>,
+    /// `None` after the end of the text.
+    decoder: Option<Decoder>,
+    /// Why the text has ended early. It is returned after all that precedes it.
+    error: Option<io::Error>,
+}
+
+impl<R: Read> Read for Utf8Reader<R> {
+    fn read(&mut self, text: &mut [u8]) -> io::Result<usize> {
+        while let Some(decoder) = &mut self.decoder {
+            let bytes = self.input.fill_buf()?;
+            let is_last = bytes.is_empty();
+            let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, text, is_last);
+            self.input.consume(read);
+            if let DecoderResult::Malformed(..) = result {
+                self.error = Some(io::Error::other(format!("it is not {}; {REMEDY}", decoder.encoding().name())));
+            }
+            if is_last || self.error.is_some() {
+                self.decoder = None;
+            }
+            if written > 0 {
+                return Ok(written);
+            }
         }
-        Err(_) => Err("it is no text; give JSON Lines that are not compressed, saved as UTF-8".to_owned()),
+        self.error.take().map_or(Ok(0), Err)
     }
 }
 
@@ -99,7 +127,10 @@ mod tests {
 
     #[test]
     fn what_is_no_text_is_named_with_its_line() {
-        assert_eq!(lines(b"a\nzo\xEB")[1], (2, Err("the byte 0xEB is not UTF-8; save the file as UTF-8".to_owned())));
+        let refused = |encoding: &str| [(1, Ok("a".to_owned())), (2, Err(format!("it is not {encoding}; {REMEDY}")))];
+        assert_eq!(lines(b"a\nzo\xEB"), refused("UTF-8"));
+        assert_eq!(lines(b"a\r\n\xEBb\nc"), refused("UTF-8"));
+        assert_eq!(lines(b"\xFF\xFEa\0\n\0\x3D\xD8b\0"), refused("UTF-16LE"), "has half of a pair");
         assert!(lines(b"{\0}\0")[0].1.as_ref().is_err_and(|why| why.starts_with("it is no text")));
         let endless = Lines::of(io::repeat(b'a')).next().expect("is refused");
         assert!(endless.1.is_err_and(|why| why.contains("longer than 16 MiB")));
