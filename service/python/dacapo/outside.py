@@ -1,7 +1,6 @@
 """Another system: where it is, and one attempt to call it."""
 
 import asyncio
-import codecs
 import contextlib
 import functools
 import gzip
@@ -227,15 +226,11 @@ def decoded(headers: Message, content: bytes) -> Outcome:
             return Outcome(body=b64encode(content).decode(), base64=True, error="its Content-Encoding cannot be decoded")
         if len(content) > BODY_BYTES_MAX:
             return _TOO_LARGE
-    charset, is_text = headers.get_content_charset("utf-8"), any(it in headers.get("content-type", "") for it in ("text", "json", "xml"))
-    if content.startswith(codecs.BOM_UTF8):
-        charset = "utf-8-sig"
-    elif is_text and content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        charset = "utf-16"
-    for encoding in (charset, "ascii"):
-        with contextlib.suppress(ValueError, LookupError):
-            return Outcome(body=text) if len((text := content.decode(encoding)).encode()) <= BODY_BYTES_MAX else _TOO_LARGE
-    return Outcome(body=b64encode(content).decode(), base64=True)
+    try:
+        text = content.decode(headers.get_content_charset("utf-8")).removeprefix("\ufeff") if content else ""
+        return Outcome(body=text) if len(text.encode()) <= BODY_BYTES_MAX else _TOO_LARGE
+    except (ValueError, LookupError):
+        return Outcome(body=b64encode(content).decode(), base64=True)
 
 
 def _inflated(coding: str, content: bytes) -> bytes:
@@ -244,12 +239,10 @@ def _inflated(coding: str, content: bytes) -> bytes:
         return content
     if coding in ("gzip", "x-gzip"):
         return gzip.GzipFile(fileobj=io.BytesIO(content)).read(BODY_BYTES_MAX + 1)
-    # Many servers leave the frame of zlib out.
-    for bits in (zlib.MAX_WBITS, -zlib.MAX_WBITS) if coding == "deflate" else ():
-        with contextlib.suppress(zlib.error):
-            inflated = (stream := zlib.decompressobj(bits)).decompress(content, BODY_BYTES_MAX + 1)
-            if stream.eof or len(inflated) > BODY_BYTES_MAX:
-                return inflated
+    if coding == "deflate":
+        inflated = (stream := zlib.decompressobj()).decompress(content, BODY_BYTES_MAX + 1)
+        if stream.eof or len(inflated) > BODY_BYTES_MAX:
+            return inflated
     raise ValueError(coding)
 
 

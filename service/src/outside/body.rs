@@ -2,8 +2,8 @@
 
 use std::io::Read;
 
-use encoding_rs::{Encoding, UTF_8};
-use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE};
+use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use hyper::{
     HeaderMap,
     header::{CONTENT_ENCODING, CONTENT_TYPE},
@@ -19,8 +19,7 @@ pub(super) fn decode(headers: &HeaderMap, mut bytes: Vec<u8>) -> Body {
             _ if bytes.is_empty() => break,
             "" | "identity" => continue,
             "gzip" | "x-gzip" => inflate(MultiGzDecoder::new(&bytes[..])),
-            // Many servers omit the zlib wrapper.
-            "deflate" => inflate(ZlibDecoder::new(&bytes[..])).or_else(|| inflate(DeflateDecoder::new(&bytes[..]))),
+            "deflate" => inflate(ZlibDecoder::new(&bytes[..])),
             _ => None,
         };
         match inflated {
@@ -29,14 +28,7 @@ pub(super) fn decode(headers: &HeaderMap, mut bytes: Vec<u8>) -> Body {
             None => return Body::Bytes(bytes, Some("its Content-Encoding cannot be decoded".to_owned())),
         }
     }
-    let declared = charset(headers).map_or(Some(UTF_8), |label| Encoding::for_label(label.as_bytes()));
-    // A byte order mark overrides the declared encoding. One of UTF-16 counts only in text, as binary data may begin alike.
-    let from_bom = Encoding::for_bom(&bytes).filter(|(encoding, _)| *encoding == UTF_8 || is_text(headers));
-    let text = from_bom.or(declared.map(|encoding| (encoding, 0))).and_then(|(encoding, bom_length)| {
-        encoding.decode_without_bom_handling_and_without_replacement(&bytes[bom_length..]).map(String::from)
-    });
-    // Plain ASCII is still read if the name of the character set is unknown.
-    match text.or_else(|| String::from_utf8(bytes.clone()).ok().filter(|text| text.is_ascii())) {
+    match text(headers, &bytes) {
         Some(text) if text.len() > BODY_BYTES_MAX => too_large(),
         Some(text) => Body::Text(text),
         None => Body::Bytes(bytes, None),
@@ -53,23 +45,33 @@ fn inflate(reader: impl Read) -> Option<Vec<u8>> {
     reader.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).ok().map(|_| bytes)
 }
 
-fn content_type(headers: &HeaderMap) -> String {
-    headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default().to_ascii_lowercase()
-}
-
-fn is_text(headers: &HeaderMap) -> bool {
-    ["text", "json", "xml"].iter().any(|word| content_type(headers).contains(word))
+/// Decodes by the declared character set, or as UTF-8 if there is none. A byte order mark of that encoding is dropped.
+fn text(headers: &HeaderMap, bytes: &[u8]) -> Option<String> {
+    if bytes.is_empty() {
+        return Some(String::new());
+    }
+    let encoding = match charset(headers).as_deref() {
+        None => UTF_8,
+        // This label leaves the byte order to the mark.
+        Some("utf-16") if bytes.starts_with(b"\xFE\xFF") => UTF_16BE,
+        Some(label) => Encoding::for_label(label.as_bytes())?,
+    };
+    let (text, is_malformed) = encoding.decode_with_bom_removal(bytes);
+    (!is_malformed).then(|| text.into_owned())
 }
 
 fn charset(headers: &HeaderMap) -> Option<String> {
-    let content_type = content_type(headers);
+    let content_type = headers.get(CONTENT_TYPE)?.to_str().ok()?.to_ascii_lowercase();
     let label = content_type.split(';').find_map(|parameter| parameter.trim().strip_prefix("charset="))?;
     Some(label.trim_matches('"').to_owned())
 }
 
 #[cfg(test)]
 mod tests {
-    use flate2::{Compression, read::GzEncoder};
+    use flate2::{
+        Compression,
+        read::{DeflateEncoder, GzEncoder},
+    };
 
     use super::*;
 
@@ -90,9 +92,24 @@ mod tests {
         assert!(matches!(of(("content-encoding", "br"), b"abc"), Body::Bytes(bytes, Some(_)) if bytes == b"abc"));
         assert_eq!(of(("content-type", "text/plain; Charset=\"ISO-8859-1\""), b"Zo\xeb"), text("Zoë"));
         assert_eq!(of(("content-type", "text/xml;charset=Shift_JIS"), b"\x93\x63"), text("田"));
-        assert_eq!(of(("content-type", "application/json"), b"\xff\xfe7\0"), text("7"));
         assert_eq!(of(("content-type", "application/json"), b"\xef\xbb\xbf7"), text("7"));
-        assert_eq!(of(("content-type", "text/plain; charset=odd"), b"ok"), text("ok"));
-        assert_eq!(of(("content-type", "image/png"), b"\x89PNG"), Body::Bytes(b"\x89PNG".to_vec(), None));
+        assert_eq!(of(("content-type", "text/plain; charset=UTF-16"), b"\xff\xfe7\0"), text("7"));
+        assert_eq!(of(("content-type", "text/plain; charset=UTF-16"), b"\xfe\xff\x007"), text("7"));
+        assert_eq!(of(("content-type", "text/plain; charset=odd"), b""), text(""));
+    }
+
+    #[test]
+    fn a_body_that_is_not_what_its_headers_say_stays_bytes() {
+        for (content_type, bytes) in [
+            ("image/png", &b"\x89PNG"[..]),
+            ("application/json", b"\xff\xfe7\0"),
+            ("text/plain; charset=utf-8", b"Zo\xeb"),
+            ("text/plain; charset=odd", b"ok"),
+        ] {
+            assert_eq!(of(("content-type", content_type), bytes), Body::Bytes(bytes.to_vec(), None));
+        }
+        let without_zlib = inflate(DeflateEncoder::new(&b"ok"[..], Compression::fast())).unwrap();
+        let body = of(("content-encoding", "deflate"), &without_zlib);
+        assert!(matches!(body, Body::Bytes(bytes, Some(_)) if bytes == without_zlib));
     }
 }

@@ -2,7 +2,7 @@
 
 import http, { type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import https from "node:https";
-import { gunzipSync, inflateRawSync, inflateSync } from "node:zlib";
+import { gunzipSync, inflateSync } from "node:zlib";
 
 import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
 import { Connections } from "./connections.js";
@@ -42,8 +42,7 @@ export interface OutsideOptions extends PaceOptions {
 export type Reply = Outcome & { retryAfterMs: number; sent: "perhaps" | "no" | "lacks headers"; isBroken?: boolean };
 
 const TOO_LARGE = { body: "", error: `the body has more bytes than the limit, which is ${BODY_BYTES_MAX}` };
-// Many servers leave the frame of zlib out.
-const INFLATERS = new Map([["gzip", [gunzipSync]], ["x-gzip", [gunzipSync]], ["deflate", [inflateSync, inflateRawSync]]]);
+const INFLATERS = new Map([["gzip", gunzipSync], ["x-gzip", gunzipSync], ["deflate", inflateSync]]);
 const HEAD_BYTES_MAX = 256 << 10;
 
 export class Outside {
@@ -179,23 +178,24 @@ export function decoded(headers: IncomingHttpHeaders, bytes: Buffer): Outcome {
     if (!Buffer.isBuffer(result)) return result;
     bytes = result;
   }
-  const [type, mark] = [(headers["content-type"] ?? "").toLowerCase(), bytes.toString("hex", 0, 3)];
-  const marked = mark === "efbbbf" ? "utf-8" : /text|json|xml/.test(type) && { fffe: "utf-16le", feff: "utf-16be" }[mark.slice(0, 4)];
+  if (bytes.length === 0) return { body: "" };
+  const label = /charset="?([^";\s]*)/.exec((headers["content-type"] ?? "").toLowerCase())?.[1];
+  // This label leaves the byte order to the mark.
+  const isBigEndian = label === "utf-16" && bytes.toString("hex", 0, 2) === "feff";
   try {
-    const body = new TextDecoder(marked || /charset="?([^";\s]+)/.exec(type)?.[1], { fatal: true }).decode(bytes);
+    const body = new TextDecoder(isBigEndian ? "utf-16be" : label, { fatal: true }).decode(bytes);
     return Buffer.byteLength(body) > BODY_BYTES_MAX ? TOO_LARGE : { body };
   } catch {
-    return bytes.every((byte) => byte < 128) ? { body: bytes.toString() } : { body: bytes.toString("base64"), base64: true };
+    return { body: bytes.toString("base64"), base64: true };
   }
 }
 
 function inflated(coding: string, bytes: Buffer): Buffer | Outcome {
-  for (const inflate of INFLATERS.get(coding) ?? []) {
-    try {
-      return inflate(bytes, { maxOutputLength: BODY_BYTES_MAX });
-    } catch (error) {
-      if (error instanceof RangeError) return TOO_LARGE;
-    }
+  const inflate = INFLATERS.get(coding);
+  try {
+    if (inflate) return inflate(bytes, { maxOutputLength: BODY_BYTES_MAX });
+  } catch (error) {
+    if (error instanceof RangeError) return TOO_LARGE;
   }
   return { body: bytes.toString("base64"), base64: true, error: "its Content-Encoding cannot be decoded" };
 }
