@@ -13,17 +13,18 @@ const PREFIX: &str = "ce-";
 pub(super) fn of_binary(headers: &HeaderMap, body: &[u8]) -> Result<CloudEvent, CloudEventError> {
     let mut texts = BTreeMap::new();
     for (name, value) in headers {
-        let Some(name) = name.as_str().strip_prefix(PREFIX) else { continue };
-        if texts.insert(name.to_owned(), decoded(&text_of(value.as_bytes()))?).is_some() {
-            return Err(CloudEventError::NoCloudEvent(format!("{PREFIX}{name} stands twice")));
+        let Some(attribute) = name.as_str().strip_prefix(PREFIX) else { continue };
+        if texts.insert(attribute.to_owned(), decoded(text_of(name, value)?)?).is_some() {
+            return Err(CloudEventError::NoCloudEvent(format!("{name} stands twice")));
         }
     }
-    let content_type = headers.get(header::CONTENT_TYPE).map(|value| text_of(value.as_bytes()));
+    let content_type =
+        headers.get(header::CONTENT_TYPE).map(|value| text_of(&header::CONTENT_TYPE, value)).transpose()?;
     let content_type = content_type.filter(|content_type| !content_type.is_empty());
-    let (data, form) = payload::of_body(content_type.as_deref(), body)?;
+    let (data, form) = payload::of_body(content_type, body)?;
     // Only the `Content-Type` header says what the body is.
     texts.remove("datacontenttype");
-    texts.extend(content_type.map(|content_type| ("datacontenttype".to_owned(), content_type)));
+    texts.extend(content_type.map(|content_type| ("datacontenttype".to_owned(), content_type.to_owned())));
     Ok(CloudEvent { texts, data, form })
 }
 
@@ -43,12 +44,10 @@ pub(in crate::server::http) fn to_binary(event: &Event) -> (HeaderMap, Vec<u8>) 
     (headers, payload::body(event, outgoing.form, content_type))
 }
 
-/// Decodes a header's value, which should be ASCII. Some programs send raw UTF-8, or Latin-1 as HTTP once specified.
-fn text_of(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => text.to_owned(),
-        Err(_) => bytes.iter().copied().map(char::from).collect(),
-    }
+/// A header's value should be ASCII, but some programs send UTF-8 without encoding it.
+fn text_of<'a>(name: &HeaderName, value: &'a HeaderValue) -> Result<&'a str, CloudEventError> {
+    str::from_utf8(value.as_bytes())
+        .map_err(|_| CloudEventError::NoCloudEvent(format!("{name} is not UTF-8; send it as percent-encoded UTF-8")))
 }
 
 /// The characters that a header's value must escape: space, double quote, percent, and all but visible ASCII.

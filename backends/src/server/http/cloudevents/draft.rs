@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use dacapo_core::{
     attributes::{Attributes, BAGGAGE, TRACEPARENT, TRACESTATE},
+    calendar,
     event::{Data, Event, Expectation, NewEvent},
     names::{CorrelationId, EventId, NameError, Source, Version},
 };
 
 use super::{
     CloudEventError,
-    extras::{Extras, RELEASED_VALUE_BYTES_MAX},
+    extras::Extras,
     ids,
     outgoing::{self, own},
     payload::Form,
@@ -197,7 +198,7 @@ impl Draft {
         // A cause needs an attribute unless the event's causation spells it the same.
         let is_causation = |cause: &str| causation.as_ref().is_some_and(|id| id.as_str() == cause);
         if let Some(cause) = self.cause.as_ref().filter(|cause| !is_causation(cause)) {
-            let fits_an_attribute = cause.len() <= RELEASED_VALUE_BYTES_MAX && !cause.chars().any(char::is_control);
+            let fits_an_attribute = !cause.chars().any(char::is_control);
             if causation.is_none() && fits_an_attribute {
                 extensions.insert(OUTSIDE.to_owned(), cause.clone());
             } else {
@@ -224,14 +225,9 @@ pub(super) fn is_named(event: &Event, source: &str, id: &str) -> bool {
     extras.get("id").unwrap_or(event.id.as_str()) == id && (own == source || outgoing::uri_reference(own) == source)
 }
 
-/// Whether the text is an RFC 3339 time. The log's times begin in 1970, so other years are shifted by 400-year cycles.
+/// Whether the text is a time of RFC 3339 in any year, or a number of microseconds.
 pub(super) fn is_time(text: &str) -> bool {
-    let later = || {
-        let (year, rest) = text.split_at_checked(4)?;
-        let year: u16 = year.parse().ok()?;
-        wall_time::parse(&format!("{}{rest}", 2_000 + year % 400))
-    };
-    wall_time::parse(text).or_else(later).is_some()
+    calendar::is_rfc3339(text) || wall_time::parse(text).is_some()
 }
 
 fn name<T: TryFrom<String, Error = NameError>>(text: String) -> Result<T, CloudEventError> {

@@ -3,28 +3,18 @@
 //! They form a JSON object in the attribute `cloudevent`: names with their values, `null` for absent ones, and under
 //! `data` the [`Form`] of its data. Most events need no extras, and then there is no such attribute.
 //!
-//! Released versions of Dacapo take at most 16 attributes, with names of 20 letters and values of 1,024 bytes; an
-//! instance or a store of such a version could not read an event with others. So extensions beyond that go into the
-//! object as well, which is cut into pieces of that size. What is too large even for that is an attribute of its own,
-//! and those versions refuse it.
+//! The log may also have events whose object is cut into pieces, in `cloudevent`, `cloudevent2`, `cloudevent3`, …
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use dacapo_core::attributes::{AttributeError, Attributes, TRACEPARENT};
+use dacapo_core::attributes::{AttributeError, Attributes};
 
 use super::payload::Form;
 
-/// The attribute's name, and the prefix of those that hold further pieces: `cloudevent2`, `cloudevent3`, …
+/// The attribute's name, and the prefix of those that hold further pieces.
 const NAME: &str = "cloudevent";
 /// The member that holds the form of the data.
 const DATA: &str = "data";
-
-/// The limits on attributes in released versions.
-const RELEASED_MAX: usize = 16;
-const RELEASED_NAME_BYTES_MAX: usize = 20;
-pub(super) const RELEASED_VALUE_BYTES_MAX: usize = 1_024;
-/// The attributes that do not count towards `RELEASED_MAX`.
-const UNCOUNTED: [&str; 3] = ["datacontenttype", "time", TRACEPARENT];
 
 /// The parts of one CloudEvent that need storing in the attribute `cloudevent`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,56 +40,29 @@ impl Extras {
         self.members.get(name)?.as_deref()
     }
 
-    /// Builds an event's attributes from `extensions` and these extras, within the released limits if possible.
+    /// Builds an event's attributes from `extensions` and these extras.
     pub(super) fn with(mut self, extensions: BTreeMap<String, String>) -> Result<Attributes, AttributeError> {
-        let (mut counted, mut plain, mut beyond) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        // What cannot be an attribute at all goes into the object at once.
+        let mut attributes = BTreeMap::new();
         for (name, value) in extensions {
-            if is_piece_name(&name) || value.chars().any(char::is_control) || is_taken(&name) {
-                self.members.insert(name, Some(value));
-            } else if name.len() > RELEASED_NAME_BYTES_MAX || value.len() > RELEASED_VALUE_BYTES_MAX {
-                beyond.insert(name, value);
-            } else if UNCOUNTED.contains(&name.as_str()) {
-                plain.insert(name, value);
+            if is_extra(&name, &value) {
+                self.keep(&name, value);
             } else {
-                counted.insert(name, value);
+                attributes.insert(name, value);
             }
         }
-        // Pack what is too long into the object, and then counted extensions, until the rest and the pieces are few enough.
-        let (mut packed, mut left) = (self.clone(), counted.clone());
-        packed.absorb(beyond.clone());
-        while left.len() > RELEASED_MAX {
-            packed.absorb(left.pop_last());
-        }
-        let mut pieces = packed.pieces();
-        while left.len() + pieces.len() > RELEASED_MAX && !left.is_empty() {
-            packed.absorb(left.pop_last());
-            pieces = packed.pieces();
-        }
-        // Nothing fits the released limits, so the packing is undone.
-        if pieces.len() > RELEASED_MAX {
-            pieces = self.pieces();
-            left = counted;
-            left.extend(beyond);
-        }
-        plain.extend(left);
-        plain.extend(pieces);
-        Attributes::of(plain)
+        attributes.extend(self.json().map(|json| (NAME.to_owned(), json)));
+        Attributes::of(attributes)
     }
 
-    fn absorb(&mut self, extensions: impl IntoIterator<Item = (String, String)>) {
-        self.members.extend(extensions.into_iter().map(|(name, value)| (name, Some(value))));
-    }
-
-    /// Encodes the extras as JSON, split into attributes.
-    fn pieces(&self) -> BTreeMap<String, String> {
+    /// Encodes the extras as the value of an attribute. `None` if there are none.
+    fn json(&self) -> Option<String> {
         let mut members: BTreeMap<&str, Option<&str>> =
             self.members.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         if self.form != Form::Plain {
             members.insert(DATA, Some(self.form.word()));
         }
         if members.is_empty() {
-            return BTreeMap::new();
+            return None;
         }
         let json = serde_json::to_string(&members).unwrap_or_else(|error| unreachable!("texts are JSON: {error}"));
         // Attributes have no control characters, and JSON escapes only some of them.
@@ -112,13 +75,7 @@ impl Extras {
             }
             text
         });
-        let (mut pieces, mut rest) = (BTreeMap::new(), text.as_str());
-        while !rest.is_empty() {
-            let (piece, after) = rest.split_at(super::truncate(rest, RELEASED_VALUE_BYTES_MAX).len());
-            pieces.insert(piece_name(pieces.len()), piece.to_owned());
-            rest = after;
-        }
-        pieces
+        Some(text)
     }
 
     /// Splits an event's attributes into its extras and the others.
@@ -153,9 +110,10 @@ fn is_piece_name(name: &str) -> bool {
     number.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Whether an event has a field of this name.
-fn is_taken(name: &str) -> bool {
-    matches!(Attributes::default().with(name, ""), Err(AttributeError::Taken(_)))
+/// Whether an extension cannot be an attribute of its own, but a member of the extras. One with an invalid name cannot be either.
+fn is_extra(name: &str, value: &str) -> bool {
+    let refusal = Attributes::default().with(name, value).err();
+    is_piece_name(name) || refusal.is_some_and(|refusal| !matches!(refusal, AttributeError::Name(_)))
 }
 
 #[cfg(test)]
@@ -164,12 +122,6 @@ mod tests {
 
     fn extensions(count: usize, value: &str) -> BTreeMap<String, String> {
         (0..count).map(|number| (format!("ext{number}"), value.to_owned())).collect()
-    }
-
-    /// As a released version reads attributes.
-    fn is_released(attributes: &Attributes) -> bool {
-        let counted = attributes.iter().filter(|(name, _)| !UNCOUNTED.contains(name)).count();
-        counted <= 16 && attributes.iter().all(|(name, value)| name.len() <= 20 && value.len() <= 1_024)
     }
 
     fn there_and_back(extras: &Extras, given: &BTreeMap<String, String>) -> Attributes {
@@ -190,17 +142,33 @@ mod tests {
     }
 
     #[test]
-    fn what_released_versions_would_refuse_is_packed_such_that_they_take_it() {
+    fn only_what_cannot_be_an_attribute_goes_into_the_extras() {
         let mut extras = Extras { form: Form::Absent, ..Extras::default() };
         extras.keep_absence("subject");
         extras.keep("sequence", "0007");
-        let long = BTreeMap::from([("iodebeziumtxtotalorder".to_owned(), "é".repeat(2_000))]);
-        for given in [extensions(17, "1"), extensions(100, "é"), extensions(15, "1"), long, extensions(12, "\u{85}\"")]
-        {
-            assert!(is_released(&there_and_back(&extras, &given)), "{given:?}");
+        let one = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
+        let long = "é".repeat(2_000);
+        for (given, plain) in [
+            (extensions(100, "é"), 100),
+            (one("iodebeziumtxtotalorder", &long), 1),
+            (extensions(12, "\u{85}\""), 0),
+            (one("datacontenttype", &long), 0),
+            (one("cloudevent2", "x"), 0),
+        ] {
+            assert_eq!(there_and_back(&extras, &given).iter().count(), plain + 1, "{given:?}");
         }
-        let large = there_and_back(&extras, &extensions(60, &"x".repeat(1_000)));
-        assert!(!is_released(&large) && large.get("ext59").is_some(), "there is no room for it elsewhere");
+        assert!(matches!(extras.with(one("Not-a-name", "\n")), Err(AttributeError::Name(_))));
+    }
+
+    #[test]
+    fn extras_that_are_stored_in_pieces_are_read() {
+        let pieces = [("cloudevent", r#"{"ext":"a"#), ("cloudevent2", r#"b","subj"#), ("cloudevent3", r#"ect":null}"#)];
+        let stored = pieces.into_iter().chain([("other", "1")]).map(|(name, value)| (name.into(), value.into()));
+        let attributes = Attributes::of(stored.collect()).expect("fits");
+        let mut extras = Extras::default();
+        extras.keep("ext", "ab");
+        extras.keep_absence("subject");
+        assert_eq!(Extras::of(&attributes), (extras, BTreeMap::from([("other", "1")])));
     }
 
     #[test]
