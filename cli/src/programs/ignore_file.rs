@@ -1,62 +1,86 @@
-//! Matches paths against `.dockerignore` and `.gitignore`. Files that they exclude are left out of a report, as are
-//! files for which the match is in doubt.
+//! Matches paths against `.dockerignore` and `.gitignore`. Files that they exclude are left out of a report.
 
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
 };
 
-/// The patterns of one ignore file. The `bool` is true for an exception (`!pattern`).
-pub(super) struct IgnoreFile(Vec<(String, bool)>);
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+
+/// The patterns of a `.dockerignore`.
+pub(super) struct IgnoreFile(Gitignore);
 
 impl IgnoreFile {
     pub(super) fn parse(text: &str) -> Self {
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.starts_with('#'));
-        let pattern = |line: &str| line.trim_start_matches('!').trim_start_matches("./").trim_matches('/').to_owned();
-        Self(lines.map(|line| (pattern(line), line.starts_with('!'))).collect())
+        let mut patterns = GitignoreBuilder::new(".");
+        for line in text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.starts_with('#')) {
+            // A line that is no valid pattern matches nothing, as in a `.gitignore`.
+            let _ = patterns.add_line(None, &as_gitignore(line));
+        }
+        Self(patterns.build().unwrap_or_else(|_| Gitignore::empty()))
     }
 
     /// Whether the last pattern that matches `path` excludes it. The path is relative to the ignore file's folder.
     pub(super) fn has(&self, path: &Path) -> bool {
-        let last = self.0.iter().rfind(|(pattern, _)| fits(pattern.as_bytes(), path.as_os_str().as_encoded_bytes()));
-        last.is_some_and(|(_, is_exception)| !is_exception)
+        self.0.matched(path, false).is_ignore()
     }
 }
 
 /// Caches the parsed `.gitignore` of each folder.
 #[derive(Default)]
-pub(super) struct GitIgnoreFiles(BTreeMap<PathBuf, IgnoreFile>);
+pub(super) struct GitIgnoreFiles(BTreeMap<PathBuf, Gitignore>);
 
 impl GitIgnoreFiles {
     /// Whether the `.gitignore` of any folder above `path` excludes it.
     pub(super) fn has(&mut self, path: &Path) -> bool {
         let path = std::path::absolute(path).unwrap_or_default();
+        let is_folder = path.is_dir();
         path.ancestors().skip(1).any(|folder| {
-            let read = || IgnoreFile::parse(&fs::read_to_string(folder.join(".gitignore")).unwrap_or_default());
-            let file = self.0.entry(folder.to_owned()).or_insert_with(read);
-            // A pattern without a slash holds at any depth.
-            let candidates = [path.strip_prefix(folder).ok(), path.file_name().map(Path::new)];
-            candidates.into_iter().flatten().any(|candidate| file.has(candidate))
+            let file = self.0.entry(folder.to_owned()).or_insert_with(|| Gitignore::new(folder.join(".gitignore")).0);
+            file.matched(&path, is_folder).is_ignore()
         })
     }
 }
 
-/// Whether the glob `pattern` matches the whole of `path`.
-fn fits(pattern: &[u8], path: &[u8]) -> bool {
-    match (pattern, path) {
-        ([], _) => path.is_empty(),
-        // `**/` skips whole folders, `**` skips anything, and `*` skips anything but a slash.
-        ([b'*', b'*', b'/', rest @ ..], _) => {
-            (0..path.len()).any(|at| (at == 0 || path[at - 1] == b'/') && fits(rest, &path[at..]))
+/// Translates a pattern of Docker. It always starts at its file's folder, a slash at its end means nothing, and `**.key`
+/// holds at any depth.
+fn as_gitignore(line: &str) -> String {
+    let (negation, pattern) = line.strip_prefix('!').map_or(("", line), |pattern| ("!", pattern.trim_start()));
+    let mut translated = negation.to_owned();
+    for name in pattern.split('/').filter(|name| !["", "."].contains(name)) {
+        match name.strip_prefix("**") {
+            Some(ending) if !ending.is_empty() => translated.extend(["/**/*", ending]),
+            _ => translated.extend(["/", name]),
         }
-        ([b'*', b'*', rest @ ..], _) => (0..=path.len()).any(|at| fits(rest, &path[at..])),
-        ([b'*', rest @ ..], _) => (0..=path.len()).any(|at| !path[..at].contains(&b'/') && fits(rest, &path[at..])),
-        // A character class such as `[a-z]` is treated as matching any character.
-        ([b'[', rest @ ..], [_, path @ ..]) => {
-            rest.iter().position(|it| *it == b']').is_some_and(|end| fits(&rest[end + 1..], path))
+    }
+    translated
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use dacapo_testkit::Scratch;
+
+    use super::*;
+
+    #[test]
+    fn patterns_of_docker_start_at_their_folder() {
+        let file = IgnoreFile::parse("\u{feff}local.py\r\n# a.py\n\n ./keys/ \n**.key\n**/s[e]*\n!settings.py\n");
+        for path in ["local.py", "keys", "a.key", "app/a.key", "secret.py", "app/settings.py"] {
+            assert!(file.has(Path::new(path)), "{path}");
         }
-        ([wanted, rest @ ..], [letter, path @ ..]) => (wanted == letter || *wanted == b'?') && fits(rest, path),
-        (_, []) => false,
+        for path in ["app/local.py", "a.py", "shop.py", "settings.py"] {
+            assert!(!file.has(Path::new(path)), "{path}");
+        }
+    }
+
+    #[test]
+    fn patterns_of_git_hold_in_all_folders_below() {
+        let project = Scratch::new("gitignore");
+        fs::write(project.join(".gitignore"), "\u{feff}local.*\r\n/top.py\r\n!local.js\r\n").unwrap();
+        let mut files = GitIgnoreFiles::default();
+        let paths = ["local.py", "app/local.py", "top.py", "app/top.py", "app/local.js"];
+        assert_eq!(paths.map(|path| files.has(&project.join(path))), [true, true, true, false, false]);
     }
 }

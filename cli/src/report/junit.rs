@@ -1,4 +1,7 @@
 //! `sim --junit`: writes the result as JUnit XML, which CI servers display. Each property becomes a test case.
+//!
+//! The XML is written here, in [`document`]. `quick-junit` would add five packages for that one function, and it drops
+//! tabs and other control characters from messages.
 
 use std::{
     cell::RefCell,

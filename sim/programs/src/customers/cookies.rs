@@ -1,9 +1,6 @@
 //! The cookies of customers. They are stored per service, as a browser stores them per site.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, SystemTime},
-};
+use std::{collections::BTreeMap, time::SystemTime};
 
 use dacapo_core::ServiceName;
 use dacapo_properties::Operation;
@@ -42,21 +39,16 @@ impl Cookies {
     /// Stores the `Set-Cookie` headers of a response. `Domain` and `Secure` are ignored in a run.
     pub(super) fn store(&mut self, visit: Visit<'_>, headers: &[(String, String)]) {
         for (_, header) in headers.iter().filter(|(name, _)| name == "set-cookie") {
-            let mut parts =
-                header.split(';').map(|part| part.split_once('=').map(|(name, value)| (name.trim(), value.trim())));
-            let Some((name, value)) = parts.next().flatten() else { continue };
-            let attribute = |wanted: &str| {
-                parts.clone().flatten().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
-            };
+            let Ok(cookie) = cookie::Cookie::parse(header.as_str()) else { continue };
             let folder = visit.path().rsplit_once('/').map_or("", |(folder, _)| folder);
-            let path = attribute("path").filter(|path| path.starts_with('/')).unwrap_or(folder).trim_end_matches('/');
-            let expires = match attribute("max-age").and_then(|seconds| seconds.parse::<i64>().ok()) {
-                Some(seconds) => visit.now.checked_add(Duration::from_secs(seconds.max(0).unsigned_abs())),
-                // Some servers write the date with dashes.
-                None => attribute("expires").and_then(|date| httpdate::parse_http_date(&date.replace('-', " ")).ok()),
+            let path = cookie.path().filter(|path| path.starts_with('/')).unwrap_or(folder).trim_end_matches('/');
+            let expires = match cookie.max_age() {
+                // The parser makes 0 of a negative age.
+                Some(age) => visit.now.checked_add(age.unsigned_abs()),
+                None => cookie.expires_datetime().map(SystemTime::from),
             };
-            let key = (visit.customer, visit.service.clone(), path.to_owned(), name.to_owned());
-            self.0.insert(key, Cookie { value: value.to_owned(), expires });
+            let key = (visit.customer, visit.service.clone(), path.to_owned(), cookie.name().to_owned());
+            self.0.insert(key, Cookie { value: cookie.value().to_owned(), expires });
         }
     }
 
@@ -76,6 +68,8 @@ impl Cookies {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
@@ -95,7 +89,16 @@ mod tests {
         assert_eq!(cookies.get(at(15, "/cart")), ["session=a=b"]);
         assert!(cookies.get(Visit { customer: 0, ..at(11, "/") }).is_empty());
         assert!(cookies.get(Visit { service: &other, ..at(11, "/") }).is_empty());
-        cookies.store(at(20, "/logout"), &set("session=; Path=/; Expires=Thu, 01-Jan-1970 00:00:01 GMT"));
-        assert!(cookies.get(at(20, "/")).is_empty());
+        for ending in [
+            "Expires=Thu, 01 Jan 1970 00:00:01 GMT",
+            "Expires=Thu, 01-Jan-1970 00:00:01 GMT",
+            "Expires=Thursday, 01-Jan-70 00:00:01 GMT",
+            "Max-Age=-1",
+        ] {
+            cookies.store(at(20, "/"), &set("session=\"a\"; Max-Age=99999999999999999999"));
+            assert_eq!(cookies.get(at(20, "/")), ["session=\"a\""]);
+            cookies.store(at(20, "/logout"), &set(&format!("session=; Path=/; {ending}")));
+            assert!(cookies.get(at(20, "/")).is_empty(), "{ending}");
+        }
     }
 }
