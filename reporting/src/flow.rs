@@ -21,11 +21,11 @@ use dacapo_core::{
     timer,
     unordered::Unordered,
 };
+use dacapo_picture::words::{count, grouped};
 
 use crate::{
     log::{Log, LogError},
     progress::{Progress, beginning, called, ending, step_name},
-    words::{count, grouped},
     workflows::{Part, WorkflowCounts},
 };
 

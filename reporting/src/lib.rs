@@ -16,10 +16,10 @@
 //! | [`workflows`], `progress`, `flow` | workflows by their variants; what they wait for; their types as a graph |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
-//! | [`declared`], [`money`], `forgery` | which events move money; tracing it; payments without a request |
-//! | [`symbols`], [`words`], [`calendar`] | how services, numbers and times are shown |
+//! | [`money`], `forgery` | tracing money; payments without a request |
+//! | [`symbols`] | how services are shown |
 //! | [`draw`] | SVG drawings |
-//! | [`run`](mod@run) | recorded runs: manifest, trace, store; the state of each node, the messages |
+//! | [`run`](mod@run) | writing recorded runs, and opening their stores |
 //! | [`page`] | HTML pages |
 //! | [`export`] | runs and events as single files |
 //! | [`ask`], [`site`], [`server`] | requests, routes, HTTP server |
@@ -49,17 +49,3 @@ pub mod survey;
 pub mod symbols;
 pub mod tree;
 pub mod workflows;
-
-pub use dacapo_picture::{calendar, declared, story, words};
-
-/// The former name of [`outcomes`].
-#[deprecated(note = "renamed to `outcomes`")]
-pub mod fared {
-    pub use crate::outcomes::{Handling, Outcomes as Fares, State};
-}
-
-/// The former name of [`symbols`].
-#[deprecated(note = "renamed to `symbols`")]
-pub mod cast {
-    pub use crate::symbols::{Symbol as Look, Symbols as Cast, glyph, mark};
-}

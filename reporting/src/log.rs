@@ -21,13 +21,15 @@ use dacapo_core::{
     recorded::Answered,
     store::{Completion, LaneRecord, Query, QueryPage, Reader as _, StoreError, Taken},
 };
-use dacapo_picture::causes::wrote;
+use dacapo_picture::{
+    causes::wrote,
+    run::{Run, conflicts},
+};
 
 use crate::{
     filter::{Filter, NoFilter},
     forgery::Scan,
     outcomes::{Handling, Outcomes},
-    run::{Run, conflicts},
 };
 
 /// At most this many events are scanned for one page when a filter matches few. That takes about a tenth of a second.
@@ -112,7 +114,7 @@ pub struct Found {
     /// Newest first.
     pub events: Vec<Arc<Event>>,
     /// How services processed these events.
-    pub fares: Outcomes,
+    pub outcomes: Outcomes,
     /// There may be older ones than this position.
     pub older: Option<Position>,
     /// There may be newer ones than this position.
@@ -314,7 +316,7 @@ impl Log {
             Anchor::After(position) => (last_shown.or(Some(Position(position.0.saturating_add(1)))), beyond),
         };
         let outcomes = self.outcomes(&events, &standing)?;
-        Ok(Found { events, fares: outcomes, older, newer, looked_at: scanned, gave_up, end: standing.end })
+        Ok(Found { events, outcomes, older, newer, looked_at: scanned, gave_up, end: standing.end })
     }
 
     /// Returns the matching events after a position, oldest first, and the position from which a follower continues.
@@ -480,12 +482,6 @@ impl Log {
             outcomes.put_conflicts(event.position, times.copied().unwrap_or(0));
         }
         Ok(outcomes)
-    }
-
-    /// The former name of [`Self::outcomes`].
-    #[deprecated(note = "renamed to `outcomes`")]
-    pub fn fares(&mut self, events: &[Arc<Event>], standing: &Standing) -> Result<Outcomes, StoreError> {
-        self.outcomes(events, standing)
     }
 
     /// The newest events, in order; fewer if their payloads are large.

@@ -13,11 +13,9 @@ use dacapo_core::{
     Event, Position,
     store::{Query, StoreError},
 };
+use dacapo_picture::declared::{Declared, Flow};
 
-use crate::{
-    declared::{Declared, Flow},
-    log::Log,
-};
+use crate::log::Log;
 
 /// One search reads about this many events at most.
 pub const EVENTS_MAX: usize = 3_000;

@@ -148,10 +148,4 @@ impl Outcomes {
                 .collect(),
         }
     }
-
-    /// The former name of [`Self::for_filter`].
-    #[deprecated(note = "renamed to `for_filter`")]
-    pub fn fared(&self, position: Position) -> EventOutcomes {
-        self.for_filter(position)
-    }
 }

@@ -19,12 +19,11 @@ use dacapo_core::{
     store::{Commit, Store as _, StoreError},
     trace::{self, Record, What},
 };
+use dacapo_picture::{
+    detail::{BREACH, DETAIL, Detail, PACKETS, STATES, STORY},
+    run::{LOG, MANIFEST, Manifest, Run, RunError, TRACE, has_bus, id_of},
+};
 use dacapo_service::invariants::Declarations;
-
-use dacapo_picture::detail::{BREACH, STATES, STORY};
-#[doc(hidden)]
-pub use dacapo_picture::detail::{DETAIL, Detail, PACKETS};
-pub use dacapo_picture::run::*;
 
 use crate::log::Log;
 
@@ -58,17 +57,11 @@ pub(crate) fn judged_log(run: &Run) -> Result<Log, StoreError> {
     Ok(log.with_violation(Some(problem)))
 }
 
-/// Writes a run into a directory, replacing any run that is there.
+/// Writes a run and the detail of its programs into a directory, replacing any run that is there.
 ///
 /// Two campaigns may find the same failure at the same time, and either may be killed meanwhile. So each process writes
 /// into a directory of its own, and moves the files when they are complete.
-pub fn write(path: &Path, manifest: &Manifest, records: Vec<Record>) -> Result<Run, RunError> {
-    write_with(path, manifest, records, Detail::NONE)
-}
-
-/// Writes a run as [`write()`] does, with the detail of its programs.
-#[doc(hidden)]
-pub fn write_with(path: &Path, manifest: &Manifest, records: Vec<Record>, detail: &Detail) -> Result<Run, RunError> {
+pub fn write(path: &Path, manifest: &Manifest, records: Vec<Record>, detail: &Detail) -> Result<Run, RunError> {
     let io = |doing, source| RunError::Io { doing, path: path.to_owned(), source };
     let staging = path.join(format!("unfinished-{}", process::id()));
     fs::create_dir_all(&staging).map_err(|source| io("make", source))?;

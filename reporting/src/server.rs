@@ -82,39 +82,12 @@ struct ViewerState {
     followers: Arc<Semaphore>,
 }
 
-/// Builds the routes. `hosts` are names under which the viewer may be reached, besides `localhost` and IP addresses.
-pub fn router(shown: Shown, hosts: Vec<String>) -> Result<Router, ViewError> {
-    router_with(shown, &Services::new(), hosts)
-}
-
-/// Builds routes that also show the states of keys in these services.
-pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Result<Router, ViewError> {
-    router_with_bus(shown, services, None, hosts)
-}
-
-/// Builds the routes as [`router_with`] does. The overview queries this bus.
-pub fn router_with_bus(
-    shown: Shown,
-    services: &Services,
-    bus: Option<&Arc<dyn RunningBus>>,
-    hosts: Vec<String>,
-) -> Result<Router, ViewError> {
-    router_with_campaigns(shown, services, bus, Campaigns::default(), hosts)
-}
-
-/// Makes the routes as [`router_with_bus`] does. The store's variants are compared with those of these campaigns.
-pub fn router_with_campaigns(
-    shown: Shown,
-    services: &Services,
-    bus: Option<&Arc<dyn RunningBus>>,
-    campaigns: Campaigns,
-    hosts: Vec<String>,
-) -> Result<Router, ViewError> {
-    router_with_monitor(shown, services, bus, campaigns, None, hosts)
-}
-
-/// Makes the routes as [`router_with_campaigns`] does. Workflows are those that this monitor of the store judges.
-pub fn router_with_monitor(
+/// Builds the routes.
+///
+/// * Pages of keys show their states in `services`, and the overview queries `bus`.
+/// * The store's variants are compared with those of `campaigns`. Its workflows are those that `monitor` judges.
+/// * `hosts` are names under which the viewer may be reached, besides `localhost` and IP addresses.
+pub fn router(
     shown: Shown,
     services: &Services,
     bus: Option<&Arc<dyn RunningBus>>,

@@ -11,14 +11,17 @@ use std::{
 
 use dacapo_backends::overview::Overview;
 use dacapo_check::Monitor;
-use dacapo_core::{CorrelationId, Event, EventType, Position, store::StoreError};
-use dacapo_picture::frame::without_direction_marks;
+use dacapo_core::{CorrelationId, Event, EventType, Position, store::StoreError, uri::encoded};
+use dacapo_picture::{
+    declared::Declared,
+    frame::{SCRIPT, STYLE, without_direction_marks},
+    run::{self, Manifest, Run, RunError},
+};
 use maud::{Markup, html};
 
 use crate::{
     ask::Ask,
     code::Services,
-    declared::Declared,
     export,
     filter::Filter,
     forgery::Scan,
@@ -28,7 +31,6 @@ use crate::{
         frame::{self, Head, Here},
         workflows::one::{self, Sources},
     },
-    run::{self, Manifest, Run, RunError},
     workflows::Campaigns,
 };
 
@@ -74,6 +76,8 @@ pub enum Kind {
     Svg,
     /// A graph for graphviz.
     Dot,
+    /// The data of a page.
+    Json,
     /// Events or records, a line each.
     JsonLines,
     /// A page to save.
@@ -89,13 +93,14 @@ impl Kind {
             Self::Script => "text/javascript; charset=utf-8",
             Self::Svg => "image/svg+xml",
             Self::Dot => "text/vnd.graphviz; charset=utf-8",
+            Self::Json => "application/json",
             Self::JsonLines => "application/x-ndjson",
         }
     }
 
     /// Whether it is to be saved, not shown.
     pub const fn is_download(self) -> bool {
-        matches!(self, Self::Svg | Self::Dot | Self::JsonLines | Self::File)
+        matches!(self, Self::Svg | Self::Dot | Self::Json | Self::JsonLines | Self::File)
     }
 }
 
@@ -223,11 +228,11 @@ impl Site {
         let path: Vec<&str> = ask.path.iter().map(String::as_str).collect();
         let (services, campaigns) = (self.services.clone(), Arc::clone(&self.campaigns));
         match path[..] {
-            ["viewer.css"] => Ok(Reply::of(Kind::Css, frame::STYLE.to_owned())),
-            ["viewer.js"] => Ok(Reply::of(Kind::Script, frame::SCRIPT.to_owned())),
+            ["viewer.css"] => Ok(Reply::of(Kind::Css, STYLE.to_owned())),
+            ["viewer.js"] => Ok(Reply::of(Kind::Script, SCRIPT.to_owned())),
             ["help"] => Ok(Reply::page(page::help::page())),
             [] if self.log.is_none() => Ok(Reply::redirect(match &self.shown.first {
-                Some(id) => format!("/run/{}", crate::words::encoded(id)),
+                Some(id) => format!("/run/{}", encoded(id)),
                 None => "/runs".to_owned(),
             })),
             ["runs"] => {
@@ -244,7 +249,7 @@ impl Site {
                 let declared = self.shown.declared.clone();
                 let opened = self.open_run(id)?;
                 let name = format!("the log of {}", opened.run.manifest.name);
-                let base = format!("/in/{}", crate::words::encoded(id));
+                let base = format!("/in/{}", encoded(id));
                 let log = opened.log.as_mut().ok_or_else(|| {
                     PageError::Missing("no bus took part in this run, so that there are no events".to_owned())
                 })?;
@@ -290,7 +295,7 @@ impl Site {
                 self.runs.clear();
             }
             let run = Arc::new(Run::open(&path)?);
-            let log = run.has_bus().then(|| run::judged_log(&run)).transpose()?;
+            let log = run.has_bus().then(|| crate::run::judged_log(&run)).transpose()?;
             self.runs.insert(id.to_owned(), RunWithLog { run, log });
         }
         self.runs.get_mut(id).ok_or_else(missing)
@@ -306,7 +311,7 @@ impl Site {
             Some("svg") => return Ok(Reply::of(Kind::Svg, export::svg::run(&run, None))),
             _ => {}
         }
-        let base = format!("/in/{}", crate::words::encoded(id));
+        let base = format!("/in/{}", encoded(id));
         let body = page::run::body(&run, declared.as_ref(), ask, Some(&base))?;
         let title = match &run.manifest.violation {
             Some(violation) => format!("{}: {}", run.manifest.name, violation.property),
@@ -315,7 +320,7 @@ impl Site {
         let Some(log) = &mut opened.log else { return Ok(Reply::page(frame::alone(&title, &body))) };
         let mut context = PageContext::new(log, declared.as_ref(), &base, &run.manifest.name)?;
         context.has_runs = true;
-        Ok(Reply::page(frame::page(&context, &Head { title: &title, here: Here::Runs, filter: "" }, &body)))
+        Ok(Reply::page(frame::page(&context, &Head::at(Here::Runs, &title), &body)))
     }
 
     fn compare(&mut self, ask: &Ask) -> Result<Reply, PageError> {
@@ -357,7 +362,7 @@ fn route_log(
         return Ok(reply);
     }
     let page = match path {
-        [] | ["overview" | "waiting"] => page::overview::of(context, sources)?,
+        [] | ["overview" | "waiting"] => page::overview::show(context, sources)?,
         ["events"] => match one::search_redirect(context, ask)? {
             Some(id) => return Ok(Reply::redirect(id)),
             None => page::events::show(context, ask)?,
@@ -373,10 +378,10 @@ fn route_log(
         ["correlation", id] if ask.get("as").is_some() => return export_correlation(context, id, ask),
         ["correlation", id] => page::correlation::show(context, id, ask)?,
         ["closure", id] => page::closure::show(context, id, ask)?,
-        ["key", key] => page::key::with_states(context, services, key, ask)?,
+        ["key", key] => page::key::show(context, services, key, ask)?,
         ["forms", name] => page::past::forms(context, name)?,
         ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
-        ["service", name] => page::service::show_with_code(context, services, bus, name)?,
+        ["service", name] => page::service::show(context, services, bus, name)?,
         ["workflows"] => return page::workflows::list::show(context, campaigns, ask),
         ["variant", id] => page::workflows::variant::show(context, campaigns, id, ask)?,
         ["workflow"] => return one::show_id(context, sources),
@@ -406,9 +411,7 @@ fn export_correlation(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Res
     Ok(match ask.get("as") {
         Some("jsonl") => Reply::of(Kind::JsonLines, export::lines::events(&events)),
         Some("dot") => Reply::of(Kind::Dot, export::dot::graph(&graph)),
-        Some("svg") => {
-            Reply::of(Kind::Svg, export::svg::graph_with(&graph, &context.cast, &outcomes, context.declared))
-        }
+        Some("svg") => Reply::of(Kind::Svg, export::svg::graph(&graph, &context.symbols, &outcomes, context.declared)),
         other => {
             return Err(PageError::Asked(format!("there is no format {other:?}; use svg, dot or jsonl")));
         }

@@ -78,7 +78,7 @@ pub struct Survey {
     /// The newest events, newest first.
     pub newest: Vec<Arc<Event>>,
     /// How services processed the newest events.
-    pub fares: Outcomes,
+    pub outcomes: Outcomes,
 }
 
 /// At most this many slow correlations are reported.
@@ -100,7 +100,7 @@ impl Survey {
             slow: slowest(&events),
             flows: Flows::new(),
             newest: events.iter().rev().take(NEWEST_MAX).cloned().collect(),
-            fares: Outcomes::default(),
+            outcomes: Outcomes::default(),
         };
         let type_at: BTreeMap<Position, String> =
             events.iter().map(|event| (event.position, event.event_type.to_string())).collect();
@@ -113,8 +113,8 @@ impl Survey {
             handled.took_us.sort_unstable();
         }
         for event in &survey.newest {
-            survey.fares.put(event.position, outcomes.of(event.position).to_vec());
-            survey.fares.put_conflicts(event.position, outcomes.conflicts(event.position));
+            survey.outcomes.put(event.position, outcomes.of(event.position).to_vec());
+            survey.outcomes.put_conflicts(event.position, outcomes.conflicts(event.position));
         }
         Ok(survey)
     }

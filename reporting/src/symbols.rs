@@ -39,12 +39,6 @@ impl Symbols {
         self.0.get(name).cloned().unwrap_or_else(unknown)
     }
 
-    /// The former name of [`Self::symbol`].
-    #[deprecated(note = "renamed to `symbol`")]
-    pub fn look(&self, name: &str) -> Symbol {
-        self.symbol(name)
-    }
-
     /// Names and symbols, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Symbol)> {
         self.0.iter().map(|(name, symbol)| (name.as_str(), symbol))

@@ -1,11 +1,9 @@
 //! The causation graph as indented text, for the terminal and for screen readers.
 
 use dacapo_core::Event;
+use dacapo_picture::words::{grouped, signed};
 
-use crate::{
-    graph::{Graph, Problem},
-    words::{grouped, signed},
-};
+use crate::graph::{Graph, Problem};
 
 /// Lines are indented at most this deep, and deeper ones state their depth. Otherwise a chain's text would grow quadratically.
 const INDENT_MAX: usize = 24;

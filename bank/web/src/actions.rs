@@ -15,8 +15,9 @@ use dacapo_core::Position;
 use serde_json::json;
 
 use crate::{
+    amount::amount,
     ledger::{Ledger, Status},
-    outcome::{Outcome, amount, pounds},
+    outcome::{Outcome, pounds},
     service_client::{self, ServiceAddresses, ServiceRequest},
     shared_ledger::SharedLedger,
     typed,

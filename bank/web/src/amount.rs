@@ -13,7 +13,7 @@ const POUNDS: [&str; 2] = ["£", "GBP"];
 const DIGITS_MAX: usize = 14;
 
 /// Parses an amount of at least a penny. The error is a sentence for people.
-pub fn amount(typed: &str) -> Result<Pence, String> {
+pub(crate) fn amount(typed: &str) -> Result<Pence, String> {
     let text = typed::word(typed);
     if text.is_empty() {
         return Err("Write an amount, such as 12.50.".to_owned());

@@ -39,35 +39,3 @@ pub mod vault;
 pub use outcome::Outcome;
 pub use shared_ledger::SharedLedger;
 pub use site::{Site, SiteConfig};
-
-/// The former name of [`SharedLedger`].
-#[deprecated(note = "renamed to `SharedLedger`")]
-pub type Books = SharedLedger;
-
-/// The former name of [`shared_ledger`].
-#[deprecated(note = "renamed to `shared_ledger`")]
-pub mod books {
-    pub use crate::shared_ledger::SharedLedger as Books;
-}
-
-/// The former name of [`service_client`].
-#[deprecated(note = "renamed to `service_client`")]
-pub mod doors {
-    pub use crate::service_client::ServiceAddresses as Doors;
-}
-
-/// The former name of [`actions`].
-#[deprecated(note = "renamed to `actions`")]
-pub mod teller {
-    pub use crate::actions::{
-        Action as Deed, ActionHandler as Teller, Fields, REFERENCE_MAX, REQUEST_DIGITS, payment_of,
-    };
-}
-
-/// The former name of [`chaos`].
-#[deprecated(note = "renamed to `chaos`")]
-pub mod weather {
-    pub use crate::chaos::{
-        ChaosCommand as Wish, ChaosControl as Maker, ChaosStatus as Weather, Report, channel as weather,
-    };
-}

@@ -8,8 +8,6 @@ use dacapo_bank::{
 use dacapo_core::Position;
 use serde::Serialize;
 
-pub use crate::amount::amount;
-
 /// The outcome of an action, with a sentence for people.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
@@ -86,6 +84,7 @@ pub fn pounds(pence: Pence) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::amount::amount;
 
     #[test]
     fn amounts_are_read_as_people_write_them() {

@@ -47,7 +47,7 @@ pub fn among(events: &[Arc<Event>]) -> Vec<Option<usize>> {
 pub fn wrote(answer: &Event) -> impl Fn(&Event) -> bool {
     let answered = Answered::of(answer);
     let is_response = answered.is_some();
-    // Older versions did not record the number of emitted events. Then the time decides: all events of a batch share it.
+    // A stored record may lack the number of emitted events. Then the time decides: all events of a batch share it.
     let emitted = answered.and_then(|answered| answered.request).map(|asked| asked.emitted);
     move |event| {
         is_response

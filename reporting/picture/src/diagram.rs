@@ -163,13 +163,6 @@ impl<'a> Diagram<'a> {
         Self { run, rows, lanes, lane_x, slots, by_step, middles, lane: lane_width, chars_max }
     }
 
-    /// Returns the diagram unchanged.
-    #[deprecated(note = "every diagram has all its words")]
-    #[must_use]
-    pub fn in_full(self) -> Self {
-        self
-    }
-
     fn text_x(&self) -> i32 {
         self.lane_x.values().max().copied().unwrap_or(20) + self.lane / 2 + 12
     }

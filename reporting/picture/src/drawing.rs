@@ -41,13 +41,6 @@ impl<'a> Drawing<'a> {
         self
     }
 
-    /// Returns the drawing unchanged.
-    #[deprecated(note = "every drawing has all its words")]
-    #[must_use]
-    pub fn in_full(self) -> Self {
-        self
-    }
-
     /// Whether rows are HTML, which wraps, instead of SVG, which zooms.
     pub fn is_by_host(&self) -> bool {
         matches!(self, Self::ByHost(_))

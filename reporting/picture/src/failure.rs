@@ -10,6 +10,7 @@ use dacapo_core::{
     bookkeeping::REQUEST_ANSWERED,
     readable::readable,
     trace::{Record, What},
+    uri::encoded,
 };
 use maud::{Markup, html};
 
@@ -19,7 +20,7 @@ use crate::{
     detail::{Breach, Ending},
     rails::{self, EventRows, Line, Notes, Order, Row, Shape, Tone},
     run::Run,
-    words::{clipped, count, encoded},
+    words::{clipped, count},
 };
 
 /// At most this many faults, clock jumps and requests are shown: the newest of each kind.

@@ -30,12 +30,7 @@ pub const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-
 /// Renders the page.
 ///
 /// `causes` are drawings of what caused the violation's events. Only a caller that has the log can provide them.
-pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String {
-    page_with(run, &Detail::of(run), declared, causes)
-}
-
-/// Like `page`, for a run whose detail is not stored in its directory.
-pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[Markup]) -> String {
+pub fn page(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[Markup]) -> String {
     let title = match &run.manifest.violation {
         Some(violation) => format!("{}: {} is violated", run.manifest.name, violation.property),
         None => format!("{} passed", run.manifest.name),

@@ -40,7 +40,6 @@ pub mod requests;
 pub mod run;
 mod said;
 pub mod sections;
-#[doc(hidden)]
 pub mod states;
 pub mod story;
 pub mod summary;

@@ -4,6 +4,7 @@ use dacapo_core::{
     Key,
     finding::{Diagnosis, reworded},
     trace::history::History,
+    uri::encoded,
 };
 use maud::{Markup, html};
 
@@ -14,28 +15,13 @@ use crate::{
     frame::figure,
     run::{Knew, Known, Manifest, Run},
     story,
-    words::{count, encoded, grouped, span},
+    words::{count, grouped, span},
 };
 
 /// Each node's state is shown for at most this many keys.
 const KEYS_MAX: usize = 3;
 /// At most this many changes of state are shown: the last ones before the selected step.
 const CHANGES_MAX: usize = 40;
-
-/// The verdict and the facts of a run.
-pub fn head(run: &Run, base: Option<&str>) -> Markup {
-    html! { (verdict(run)) (facts(run, base)) }
-}
-
-/// Renders the verdict of a run, which comes before everything else on its page.
-pub fn verdict(run: &Run) -> Markup {
-    verdict_with(run, &Detail::of(run))
-}
-
-/// Like `verdict`, for a caller that already has the run's detail.
-pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
-    opening(run, detail, None, None)
-}
 
 /// Renders the top of a run's page. If an id has failed, which `detail.breach` describes, it shows the suspect line and the
 /// id's events, and collapses the story.

@@ -1,7 +1,6 @@
 //! Formats numbers, times and names for people.
 
-use dacapo_core::{WallTime, uri};
-pub use uri::encoded;
+use dacapo_core::WallTime;
 
 use crate::calendar;
 
@@ -78,12 +77,6 @@ pub fn shortened(text: &str, chars_max: usize) -> String {
 /// Whether the sentence of a property says more than its name. An invariant in Lua has no sentence of its own.
 pub fn says_more(sentence: &str, property: &str) -> bool {
     !sentence.contains(&format!("invariant {property}")) && !sentence.starts_with(&format!("{property} holds"))
-}
-
-/// The reverse of [`encoded`]. If `form` is set, `+` is a space. Returns `None` if the result is not UTF-8.
-#[deprecated(note = "use `dacapo_core::uri::decoded`, or `decoded_field` for forms")]
-pub fn decoded(text: &str, form: bool) -> Option<String> {
-    if form { uri::decoded_field(text) } else { uri::decoded(text) }
 }
 
 #[cfg(test)]

@@ -1,18 +1,20 @@
 //! Draws the flow: a box for each type and read model, and an arrow from cause to effect.
 
+use dacapo_picture::{
+    diagram::text_width,
+    words::{clipped, count, grouped, shortened},
+};
 use maud::{Markup, html};
 
 use super::{
     graph::arrow_defs,
     grid,
     routes::{self, Rectangle},
-    text_width,
 };
 use crate::{
     flow::{Arrow, ArrowKind, Flow, Node},
     progress::step_name,
     symbols::{Symbols, glyph},
-    words::{clipped, count, grouped, shortened},
 };
 
 const WIDTH: i32 = 228;

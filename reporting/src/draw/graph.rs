@@ -6,16 +6,19 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{Position, recorded::Answered};
+use dacapo_picture::{
+    declared::Declared,
+    diagram::text_width,
+    words::{count, shortened, signed},
+};
 use maud::{Markup, html};
 
-use super::{curve, text_width};
+use super::curve;
 use crate::{
-    declared::Declared,
-    graph::{Drawn, FoldKind, Folded, Folding, Graph, Node},
+    graph::{Drawn, FoldKind, Folded, Graph, Node},
     layout::{self, Layout, Place},
     outcomes::{Outcomes, State},
     symbols::{Symbols, glyph},
-    words::{count, shortened, signed},
 };
 
 const NODE_HEIGHT: u32 = 48;
@@ -32,9 +35,9 @@ pub struct Picture<'a> {
     /// Which events are drawn, and which are collapsed into a *fold*, a single node.
     pub folded: &'a Folded,
     /// The symbols of services.
-    pub cast: &'a Symbols,
+    pub symbols: &'a Symbols,
     /// How services processed the events.
-    pub fares: &'a Outcomes,
+    pub outcomes: &'a Outcomes,
     /// The address of an event's page.
     pub event: &'a dyn Fn(&Node) -> Option<String>,
     /// The address of the page on which a fold is expanded.
@@ -45,8 +48,13 @@ pub struct Picture<'a> {
 
 impl<'a> Picture<'a> {
     /// Creates a picture without links, as for a file.
-    pub(crate) fn without_links(graph: &'a Graph, folded: &'a Folded, cast: &'a Symbols, fares: &'a Outcomes) -> Self {
-        Self { graph, folded, cast, fares, event: &|_| None, open: &|_| None, selected: None }
+    pub(crate) fn without_links(
+        graph: &'a Graph,
+        folded: &'a Folded,
+        symbols: &'a Symbols,
+        outcomes: &'a Outcomes,
+    ) -> Self {
+        Self { graph, folded, symbols, outcomes, event: &|_| None, open: &|_| None, selected: None }
     }
 }
 
@@ -56,19 +64,8 @@ struct Badge {
     text: String,
 }
 
-/// Draws the graph.
-pub fn draw(picture: &Picture<'_>) -> Markup {
-    draw_with(picture, None)
-}
-
-/// Draws a graph with the default folds, and without the outcomes of services.
-pub fn draw_plainly(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
-    let (folded, fares) = (&graph.fold(&Folding::default()), &Outcomes::default());
-    draw(&Picture { event: link, ..Picture::without_links(graph, folded, symbols, fares) })
-}
-
 /// Draws the graph. If `declared` says what payloads mean, nodes also show amounts of money.
-pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
+pub fn draw(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
     let Picture { graph, folded, .. } = picture;
     let sizes: Vec<(u32, u32)> =
         folded.drawn.iter().map(|drawn| (node_width(picture, declared, drawn), NODE_HEIGHT)).collect();
@@ -186,11 +183,11 @@ fn badges(picture: &Picture<'_>, node: &Node) -> Vec<Badge> {
     let mut badges: Vec<Badge> =
         node.problems.iter().map(|problem| Badge { class: "bad", text: problem.name().to_owned() }).collect();
     badges.extend(picture.graph.mark(node).map(|mark| Badge { class: "bad", text: mark.to_owned() }));
-    let conflicts = picture.fares.conflicts(node.event.position);
+    let conflicts = picture.outcomes.conflicts(node.event.position);
     if conflicts > 0 {
         badges.push(Badge { class: "warn", text: format!("conflict ×{conflicts}") });
     }
-    for handling in picture.fares.of(node.event.position) {
+    for handling in picture.outcomes.of(node.event.position) {
         let (class, text) = match &handling.state {
             State::Completed { attempt, .. } if *attempt > 1 => ("warn", format!("redelivered ×{}", attempt - 1)),
             State::Skipped { .. } => ("warn", "skipped".to_owned()),
@@ -224,7 +221,7 @@ fn node_width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn)
 
 fn draw_event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Markup {
     let event = &node.event;
-    let symbol = picture.cast.symbol(event.source.as_str());
+    let symbol = picture.symbols.symbol(event.source.as_str());
     let Place { x, y } = place;
     let right = x + width as i32;
     let badges = badges(picture, node);

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_picture::{
+    diagram::text_width,
+    words::{count, grouped},
+};
 use maud::{Markup, html};
 
-use super::{
-    routes::{self, Rectangle},
-    text_width,
-};
+use super::routes::{self, Rectangle};
 use crate::{
     layout,
     symbols::{Symbols, glyph},
-    words::{count, grouped},
 };
 
 /// The height of a box.
@@ -33,13 +33,8 @@ pub(crate) struct Edge {
     pub(crate) mark: Option<String>,
 }
 
-/// Draws the map. `link` gives the address of a service's page.
-pub fn draw(flows: &Flows, symbols: &Symbols, link: &dyn Fn(&str) -> Option<String>) -> Markup {
-    draw_services(flows, symbols, link, &|_| Edge::default())
-}
-
-/// Draws the map of services, with marks and links on its edges.
-pub(crate) fn draw_services(
+/// Draws the map of services, with marks and links on its edges. `link` gives the address of a service's page.
+pub(crate) fn draw(
     flows: &Flows,
     symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,

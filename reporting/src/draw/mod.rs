@@ -1,4 +1,4 @@
-//! Drawings in SVG: the causation graph, the maps, the space-time diagram.
+//! Drawings in SVG: the causation graph and the maps.
 //!
 //! They are made on the server, and are always the same for the same data, so that they can be compared. They contain
 //! classes, not styles; the stylesheet defines the look.
@@ -8,21 +8,6 @@ pub mod graph;
 mod grid;
 pub mod map;
 mod routes;
-
-pub use dacapo_picture::diagram as spacetime;
-pub(crate) use dacapo_picture::diagram::text_width;
-
-/// Deprecated: draws the graph instead of lanes.
-#[deprecated(note = "use `graph`")]
-pub mod lanes {
-    pub use super::graph::draw_plainly as draw;
-}
-
-/// Deprecated: draws the graph instead of a timeline.
-#[deprecated(note = "use `graph`")]
-pub mod timeline {
-    pub use super::graph::draw_plainly as draw;
-}
 
 /// A curve that leaves downwards and arrives downwards.
 pub(crate) fn curve(from: (i32, i32), to: (i32, i32)) -> String {

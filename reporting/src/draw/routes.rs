@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use super::text_width;
+use dacapo_picture::diagram::text_width;
 
 /// How far a line between boxes of one row is pulled below that row. It is less than the space between rows.
 const DIP: i32 = 64;

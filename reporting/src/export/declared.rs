@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_check::{Selection, Snapshot, State, Variant};
+use dacapo_picture::calendar;
 use dacapo_service::invariants::Path;
 use serde_json::{Value, json};
 
 use super::workflows::EXAMPLES_MAX;
 use crate::{
-    calendar,
     log::{Log, LogError},
     workflows::{Campaigns, InCampaign},
 };

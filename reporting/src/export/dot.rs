@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use dacapo_core::trace::What;
+use dacapo_picture::{run::Run, words::signed};
 
 use crate::{
     draw,
     flow::{ArrowKind, Flow},
     graph::Graph,
-    run::Run,
 };
 
 /// Writes a causation graph.
@@ -29,7 +29,7 @@ pub fn graph(graph: &Graph) -> String {
     }
     for node in graph.nodes() {
         if let Some(cause) = graph.cause(node.index) {
-            let since = node.since_cause_us.map(crate::words::signed).unwrap_or_default();
+            let since = node.since_cause_us.map(signed).unwrap_or_default();
             let from = graph.nodes()[cause].event.position;
             let _ = writeln!(out, "  e{from} -> e{} [label=\"{since}\"];", node.event.position);
         }

@@ -1,21 +1,24 @@
 //! Runs and events as single HTML pages, which need no network and no other file. The same run gives the same bytes.
 
 use dacapo_core::{json, store::StoreError};
-pub use dacapo_picture::file::alone;
-use dacapo_picture::{detail::Detail, file, frame::zoomable};
+use dacapo_picture::{
+    declared::Declared,
+    detail::Detail,
+    file,
+    frame::zoomable,
+    run::{Knew, Run},
+    words::{count, grouped},
+};
 use maud::{Markup, html};
 
 use crate::{
-    declared::Declared,
     draw::{self, graph::Picture},
     graph::{Folding, Graph, Node},
     log::Log,
     outcomes::Outcomes,
     page::parts,
-    run::{Knew, Run},
     symbols::Symbols,
     tree,
-    words::{count, grouped},
 };
 
 /// The graphs of at most this many correlations are drawn.
@@ -26,7 +29,7 @@ pub fn run(run: &Run, declared: Option<&Declared>) -> Result<String, StoreError>
     let detail = Detail::of(run);
     // If an id has broken a declaration, the page shows its events with their causes already.
     let graphs = if detail.breach.is_some() { Vec::new() } else { draw_graphs(run, declared)? };
-    Ok(file::page_with(run, &detail, declared, &graphs))
+    Ok(file::page(run, &detail, declared, &graphs))
 }
 
 /// A selection of events as a single HTML page: graph, text, table.
@@ -39,7 +42,7 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
         h1.mono { (title) }
         p.faint { (count(graph.nodes().len() as u64, "event", "events"))
             @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the table" } "." }
-        (zoomable("Causation graph", &draw::graph::draw(&picture)))
+        (zoomable("Causation graph", &draw::graph::draw(&picture, None)))
         details.twin { summary { "As text" } pre { @for line in tree::folded_lines(graph) { (line) "\n" } } }
         div.scroll { table {
             thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
@@ -49,7 +52,7 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
             } } }
         } }
     };
-    alone(title, &[], &body)
+    file::alone(title, &[], &body)
 }
 
 /// Draws the correlations of the events that the violation is about, beginning with that of the newest event.
@@ -85,7 +88,7 @@ fn draw_graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, St
             @for event in folded.shown().into_keys().map(|index| &graph.nodes()[index].event) {
                 pre hidden data-payload=(event.position) { (json::pretty(event.data.as_str())) }
             }
-            div.picture { (draw::graph::draw_with(&picture, declared)) }
+            div.picture { (draw::graph::draw(&picture, declared)) }
             details.twin { summary { "As text" } pre { @for line in tree::folded_lines(&graph) { (line) "\n" } } }
         });
     }

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use dacapo_core::{Event, json};
-use dacapo_picture::detail::Detail;
-
-use crate::run::Run;
+use dacapo_picture::{detail::Detail, run::Run};
 
 /// Writes a line for each event, in the format of the bus's HTTP responses.
 pub fn events(events: &[Arc<Event>]) -> String {

@@ -3,14 +3,17 @@
 use std::sync::Arc;
 
 use dacapo_core::Event;
+use dacapo_picture::{
+    declared::Declared,
+    diagram::Diagram,
+    frame::STYLE,
+    run::{Rows, Run},
+};
 
 use crate::{
-    declared::Declared,
-    draw::{self, graph::Picture, spacetime::Diagram},
+    draw::{self, graph::Picture},
     graph::{Folding, Graph},
     outcomes::Outcomes,
-    page::frame::STYLE,
-    run::{Rows, Run},
     symbols::Symbols,
 };
 
@@ -48,28 +51,11 @@ pub(super) fn with_style(svg: &str) -> String {
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{head}<style>{}</style>{rest}\n", STYLE.replace('<', "&lt;"))
 }
 
-/// The causation graph of some events.
-pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes) -> String {
-    graph_with(graph, symbols, outcomes, None)
-}
-
-/// Draws a graph with amounts of money on the cards.
-pub(crate) fn graph_with(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
+/// The causation graph of some events. If `declared` says what payloads mean, it shows amounts of money.
+pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
     let folded = graph.fold(&Folding::default());
     let picture = Picture::without_links(graph, &folded, symbols, outcomes);
-    with_style(&draw::graph::draw_with(&picture, declared).into_string())
-}
-
-/// Deprecated: draws the graph instead of lanes.
-#[deprecated(note = "use `graph`")]
-pub fn lanes(events: &Graph, symbols: &Symbols) -> String {
-    graph(events, symbols, &Outcomes::default())
-}
-
-/// Deprecated: draws the graph instead of a timeline.
-#[deprecated(note = "use `graph`")]
-pub fn timeline(events: &Graph, symbols: &Symbols) -> String {
-    graph(events, symbols, &Outcomes::default())
+    with_style(&draw::graph::draw(&picture, declared).into_string())
 }
 
 /// Draws the space-time diagram of a run: up to `rows_max` rows that end at its point of interest. Without `rows_max`, it
@@ -95,10 +81,4 @@ pub fn run(run: &Run, rows_max: Option<usize>) -> String {
 /// Returns symbols for the sources of these events, for callers that have no list of services.
 pub fn symbols_of(events: &[Arc<Event>]) -> Symbols {
     Symbols::of(events.iter().map(|event| event.source.as_str()))
-}
-
-/// The former name of [`symbols_of`].
-#[deprecated(note = "renamed to `symbols_of`")]
-pub fn cast_of(events: &[Arc<Event>]) -> Symbols {
-    symbols_of(events)
 }

@@ -1,13 +1,13 @@
 //! The workflows of a log as files: their variants as JSON, and their map.
 
 use dacapo_check::Snapshot;
-use dacapo_picture::frame::zoomable;
+use dacapo_picture::{calendar, file::alone, frame::zoomable};
 use maud::html;
 use serde_json::{Value, json};
 
-use super::{dot, html::alone, svg::with_style};
+use super::{dot, svg::with_style};
 use crate::{
-    calendar, draw,
+    draw,
     filter::{Filter, What},
     flow::{Flow, Readers},
     log::{Log, LogError},
@@ -30,13 +30,8 @@ impl Workflows {
         filter.terms.iter().all(|term| !term.negated && matches!(term.what, What::After(_) | What::Before(_)))
     }
 
-    /// Reads the span that a filter names.
-    pub fn read(log: &mut Log, filter: &Filter) -> Result<Self, LogError> {
-        Self::read_with(log, filter, None)
-    }
-
-    /// Reads that span, and lets the map show declared workflows.
-    pub fn read_with(log: &mut Log, filter: &Filter, declared: Option<&Snapshot<'_>>) -> Result<Self, LogError> {
+    /// Reads the span that a filter names. The map also shows the `declared` workflows.
+    pub fn read(log: &mut Log, filter: &Filter, declared: Option<&Snapshot<'_>>) -> Result<Self, LogError> {
         let span = span_of(log, filter)?;
         let standing = log.standing()?;
         let counts = WorkflowCounts::of(log, &standing, span, None)?;

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use dacapo_core::{Event, EventId, json};
+use dacapo_core::{Event, EventId, glob, json};
 
-use super::{Bound, Comparison, EventOutcomes, Field, Filter, Value, What, glob};
+use super::{Bound, Comparison, EventOutcomes, Field, Filter, Value, What};
 
 impl Filter {
     /// Whether the event matches. `outcomes` is read only by `service:` and `status:` terms.
@@ -25,10 +25,10 @@ impl What {
                     Field::Source => event.source.as_str(),
                     Field::Id => event.id.as_str(),
                 };
-                patterns.iter().any(|pattern| glob(pattern, text))
+                patterns.iter().any(|pattern| glob::matches(pattern, text))
             }
             Self::Service(patterns) => {
-                outcomes.services.iter().any(|name| patterns.iter().any(|pattern| glob(pattern, name)))
+                outcomes.services.iter().any(|name| patterns.iter().any(|pattern| glob::matches(pattern, name)))
             }
             Self::Status(statuses) => statuses.iter().any(|status| outcomes.statuses.contains(status)),
             Self::After(Bound::Position(position)) => event.position > *position,
@@ -82,8 +82,8 @@ fn compares(found: &json::Value<'_>, comparison: Comparison, value: &Value) -> b
     }
     let is_like = || match (value, found) {
         (Value::Number(_), _) => false,
-        (Value::Text(pattern), json::Value::Text(text)) => glob(pattern, &text.as_str()),
-        (Value::Text(pattern), other) => glob(pattern, &other.to_string()),
+        (Value::Text(pattern), json::Value::Text(text)) => glob::matches(pattern, &text.as_str()),
+        (Value::Text(pattern), other) => glob::matches(pattern, &other.to_string()),
     };
     match comparison {
         Comparison::Equal => is_like(),

@@ -18,7 +18,6 @@ use std::collections::BTreeSet;
 use dacapo_core::{NameError, Position, WallTime};
 
 /// Whether a text matches a pattern, in which `*` stands for any characters, or none.
-pub use dacapo_core::glob::matches as glob;
 
 /// For `--help`, and for the viewer's page of help.
 pub const HELP: &str = "\
@@ -220,10 +219,6 @@ pub struct EventOutcomes {
     pub statuses: BTreeSet<Status>,
 }
 
-/// The former name of [`EventOutcomes`].
-#[deprecated(note = "renamed to `EventOutcomes`")]
-pub type Fared = EventOutcomes;
-
 /// Why a text is not a valid filter.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoFilter {
@@ -276,12 +271,6 @@ impl Filter {
     /// Whether it asks how services processed events, which only a store knows.
     pub fn needs_outcomes(&self) -> bool {
         self.terms.iter().any(|term| matches!(term.what, What::Status(_) | What::Service(_)))
-    }
-
-    /// The former name of [`Self::needs_outcomes`].
-    #[deprecated(note = "renamed to `needs_outcomes`")]
-    pub fn needs_fared(&self) -> bool {
-        self.needs_outcomes()
     }
 
     /// Whether it asks what only a trace can tell.

@@ -1,9 +1,9 @@
 //! Parses a filter.
 
 use dacapo_core::{Position, WallTime, duration, hooks::Clock as _, json::Number, system::SystemClock};
+use dacapo_picture::calendar;
 
 use super::{Bound, Comparison, Field, Filter, NoFilter, Status, Term, Value, What, clock};
-use crate::calendar;
 
 impl Filter {
     /// Reads a filter; several texts are read as if a space stood between them. A time such as `18:04` is one of today,

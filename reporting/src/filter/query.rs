@@ -1,8 +1,8 @@
 //! Turns the part of a filter that a store's indexes can answer into a query.
 
-use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, store::Query};
+use dacapo_core::{CorrelationId, EventId, EventType, Key, NameError, Position, Source, glob, store::Query};
 
-use super::{Bound, Field, Filter, NoFilter, Term, What, glob};
+use super::{Bound, Field, Filter, NoFilter, Term, What};
 
 impl Filter {
     /// Returns a query that finds all matching events, and possibly more. Patterns of types are expanded with `known`, the
@@ -15,7 +15,7 @@ impl Filter {
                     add_values(&mut query, *field, values)?;
                 }
                 What::Field(Field::Type, patterns) if query.types.is_empty() => {
-                    let fits = |name: &&EventType| patterns.iter().any(|pattern| glob(pattern, name.as_str()));
+                    let fits = |name: &&EventType| patterns.iter().any(|pattern| glob::matches(pattern, name.as_str()));
                     query.types = known.unwrap_or_default().iter().filter(fits).cloned().collect();
                     if known.is_some() && query.types.is_empty() {
                         // An empty list would mean every type. So query the patterns themselves, which are not the type of any event.

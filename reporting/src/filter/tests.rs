@@ -1,6 +1,8 @@
 //! The language: what is meant by what, and that writing and reading are inverse.
 
-use dacapo_core::{CorrelationId, Data, Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime};
+use dacapo_core::{
+    CorrelationId, Data, Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime, glob,
+};
 use proptest::{collection::vec, prelude::*};
 
 use super::*;
@@ -34,7 +36,7 @@ fn plain_words_match_type_key_and_payload_in_any_case() {
 
 #[test]
 fn a_time_is_one_of_today_in_its_zone() {
-    let now = crate::calendar::parse("2026-03-10T23:30:00Z").expect("is a time");
+    let now = dacapo_picture::calendar::parse("2026-03-10T23:30:00Z").expect("is a time");
     for (typed, meant) in [
         ("18:04", "after:2026-03-10T18:04:00Z before:2026-03-10T18:05:00Z"),
         ("8:04:59", "after:2026-03-10T08:04:59Z before:2026-03-10T08:05:00Z"),
@@ -175,10 +177,10 @@ fn what_is_no_filter_is_told_why() {
 #[test]
 fn globs_match_anywhere() {
     for (pattern, text) in [("*", ""), ("a*", "a"), ("*c", "abc"), ("a*b*c", "aXbYc"), ("a**c", "abc")] {
-        assert!(glob(pattern, text), "{pattern} {text}");
+        assert!(glob::matches(pattern, text), "{pattern} {text}");
     }
     for (pattern, text) in [("a", "ab"), ("a*c", "ab"), ("a*b*b", "ab"), ("*a*", "b")] {
-        assert!(!glob(pattern, text), "{pattern} {text}");
+        assert!(!glob::matches(pattern, text), "{pattern} {text}");
     }
 }
 

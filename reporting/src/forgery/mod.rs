@@ -8,13 +8,10 @@ mod scan;
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{Event, EventId, EventType, Position, Source, WallTime, json, store::StoreError};
+use dacapo_picture::declared::{Declared, Flow};
 
 pub(crate) use self::scan::{Findings, Scan};
-use crate::{
-    declared::{Declared, Flow},
-    log::Log,
-    money,
-};
+use crate::{log::Log, money};
 
 /// A longer chain of causes is not followed, and its payment is not suspected.
 const CAUSES_MAX: usize = 64;

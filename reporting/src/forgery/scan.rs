@@ -14,9 +14,10 @@ use dacapo_core::{
     recorded::Answered,
     store::{Query, StoreError},
 };
+use dacapo_picture::declared::Declared;
 
 use super::{Forgery, among, names_request};
-use crate::{declared::Declared, log::Log};
+use crate::log::Log;
 
 /// A page scans at most this many events itself, which takes a few milliseconds.
 const INLINE_MAX: u64 = 2_000;

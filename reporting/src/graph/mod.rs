@@ -16,18 +16,17 @@ use std::{
 };
 
 use dacapo_core::{Event, EventId, Key, Position, recorded::Answered, store::StoreError};
+use dacapo_picture::{
+    declared::Declared,
+    words::{clipped, shortened},
+};
 use petgraph::{
     Direction,
     graph::{DiGraph, NodeIndex},
     visit::{Dfs, Reversed},
 };
 
-use crate::{
-    declared::Declared,
-    forgery,
-    log::Log,
-    words::{clipped, shortened},
-};
+use crate::{forgery, log::Log};
 pub(crate) use branches::{Branches, Line, Mark};
 pub use fold::{Drawn, FoldKind, Folded, Folding};
 pub use problems::Problem;
@@ -198,17 +197,9 @@ impl Graph {
         while let Some(node) = search.next(reversed) {
             found.push(node.index());
         }
-        sorted_without(found, index)
-    }
-
-    /// The direct and indirect effects of an event, in order of position.
-    pub fn descendants(&self, index: usize) -> Vec<usize> {
-        let mut search = Dfs::new(&self.causes, NodeIndex::new(index));
-        let mut found = Vec::new();
-        while let Some(node) = search.next(&self.causes) {
-            found.push(node.index());
-        }
-        sorted_without(found, index)
+        found.retain(|one| *one != index);
+        found.sort_unstable();
+        found
     }
 
     /// The chain of causes that ends with the latest event, and so explains the total duration.
@@ -266,10 +257,4 @@ impl Graph {
     pub fn problems(&self) -> impl Iterator<Item = (Position, &Problem)> {
         self.nodes.iter().flat_map(|node| node.problems.iter().map(|problem| (node.event.position, problem)))
     }
-}
-
-fn sorted_without(mut found: Vec<usize>, index: usize) -> Vec<usize> {
-    found.retain(|one| *one != index);
-    found.sort_unstable();
-    found
 }

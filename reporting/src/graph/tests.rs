@@ -37,7 +37,7 @@ fn a_correlation_with_several_roots_is_a_forest() {
     let graph = graph(&[(1, None), (2, None), (3, Some(1)), (4, Some(3)), (5, Some(1))]);
     assert_eq!(graph.roots(), [0, 1]);
     assert_eq!(graph.effects(0), [2, 4]);
-    assert_eq!((graph.ancestors(3), graph.descendants(0)), (vec![0, 2], vec![2, 3, 4]));
+    assert_eq!(graph.ancestors(3), [0, 2]);
     assert_eq!(graph.critical_path(), [0, 4]);
     assert_eq!((graph.depth(), graph.duration_us()), (2, 4_000));
     assert_eq!(graph.nodes()[3].since_cause_us, Some(1_000));

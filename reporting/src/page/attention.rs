@@ -6,6 +6,7 @@ use dacapo_check::{
     history::{Attention, Cause, Inquiry, Reason, overview_of},
 };
 use dacapo_core::{Key, Source, WallTime, duration, hooks::Clock as _};
+use dacapo_picture::words::{count, grouped};
 use maud::{Markup, html};
 
 use super::{
@@ -13,10 +14,7 @@ use super::{
     summary::summary,
     workflows::declared::{Verdicts, elements::id},
 };
-use crate::{
-    site::RunningBus,
-    words::{count, grouped},
-};
+use crate::site::RunningBus;
 
 /// A card names at most this many ids, keys or timers.
 const NAMED_MAX: usize = 5;

@@ -6,6 +6,7 @@ use dacapo_core::{Event, Position};
 use dacapo_picture::{
     causes::{self, step_name},
     rails::{self, EventRows, Order, Row, Shape, Tone},
+    words::{count, grouped},
 };
 use dacapo_service::invariants::happened;
 use maud::{Markup, html};
@@ -15,7 +16,6 @@ use crate::{
     ask::Ask,
     graph::{Branches, Graph, Line, Mark, Node},
     outcomes::State,
-    words::{count, grouped},
 };
 
 /// A URL may open at most this many branches, and close as many. The link of every branch repeats them.

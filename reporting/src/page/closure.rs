@@ -9,6 +9,7 @@ use std::{
 };
 
 use dacapo_core::{Event, Position, Version, store::StoreError};
+use dacapo_picture::words::grouped;
 use maud::{Markup, html};
 
 use super::{
@@ -17,7 +18,7 @@ use super::{
     event,
     frame::{Head, page},
 };
-use crate::{ask::Ask, words::grouped};
+use crate::ask::Ask;
 
 /// At most this many causes are shown, and as many effects.
 const SIDE_MAX: usize = 400;

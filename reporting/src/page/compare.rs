@@ -2,21 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{Key, NodeName};
-use dacapo_picture::demands;
+use dacapo_core::{Key, NodeName, uri::encoded};
+use dacapo_picture::{
+    declared::Declared,
+    demands,
+    run::{Beside, Known, Moment, Rows, Run, Side, divergence, telling},
+    sections::known,
+    words::{count, grouped},
+};
 use maud::{Markup, html};
 
 use super::{
     PageError, difference,
     moment::{self, Choice},
-    run::{chosen_key, chosen_node, known},
+    run::{chosen_key, chosen_node},
 };
-use crate::{
-    ask::Ask,
-    declared::Declared,
-    run::{Beside, Known, Moment, Rows, Run, Side, divergence, telling},
-    words::{count, encoded, grouped},
-};
+use crate::ask::Ask;
 
 /// The number of records that are shown before the selected step.
 const BEFORE: u64 = 12;

@@ -3,8 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_check::history::waits_among;
-use dacapo_core::{CorrelationId, Event, Position};
-use dacapo_picture::frame::zoomable;
+use dacapo_core::{CorrelationId, Event, Position, uri::encoded};
+use dacapo_picture::{
+    frame::{figure, zoomable},
+    words::{count, grouped, span},
+};
 use maud::{Markup, html};
 
 use super::{
@@ -25,7 +28,6 @@ use crate::{
     outcomes::{Outcomes, State},
     progress::{Obstacles, Progress, beginning},
     tree,
-    words::{count, encoded, grouped, span},
 };
 
 /// At most this many rows of a list are shown on one page.
@@ -198,10 +200,10 @@ fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdi
     };
     html! {
         dl.figures {
-            (parts::figure("Events", &grouped(graph.nodes().len() as u64)))
-            (parts::figure("Depth", &grouped(graph.depth() as u64)))
-            (parts::figure("Duration", &span(graph.duration_us())))
-            (parts::figure("Status", &end))
+            (figure("Events", &grouped(graph.nodes().len() as u64)))
+            (figure("Depth", &grouped(graph.depth() as u64)))
+            (figure("Duration", &span(graph.duration_us())))
+            (figure("Status", &end))
         }
     }
 }
@@ -258,13 +260,13 @@ pub fn picture(
     let picture = draw::graph::Picture {
         graph,
         folded: &folded,
-        cast: &context.cast,
-        fares: outcomes,
+        symbols: &context.symbols,
+        outcomes,
         event: &|node| Some(context.event(&node.event)),
         open: &|at| Some(address(&format!("{open_params}&open={at}"))),
         selected,
     };
-    draw::graph::draw_with(&picture, context.declared)
+    draw::graph::draw(&picture, context.declared)
 }
 
 fn legend(context: &PageContext<'_>, graph: &Graph) -> Markup {

@@ -1,15 +1,20 @@
 //! `/correlations`: the correlations of the log, newest first.
 
+use dacapo_picture::words::{grouped, span};
 use maud::{Markup, html};
 
 use super::{
-    PageContext, PageError, correlation::has_moved_money, events::position, frame, parts, state, summary::summary,
+    PageContext, PageError,
+    correlation::has_moved_money,
+    events::position,
+    frame::{self, Head, Here},
+    parts, state,
+    summary::summary,
 };
 use crate::{
     ask::Ask,
     correlations::{ListKind, Summary, list},
     progress::beginning,
-    words::{grouped, span},
 };
 
 struct Tab {
@@ -76,7 +81,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, P
             }
         }
     };
-    Ok(frame::item_page(context, frame::CORRELATIONS, "Correlations", &body))
+    Ok(frame::page(context, &Head::at(Here::Correlations, "Correlations"), &body))
 }
 
 fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::trace::Record;
-use dacapo_picture::demands;
+use dacapo_picture::{demands, words::clipped};
 use maud::{Markup, html};
 use serde_json::value::RawValue;
-
-use crate::words::clipped;
 
 /// If two records have the same description, at most this many differing fields are named.
 const FIELDS_MAX: usize = 3;

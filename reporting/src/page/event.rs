@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use dacapo_check::history::parked_reasons;
-use dacapo_core::{Event, EventId, Key, Version, recorded::Answered};
+use dacapo_core::{Event, EventId, Key, Version, recorded::Answered, uri::encoded};
+use dacapo_picture::{
+    run,
+    words::{count, signed, span},
+};
 use maud::{Markup, html};
 
 use super::{
@@ -12,11 +16,7 @@ use super::{
     parts,
     violations::Violations,
 };
-use crate::{
-    outcomes::{Handling, State},
-    run,
-    words::{count, encoded, signed, span},
-};
+use crate::outcomes::{Handling, State};
 
 /// At most this many effects are shown beside the event. The graph has all.
 const EFFECTS_SHOWN: usize = 12;
@@ -172,7 +172,7 @@ fn neighbours(context: &mut PageContext<'_>, event: &Event) -> Result<[Option<Ar
 fn card(context: &PageContext<'_>, event: &Event, since_us: i64) -> Markup {
     html! {
         a.card.link href=(context.event(event)) {
-            span.who { (crate::symbols::mark(&context.cast.symbol(event.source.as_str()))) (event.event_type) }
+            span.who { (crate::symbols::mark(&context.symbols.symbol(event.source.as_str()))) (event.event_type) }
             @if Answered::of(event).is_some() { bdi { (super::summary::summary(None, event)) } }
             span.mono.faint { (event.key) "@" (event.version) @if since_us != 0 { " · " (signed(since_us)) } }
         }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use dacapo_core::{Event, WallTime};
+use dacapo_picture::words::span;
 use maud::{Markup, html};
 
 use super::{
     PageContext,
     parts::{conflicts, correlation, happened, key, outcome_chips, service, time, time_heading},
 };
-use crate::{outcomes::Outcomes, words::span};
+use crate::outcomes::Outcomes;
 
 /// A table of events.
 pub fn table(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcomes, since: Option<WallTime>) -> Markup {

@@ -1,6 +1,7 @@
 //! `/events`: the events of the log, with a filter.
 
-use dacapo_core::{Position, WallTime};
+use dacapo_core::{Position, WallTime, uri::encoded};
+use dacapo_picture::words::{count, grouped};
 use maud::{Markup, html};
 
 use super::{
@@ -12,7 +13,6 @@ use crate::{
     ask::Ask,
     filter::Filter,
     log::{Anchor, Found, LogError},
-    words::{count, encoded, grouped},
 };
 
 /// The number of rows on a page.
@@ -53,7 +53,7 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
         @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }
         @if found.events.is_empty() && !found.gave_up {
             p.empty { @if text.is_empty() { "The log is empty." } @else { "No event matches the filter." } }
-        } @else { (event_table::table(context, &found.events, &found.fares, None)) }
+        } @else { (event_table::table(context, &found.events, &found.outcomes, None)) }
         (pages)
     };
     Ok(page(context, &Head { title: "Events", here: Here::Events, filter: text }, &body))

@@ -1,7 +1,7 @@
 //! `/map`: the types of events, from causes to effects.
 
 use dacapo_check::Snapshot;
-use dacapo_picture::frame::zoomable;
+use dacapo_picture::{frame::zoomable, words::grouped};
 use maud::{Markup, html};
 
 use super::{
@@ -16,7 +16,6 @@ use crate::{
     flow::{ArrowKind, Flow, Node, Readers, join_names},
     progress::step_name,
     site::{Kind, Reply, RunningBus},
-    words::grouped,
     workflows::WorkflowCounts,
 };
 
@@ -69,7 +68,7 @@ pub(crate) fn show(
             (table(context, &flow))
         }
     };
-    Ok(Reply::page(page(context, &Head { title: "Map", here: Here::Map, filter: "" }, &body)))
+    Ok(Reply::page(page(context, &Head::at(Here::Map, "Map"), &body)))
 }
 
 /// Renders the tabs of both maps. Only the map of types has files to download.

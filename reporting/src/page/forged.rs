@@ -7,14 +7,16 @@ use dacapo_core::{
     access::{AccessToken, TokenBook},
     store::Query,
 };
+use dacapo_picture::{
+    declared::{Declared, Flow},
+    words::{count, grouped},
+};
 use maud::{Markup, html};
 
 use super::{PageContext, PageError, parts};
 use crate::{
-    declared::{Declared, Flow},
     filter::{Field, Filter},
     forgery::{self, Findings, Forgery, MARK},
-    words::{count, grouped},
 };
 
 /// The card lists this many of the oldest payments, and as many of the newest.

@@ -1,7 +1,6 @@
 //! The frame of every page: head, navigation, filter, footer.
 
-pub use dacapo_picture::frame::{SCRIPT, STYLE, TOKENS, brand};
-use dacapo_picture::frame::{buttons, meta, notice, without_direction_marks};
+use dacapo_picture::frame::{brand, buttons, meta, notice, without_direction_marks};
 use maud::{DOCTYPE, Markup, html};
 
 use super::{PageContext, violations};
@@ -14,6 +13,10 @@ pub enum Here {
     Overview,
     /// The table.
     Events,
+    /// Workflows, declared or guessed.
+    Workflows,
+    /// The list of correlations.
+    Correlations,
     /// The map.
     Map,
     /// Following money.
@@ -35,41 +38,27 @@ pub struct Head<'a> {
 }
 
 impl<'a> Head<'a> {
+    /// The head of a page that belongs to an item of the navigation, with an empty filter.
+    pub fn at(here: Here, title: &'a str) -> Self {
+        Self { title, here, filter: "" }
+    }
+
     /// The head of a page that has no item in the navigation.
     pub fn below(title: &'a str) -> Self {
-        Self { title, here: Here::Elsewhere, filter: "" }
+        Self::at(Here::Elsewhere, title)
     }
 }
 
 /// A whole page.
 pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup {
-    framed(context, head, None, body)
-}
-
-/// An item of the navigation that has no variant of [`Here`], since a released enum cannot grow.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct NavItem {
-    path: &'static str,
-    name: &'static str,
-}
-
-pub(super) const WORKFLOWS: NavItem = NavItem { path: "workflows", name: "Workflows" };
-pub(super) const CORRELATIONS: NavItem = NavItem { path: "correlations", name: "Correlations" };
-
-/// Renders a whole page that belongs to such an item.
-pub(super) fn item_page(context: &PageContext<'_>, list: NavItem, title: &str, body: &Markup) -> Markup {
-    framed(context, &Head::below(title), Some(list), body)
+    // The table of events is not reloaded, since new rows are streamed to it.
+    let follows = context.live && head.here != Here::Events;
+    document(head.title, &html! { (header(context, head)) (main(context, follows, body)) })
 }
 
 /// Renders a whole page that takes too long to be rendered repeatedly, and so does not follow the log.
 pub(super) fn static_page(context: &PageContext<'_>, title: &str, body: &Markup) -> Markup {
-    document(title, &html! { (header(context, &Head::below(title), None)) (main(context, false, body)) })
-}
-
-fn framed(context: &PageContext<'_>, head: &Head<'_>, current: Option<NavItem>, body: &Markup) -> Markup {
-    // The table of events is not reloaded, since new rows are streamed to it.
-    let follows = context.live && head.here != Here::Events;
-    document(head.title, &html! { (header(context, head, current)) (main(context, follows, body)) })
+    document(title, &html! { (header(context, &Head::below(title))) (main(context, false, body)) })
 }
 
 fn document(title: &str, body: &Markup) -> Markup {
@@ -86,7 +75,7 @@ fn document(title: &str, body: &Markup) -> Markup {
     }
 }
 
-fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<NavItem>) -> Markup {
+fn header(context: &PageContext<'_>, head: &Head<'_>) -> Markup {
     let item = |is_current: bool, link: &str, name: &str| html! { a href=(link) aria-current=[is_current.then_some("page")] { (name) } };
     html! {
         a.skip href="#main" { "Skip to the content" }
@@ -95,7 +84,8 @@ fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<NavItem>) 
             nav aria-label="Pages" {
                 (item(head.here == Here::Overview, &context.link(&["overview"]), "Overview"))
                 (item(head.here == Here::Events, &context.link(&["events"]), "Events"))
-                @for list in [WORKFLOWS, CORRELATIONS] { (item(current == Some(list), &context.link(&[list.path]), list.name)) }
+                (item(head.here == Here::Workflows, &context.link(&["workflows"]), "Workflows"))
+                (item(head.here == Here::Correlations, &context.link(&["correlations"]), "Correlations"))
                 (item(head.here == Here::Map, &context.link(&["map"]), "Map"))
                 @if context.money().is_some() { (item(head.here == Here::Money, &context.link(&["trace-money"]), "Money")) }
                 @if context.has_runs { (item(head.here == Here::Runs, "/runs", "Runs")) }

@@ -4,13 +4,13 @@ use dacapo_core::{
     Key, Position, json,
     moment::{Moment, MomentError},
 };
+use dacapo_picture::words::{clipped, grouped};
 use maud::{Markup, html};
 
 use super::{PageContext, PageError};
 use crate::{
     ask::Ask,
     code::{Held, Services},
-    words::{clipped, grouped},
 };
 
 /// Up to this position, a page reads the whole log, so that states include what scripts gather from other keys.

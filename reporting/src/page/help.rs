@@ -1,6 +1,6 @@
 //! `/help`: keys and filters.
 
-pub use dacapo_picture::frame::keys;
+use dacapo_picture::frame::keys;
 use maud::{Markup, html};
 
 use super::frame;

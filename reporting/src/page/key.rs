@@ -6,7 +6,9 @@ use dacapo_check::history::waits_among;
 use dacapo_core::{Event, Key, Position, Version};
 use dacapo_picture::{
     causes,
+    frame::figure,
     rails::{self, EventRows, Order, Row},
+    words::grouped,
 };
 use maud::{Markup, html};
 
@@ -14,30 +16,19 @@ use super::{
     PageContext, PageError,
     frame::{Head, page},
     held::States,
-    parts,
     rails::{Annotator, Handlers, with_refusals},
     violations::Violations,
     workflows::one::id_link,
 };
-use crate::{ask::Ask, code::Services, progress::Obstacles, words::grouped};
+use crate::{ask::Ask, code::Services, progress::Obstacles};
 
 /// The number of rows on a page.
 const ROWS: usize = 200;
 /// A balance is computed from at most this many events. For a longer key it is not shown, and the page says so.
 const FOLDED_MAX: u64 = 20_000;
 
-/// The page.
-pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Markup, PageError> {
-    with_states(context, &Services::new(), name, ask)
-}
-
 /// The page of a key, with its states in these services.
-pub(crate) fn with_states(
-    context: &mut PageContext<'_>,
-    code: &Services,
-    name: &str,
-    ask: &Ask,
-) -> Result<Markup, PageError> {
+pub(crate) fn show(context: &mut PageContext<'_>, code: &Services, name: &str, ask: &Ask) -> Result<Markup, PageError> {
     let missing = || PageError::Missing(format!("there is no key {name:?} in this log"));
     let key = Key::new(name.to_owned()).map_err(|_| missing())?;
     let after = Version(ask.get("after").and_then(|text| text.parse().ok()).unwrap_or(0));
@@ -68,9 +59,9 @@ pub(crate) fn with_states(
         h1.mono { (key) }
         (violations.banner(context))
         dl.figures {
-            (parts::figure("Versions", &grouped(head.0)))
+            (figure("Versions", &grouped(head.0)))
             @if let Some(balance) = balances.as_ref().and_then(|balances| balances.get(&head)) {
-                (parts::figure("Balance", &shown(*balance)))
+                (figure("Balance", &shown(*balance)))
             }
         }
         p.actions {

@@ -1,6 +1,6 @@
 //! `/map/services`: services, and the events that they exchange.
 
-use dacapo_picture::frame::zoomable;
+use dacapo_picture::{frame::zoomable, words::grouped};
 use maud::{Markup, html};
 
 use super::{
@@ -12,7 +12,6 @@ use crate::{
     draw::{self, map::Edge},
     forgery::MARK,
     survey::Survey,
-    words::grouped,
 };
 
 /// The page.
@@ -35,7 +34,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
         @if survey.flows.is_empty() { p.empty { "No service handles any of these events." } }
         @else {
-            (zoomable("Map of services", &draw::map::draw_services(&survey.flows, &context.cast, &link, &edge)))
+            (zoomable("Map of services", &draw::map::draw(&survey.flows, &context.symbols, &link, &edge)))
             div.scroll { table {
                 thead { tr { th scope="col" { "From" } th scope="col" { "To" } th scope="col" { "Type" } th scope="col" .number { "Events" } } }
                 tbody { @for ((from, to), types) in &survey.flows { @for (name, number) in types { tr {
@@ -47,5 +46,5 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
             } }
         }
     };
-    Ok(page(context, &Head { title: "Map", here: Here::Map, filter: "" }, &body))
+    Ok(page(context, &Head::at(Here::Map, "Map"), &body))
 }

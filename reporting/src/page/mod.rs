@@ -42,21 +42,18 @@ pub(crate) mod workflows;
 use std::sync::Arc;
 
 use dacapo_backends::Standing;
-use dacapo_core::{Event, store::StoreError};
-use dacapo_picture::summary;
-
-use crate::{
+use dacapo_core::{Event, store::StoreError, uri::encoded};
+use dacapo_picture::{
     declared::Declared,
-    filter::Filter,
-    log::{Log, LogError},
     run::{Run, RunError},
-    symbols::Symbols,
-    words::encoded,
+    summary,
 };
 
-/// The former name of [`PageContext`].
-#[deprecated(note = "renamed to `PageContext`")]
-pub type Desk<'a> = PageContext<'a>;
+use crate::{
+    filter::Filter,
+    log::{Log, LogError},
+    symbols::Symbols,
+};
 
 /// What a page works with.
 pub struct PageContext<'a> {
@@ -65,7 +62,7 @@ pub struct PageContext<'a> {
     /// The current state of its services and lanes.
     pub standing: Standing,
     /// The symbols of services.
-    pub cast: Symbols,
+    pub symbols: Symbols,
     /// What payloads mean, if that was declared.
     pub declared: Option<&'a Declared>,
     /// What every address of this log begins with: empty, or `/in/<run>`.
@@ -89,7 +86,7 @@ impl<'a> PageContext<'a> {
         let context = Self {
             log,
             standing,
-            cast: symbols,
+            symbols,
             declared,
             base: base.to_owned(),
             name: name.to_owned(),

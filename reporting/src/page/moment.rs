@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{Key, NodeName, trace::What};
-use maud::{Markup, html};
-
-use crate::{
+use dacapo_picture::{
     declared::Declared,
     run::{Moment, Run, lanes},
+    sections::known,
     words::grouped,
 };
+use maud::{Markup, html};
 
 /// At most this many keys are suggested, those with the most events first. Any other can be typed.
 const OFFERED_MAX: usize = 500;
@@ -99,8 +99,8 @@ pub(super) fn panel(moment: &Moment, declared: Option<&Declared>) -> Markup {
                         @let behind = log.version.0.saturating_sub(own.version.0);
                         tr {
                             td.mono { (key) }
-                            (super::run::known(own, false, declared))
-                            (super::run::known(log, false, declared))
+                            (known(own, false, declared))
+                            (known(log, false, declared))
                             td .number .mono .changed[behind > 0] { (behind) }
                             td.mono.faint { @if let Some(digest) = own.digest { (format!("{digest:016x}")) } }
                         }

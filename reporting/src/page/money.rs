@@ -2,7 +2,12 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{Event, EventType, Position, store::Query};
+use dacapo_core::{Event, EventType, Position, store::Query, uri::encoded};
+use dacapo_picture::{
+    declared::Declared,
+    file,
+    words::{count, grouped},
+};
 use maud::{Markup, html};
 
 use super::{
@@ -13,10 +18,8 @@ use super::{
 };
 use crate::{
     ask::Ask,
-    declared::Declared,
     export, forgery,
     money::{self, Start, Trail, Way},
-    words::{count, encoded, grouped},
 };
 
 /// At most this many of the newest payments are listed, the largest.
@@ -39,7 +42,7 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
             }
         }
     };
-    Ok(page(context, &Head { title: "Trace money", here: Here::Money, filter: "" }, &body))
+    Ok(page(context, &Head::at(Here::Money, "Trace money"), &body))
 }
 
 /// Exports a trace as one HTML file, with the events that it is based on.
@@ -60,7 +63,7 @@ pub(crate) fn file(context: &mut PageContext<'_>, ask: &Ask) -> Result<String, P
         h2 { "The events" }
         pre.payload { (export::lines::events(&events)) }
     };
-    Ok(export::html::alone("Trace of money", &[], &body))
+    Ok(file::alone("Trace of money", &[], &body))
 }
 
 fn declared<'a>(context: &PageContext<'a>) -> Result<&'a Declared, PageError> {

@@ -8,10 +8,10 @@ use dacapo_core::{
     store::{Completion, StoreError},
     streams::MOVED_BY,
 };
+use dacapo_picture::words::count;
 use maud::{Markup, html};
 
 use super::{PageContext, parts};
-use crate::words::count;
 
 /// Renders where the log came from, or nothing if it began empty.
 pub(super) fn card(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {

@@ -1,23 +1,18 @@
 //! `/`: what needs attention, the services, and the newest events.
 
+use dacapo_picture::{frame::figure, words::grouped};
 use maud::{Markup, html};
 
 use super::{
     PageContext, PageError, attention, event_table,
     frame::{Head, Here, page},
-    parts,
     workflows::one::Sources,
 };
-use crate::{ask::Ask, words::grouped, workflows::Campaigns};
 
 const NEWEST_MAX: usize = 14;
 
-/// The page of a log without declarations.
-pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
-    of(context, Sources::new(&Ask::default(), &Campaigns::default(), None))
-}
-
-pub(crate) fn of(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Markup, PageError> {
+/// Renders the page.
+pub(crate) fn show(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Markup, PageError> {
     let (overview, note) = attention::overview(context, sources.bus)?;
     let problems = attention::list(context, &overview, sources.judged, sources.bus)?;
     let mut newest = context.log.newest(NEWEST_MAX)?;
@@ -29,10 +24,10 @@ pub(crate) fn of(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<
         h1 { (context.name) }
         (origin)
         dl.figures {
-            (parts::figure("Events", &grouped(standing.end.0)))
-            (parts::figure("Keys", &grouped(standing.keys)))
-            (parts::figure("Correlations", &grouped(standing.correlations)))
-            (parts::figure("Types", &grouped(standing.types.len() as u64)))
+            (figure("Events", &grouped(standing.end.0)))
+            (figure("Keys", &grouped(standing.keys)))
+            (figure("Correlations", &grouped(standing.correlations)))
+            (figure("Types", &grouped(standing.types.len() as u64)))
         }
         section aria-labelledby="attention" {
             h2 #attention { "What needs attention" }
@@ -52,5 +47,5 @@ pub(crate) fn of(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<
         }
         (streams)
     };
-    Ok(page(context, &Head { title: "Overview", here: Here::Overview, filter: "" }, &body))
+    Ok(page(context, &Head::at(Here::Overview, "Overview"), &body))
 }

@@ -1,20 +1,17 @@
 //! Elements of several pages: times, services, keys, states of deliveries.
 
-use std::sync::Arc;
-
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     CorrelationId, Event, Key, Position, ServiceName, WallTime, bookkeeping::is_bookkeeping, hooks::Clock as _,
 };
-pub use dacapo_picture::frame::figure;
+use dacapo_picture::words::{lasting, shortened};
 use maud::{Markup, html};
 
-use super::{PageContext, event_table, summary::summary, workflows::elements::copyable};
+use super::{PageContext, summary::summary, workflows::elements::copyable};
 use crate::{
-    outcomes::{Handling, Outcomes, State},
+    outcomes::{Handling, State},
     site::RunningBus,
     symbols,
-    words::{lasting, shortened},
 };
 
 /// The heading of a column of times. The script changes its zone together with that of the times.
@@ -60,7 +57,7 @@ fn retry_command(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<
 
 /// A source or service: its symbol and its name, as a link if it has a page.
 pub fn service(context: &PageContext<'_>, name: &str) -> Markup {
-    let sign = symbols::mark(&context.cast.symbol(name));
+    let sign = symbols::mark(&context.symbols.symbol(name));
     html! {
         @if context.has_service(name) { a.who href=(context.link(&["service", name])) { (sign) (name) } }
         @else { span.who { (sign) (name) } }
@@ -101,12 +98,6 @@ pub fn outcome_chips(handlings: &[Handling]) -> Markup {
     }
 }
 
-/// The former name of [`outcome_chips`].
-#[deprecated(note = "renamed to `outcome_chips`")]
-pub fn fared(handlings: &[Handling]) -> Markup {
-    outcome_chips(handlings)
-}
-
 /// How often an event met a conflict, if it did.
 pub fn conflicts(times: u64) -> Markup {
     html! {
@@ -136,18 +127,6 @@ pub fn bar(value: u64, most: u64) -> Markup {
             rect.front width=(width.max(2)) height="8" rx="4" {}
         }
     }
-}
-
-/// The former name of [`event_table::table`].
-#[deprecated(note = "moved to `event_table::table`")]
-pub fn rows(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
-    event_table::table(context, events, outcomes, since)
-}
-
-/// The former name of [`event_table::row`].
-#[deprecated(note = "moved to `event_table::row`")]
-pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
-    event_table::row(context, event, outcomes, since)
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 //! `/forms/{type}`, `/rehearsal/{service}`, and the section that shows a request on the page of its recorded response.
 
 use dacapo_core::{Event, EventType, Position, recorded::Answered, store::Query};
+use dacapo_picture::{frame::figure, words::grouped};
 use maud::{Markup, html};
 
 use super::{PageContext, PageError, frame, parts};
-use crate::{code::Services, forms::Forms, words::grouped};
+use crate::{code::Services, forms::Forms};
 
 /// A page counts the forms of at most this many events of a type.
 const COUNTED_MAX: usize = 200_000;
@@ -59,9 +60,9 @@ pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name
         h1 { (parts::service(context, name)) }
         p { "Today's code takes every recorded decision again, on its recorded past." }
         dl.figures {
-            (parts::figure("Decisions", &grouped(found.decisions)))
-            (parts::figure("Different", &grouped(found.different)))
-            (parts::figure("Cannot tell", &grouped(found.cannot_tell)))
+            (figure("Decisions", &grouped(found.decisions)))
+            (figure("Different", &grouped(found.different)))
+            (figure("Cannot tell", &grouped(found.cannot_tell)))
         }
         @if after > Position::ZERO { p.faint { "For the newest " (grouped(REHEARSED_MAX)) " events; " code { "dacapo rehearse" } " takes all." } }
         @if found.findings.is_empty() { p.empty { "No differences." } }

@@ -11,14 +11,12 @@ use dacapo_core::{Event, Position, bookkeeping::REQUEST_ANSWERED};
 use dacapo_picture::{
     causes::{Call, step_name},
     rails::{Notes, Row, Shape, Tone},
+    words::count,
 };
 use maud::{Markup, html};
 
 use super::{PageContext, PageError, forged, parts, personal, violations::breaking_position};
-use crate::{
-    outcomes::{Handling, Outcomes, State},
-    words::count,
-};
+use crate::outcomes::{Handling, Outcomes, State};
 
 /// Which handlers a row names. Handlers often emit nothing, and those are mostly not worth the space.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,15 +2,16 @@
 //!
 //! The diagram has three views: the story (`?view=story`), the bus's records, and every record, minor ones too (`?quiet=1`).
 
-use dacapo_core::{Key, NodeName};
-pub use dacapo_picture::sections::head;
-pub(super) use dacapo_picture::sections::known;
+use dacapo_core::{Key, NodeName, uri::encoded};
 use dacapo_picture::{
     by_host,
+    declared::Declared,
     detail::Detail,
     drawing::Drawing,
     requests,
+    run::{Moment, Rows, Run, lanes},
     sections::{closed, facts, faults, knowledge, opening, plan},
+    words::grouped,
 };
 use maud::{Markup, html};
 
@@ -18,12 +19,7 @@ use super::{
     PageError,
     moment::{self, Choice},
 };
-use crate::{
-    ask::Ask,
-    declared::Declared,
-    run::{Moment, Rows, Run, lanes},
-    words::{encoded, grouped},
-};
+use crate::ask::Ask;
 
 /// How many rows of the diagram are shown at once.
 const WINDOW_ROWS: usize = 120;

@@ -1,11 +1,11 @@
 //! `/runs`: the list of recorded runs, and a form to compare two of them.
 
-use maud::{Markup, html};
-
-use crate::{
+use dacapo_core::uri::encoded;
+use dacapo_picture::{
     run::{Manifest, RunError},
-    words::{encoded, grouped, span},
+    words::{grouped, span},
 };
+use maud::{Markup, html};
 
 /// Renders the table of runs. Each run is given as its id and its manifest.
 pub fn list(runs: &[(String, Manifest)]) -> Markup {

@@ -1,6 +1,10 @@
 //! `/service/{name}`: the event types that a service handles, durations, the events that it produces, its failing keys.
 
 use dacapo_check::history::parked_reasons;
+use dacapo_picture::{
+    frame::figure,
+    words::{count, grouped, span},
+};
 use maud::{Markup, html};
 
 use super::{
@@ -12,19 +16,13 @@ use crate::{
     code::Services,
     site::RunningBus,
     survey::{Handled, Survey},
-    words::{count, grouped, span},
 };
 
 /// At most this many lanes are listed.
 const LANES_SHOWN: usize = 200;
 
-/// Renders the page of the service `name`.
-pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageError> {
-    show_with_code(context, &Services::new(), None, name)
-}
-
 /// Renders the page of the service `name`. If `code` contains that service, the page links to its rehearsal.
-pub(crate) fn show_with_code(
+pub(crate) fn show(
     context: &mut PageContext<'_>,
     code: &Services,
     bus: Option<&dyn RunningBus>,
@@ -49,15 +47,15 @@ pub(crate) fn show_with_code(
         |handled: &Handled, permille: usize| handled.quantile_us(permille).map_or_else(|| "–".to_owned(), span);
     let body = html! {
         p.crumbs { "Service" }
-        h1 { span.who { (crate::symbols::mark(&context.cast.symbol(name))) (name) } }
+        h1 { span.who { (crate::symbols::mark(&context.symbols.symbol(name))) (name) } }
         dl.figures {
-            (parts::figure("Completed", &grouped(totals.count)))
-            (parts::figure("Median", &quantile(&totals, 500)))
-            (parts::figure("95 %", &quantile(&totals, 950)))
-            (parts::figure("Redelivered", &grouped(totals.redelivered)))
-            (parts::figure("Pending", &grouped(totals.pending)))
-            (parts::figure("Parked", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
-            (parts::figure("Has reached event", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
+            (figure("Completed", &grouped(totals.count)))
+            (figure("Median", &quantile(&totals, 500)))
+            (figure("95 %", &quantile(&totals, 950)))
+            (figure("Redelivered", &grouped(totals.redelivered)))
+            (figure("Pending", &grouped(totals.pending)))
+            (figure("Parked", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
+            (figure("Has reached event", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
         }
         @if code.iter().any(|code| code.name() == name) { p.actions { a.button href=(context.link(&["rehearsal", name])) { "Rehearse today's code" } } }
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }

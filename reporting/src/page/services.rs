@@ -2,11 +2,13 @@
 
 use dacapo_backends::overview::Overview;
 use dacapo_core::{WallTime, duration};
-use dacapo_picture::sections::closed;
+use dacapo_picture::{
+    sections::closed,
+    words::{grouped, lasting},
+};
 use maud::{Markup, html};
 
 use super::{PageContext, parts};
-use crate::words::{grouped, lasting};
 
 const ROWS_MAX: usize = 100;
 

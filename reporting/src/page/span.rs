@@ -1,13 +1,12 @@
 //! Limits a page to a span of time: parses the query parameters, renders their form, and says which events were read.
 
-use dacapo_core::{WallTime, duration, store::StoreError};
+use dacapo_core::{WallTime, duration, store::StoreError, uri::encoded};
+use dacapo_picture::{calendar, words::count};
 use maud::{Markup, html};
 
 use super::{PageContext, PageError, events::position, parts};
 use crate::{
     ask::Ask,
-    calendar,
-    words::{count, encoded},
     workflows::{Span, WorkflowCounts},
 };
 

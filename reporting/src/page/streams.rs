@@ -6,6 +6,7 @@ use dacapo_core::{
     store::{Query, StoreError, Taken, service_key},
     streams::{MOVED, Moved, READINGS_NOTED, Readings, Retirements, has_version},
 };
+use dacapo_picture::words::day_and_clock;
 use maud::{Markup, html};
 
 use super::{PageContext, parts};
@@ -57,7 +58,7 @@ pub(super) fn section(context: &mut PageContext<'_>) -> Result<Markup, StoreErro
                     div { (read.reader) ", " (parts::time(read.time)) }
                 } }
                 td { @if let Some(retirement) = retirements.of(event_type.as_str()) {
-                    span.chip.warn { (crate::words::day_and_clock(retirement.on).0) }
+                    span.chip.warn { (day_and_clock(retirement.on).0) }
                 } }
             } } }
         } }

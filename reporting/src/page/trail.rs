@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_picture::frame::zoomable;
+use dacapo_picture::{
+    declared::Declared,
+    frame::zoomable,
+    words::{count, grouped},
+};
 use maud::{Markup, html};
 
 use super::{PageContext, parts};
 use crate::{
-    declared::Declared,
     draw::{self, map::Edge},
     forgery::{Forgery, MARK},
     money::{self, Move, Start, Trail, Way, Whereabouts},
     symbols::Symbols,
-    words::{count, grouped},
 };
 
 /// The label for a payer or recipient outside the system.

@@ -3,14 +3,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_check::{Problem, Snapshot};
-use dacapo_core::{Event, Key, Position};
+use dacapo_core::{Event, Key, Position, uri::encoded};
 use maud::{Markup, html};
 
 use super::{
     PageContext, PageError,
     workflows::{declared::REFRESH_TIMEOUT, one::id_link},
 };
-use crate::words::encoded;
 
 /// At most this many problems are looked up by the positions of a page's events.
 const FOUND_MAX: usize = 200;

@@ -134,7 +134,7 @@ impl Row {
     /// Returns the row's id for URLs. It is the same in every part of a log.
     pub(crate) fn id(&self) -> String {
         let example = self.example();
-        // The last member keeps the URLs of version 0.5.0 valid.
+        // Users keep these ids in links and exports, so what is hashed must not change, not even the constant.
         let identity = (&example.variant, self.progress.name(), awaited(example), false);
         format!("{:016x}", digest_of(0, &identity))
     }

@@ -8,12 +8,10 @@ use dacapo_core::{
     limits::PAGE_EVENTS_MAX,
     store::{Query, StoreError},
 };
+use dacapo_picture::words::{count, grouped};
 use serde::Serialize;
 
-use crate::{
-    log::{Log, PAYLOAD_BYTES_MAX, payload_bytes},
-    words::{count, grouped},
-};
+use crate::log::{Log, PAYLOAD_BYTES_MAX, payload_bytes};
 
 /// A span of up to this many events is read whole. That takes most of the one second allowed for a page.
 const WHOLE_EVENTS_MAX: usize = 30_000;

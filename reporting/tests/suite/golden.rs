@@ -40,13 +40,13 @@ fn the_causation_graph_looks_like_this() {
     let picture = draw::graph::Picture {
         graph: &graph,
         folded: &folded,
-        cast: &Symbols::of(["accounts", "transactions"]),
-        fares: &outcomes,
+        symbols: &Symbols::of(["accounts", "transactions"]),
+        outcomes: &outcomes,
         event: &|node| Some(format!("/event/{}", node.event.id)),
         open: &|_| None,
         selected: None,
     };
-    expect_file!["golden/graph.svg"].assert_eq(&by_line(&draw::graph::draw(&picture).into_string()));
+    expect_file!["golden/graph.svg"].assert_eq(&by_line(&draw::graph::draw(&picture, None).into_string()));
     expect_file!["golden/tree.txt"].assert_eq(&(tree::lines(&graph).join("\n") + "\n"));
     expect_file!["golden/graph.dot"].assert_eq(&dot::graph(&graph));
 }
@@ -72,7 +72,7 @@ fn exports_are_the_same_bytes_twice_and_ask_nobody() {
         let outcomes = log.outcomes(&events, &standing).expect("is read");
         let symbols = svg::symbols_of(&events);
         [
-            svg::graph(&graph, &symbols, &outcomes),
+            svg::graph(&graph, &symbols, &outcomes, None),
             html::events(&graph, &symbols, &outcomes, "corr:c-2"),
             lines::events(&events),
         ]

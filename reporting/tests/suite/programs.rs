@@ -6,8 +6,12 @@ use dacapo_core::{
     NodeName, Timestamp,
     trace::{Record, What},
 };
+use dacapo_picture::{
+    detail::Detail,
+    run::{LOG, Manifest, VERSION, Violation},
+};
 use dacapo_reporting::{
-    run::{self, LOG, Manifest, VERSION, Violation},
+    run,
     site::{Shown, Site},
 };
 
@@ -28,8 +32,8 @@ fn a_run_without_a_bus_has_a_page_and_no_log() {
     // In the place of a run that had a log.
     std::fs::create_dir_all(scratch.path("one")).expect("can be made");
     std::fs::write(scratch.path("one").join(LOG), "of another run").expect("can be written");
-    run::write(&scratch.path("one"), &manifest("one"), records(300)).expect("is written");
-    run::write(&scratch.path("two"), &manifest("two"), records(299)).expect("is written");
+    run::write(&scratch.path("one"), &manifest("one"), records(300), Detail::NONE).expect("is written");
+    run::write(&scratch.path("two"), &manifest("two"), records(299), Detail::NONE).expect("is written");
     assert!(!scratch.path("one").join(LOG).exists());
 
     let shown = Shown { runs: Some(scratch.path("")), ..Shown::default() };
@@ -51,7 +55,7 @@ fn many_hosts_share_the_lanes_of_their_services_and_rows_are_filtered() {
     let host = |step: u64| NodeName::of(format!("{}-{}", ["shop", "stock"][step as usize % 2], step % 12 / 2));
     let spread = records(40).into_iter().map(|record| Record { node: host(record.step), ..record });
     let manifest = Manifest { version: VERSION, name: "one".to_owned(), ..Manifest::default() };
-    run::write(&scratch.path("one"), &manifest, spread.collect::<Vec<_>>()).expect("is written");
+    run::write(&scratch.path("one"), &manifest, spread.collect::<Vec<_>>(), Detail::NONE).expect("is written");
     let mut site = Site::open(Arc::new(Shown { runs: Some(scratch.path("")), ..Shown::default() })).expect("opens");
     let all = page(&mut site, "/run/one");
     let (_, picture) = all.split_once("Diagram of messages").expect("is drawn");
@@ -70,7 +74,7 @@ fn instances_that_race_keep_lanes_of_their_own() {
     let spread: Vec<_> = records(40).into_iter().map(|record| Record { node: host(record.step), ..record }).collect();
     let violation = Some(Violation { step: 40, steps: vec![38, 39, 40], ..Violation::default() });
     let manifest = Manifest { version: VERSION, name: "one".to_owned(), violation, ..Manifest::default() };
-    run::write(&scratch.path("one"), &manifest, spread).expect("is written");
+    run::write(&scratch.path("one"), &manifest, spread, Detail::NONE).expect("is written");
     let mut site = Site::open(Arc::new(Shown { runs: Some(scratch.path("")), ..Shown::default() })).expect("opens");
     let all = page(&mut site, "/run/one");
     for lane in ["shop-1", "shop-2", "shop ×4", "stock-1", "stock ×5"] {

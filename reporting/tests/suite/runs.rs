@@ -9,9 +9,12 @@ use dacapo_core::{
     trace::{Frame, Record, What},
     wire::{Complete, Conflict, Deliver, FromBus, Publish, Receipts, ToBus, Token},
 };
+use dacapo_picture::{
+    detail::Detail,
+    run::{self, Beside, Knew, Manifest, Moment, RowKind, Rows, Run, Violation, conflicts, divergence},
+};
 use dacapo_reporting::{
     export,
-    run::{self, Beside, Knew, Manifest, Moment, RowKind, Rows, Run, Violation, conflicts, divergence},
     site::{Shown, Site},
 };
 
@@ -147,7 +150,7 @@ fn with_conflicts(commits: u64) -> Vec<Record> {
 
 fn recorded(scratch: &Scratch, name: &str, commits: u64) -> Run {
     let records = records(commits);
-    run::write(&scratch.path(name), &manifest(&records), records).expect("is written")
+    dacapo_reporting::run::write(&scratch.path(name), &manifest(&records), records, Detail::NONE).expect("is written")
 }
 
 #[test]
@@ -304,7 +307,8 @@ fn the_log_of_a_run_knows_what_met_a_conflict() {
     let scratch = Scratch::new("conflicts");
     let records = with_conflicts(4);
     assert_eq!(conflicts(&records), [(Position(1), 1), (Position(3), 1)].into());
-    let run = run::write(&scratch.path("one"), &manifest(&records), records).expect("is written");
+    let run = dacapo_reporting::run::write(&scratch.path("one"), &manifest(&records), records, Detail::NONE)
+        .expect("is written");
     let shown = Shown { runs: Some(scratch.path("")), declared: Some(declared()), ..Shown::default() };
     let mut site = Site::open(Arc::new(shown)).expect("opens");
     let met = page(&mut site, "/in/one/events?q=status:conflict");
@@ -340,7 +344,8 @@ fn what_a_node_knew_is_laid_side_by_side_from_where_two_runs_part() {
             fewer.push(Record { step: fewer.len() as u64 + 1, ..record });
         }
     }
-    let other = run::write(&scratch.path("two"), &manifest(&fewer), fewer).expect("is written");
+    let other =
+        dacapo_reporting::run::write(&scratch.path("two"), &manifest(&fewer), fewer, Detail::NONE).expect("is written");
     let first = divergence(&one.records, &other.records).expect("they differ") as u64 + 1;
     let (key, node) = (Key::of("acc-alice"), NodeName::of("accounts-0"));
     let rows = Beside::of([&one.records, &other.records], &key, Some(&node), first, Some(&declared()));

@@ -1,6 +1,6 @@
 //! Contrast of the colours, computed over the stylesheet's tokens in both themes.
 
-use dacapo_reporting::page::frame::STYLE;
+use dacapo_picture::frame::STYLE;
 
 use crate::contrast::check;
 

@@ -65,8 +65,6 @@ pub struct Ledger {
     accounts: BTreeMap<AccountId, Account>,
     users: BTreeMap<UserId, Customer>,
     forgotten: Vec<UserId>,
-    /// The accounts that were requested and are not open yet, each with its user.
-    requested: BTreeMap<AccountId, UserId>,
     /// All payments that are remembered, pending or decided.
     orders: BTreeMap<TransactionId, Payment>,
     /// The ids of decided orders, oldest first. The oldest are dropped from `orders`.
@@ -103,11 +101,6 @@ impl Ledger {
         self.accounts.get(id)
     }
 
-    /// Whether somebody has asked for this account and it is not open yet.
-    pub fn is_asked_for(&self, id: &AccountId) -> bool {
-        self.requested.contains_key(id)
-    }
-
     /// Whether this user was ever created.
     pub fn knows(&self, user: &UserId) -> bool {
         self.users.get(user).is_some_and(|customer| customer.is_created)
@@ -142,13 +135,6 @@ impl Ledger {
                 self.forgotten
                     .extend(persons.iter().filter_map(|key| UserId::new(key.as_str().strip_prefix("user-")?).ok()));
             }
-            AccountCreationRequest::TYPE => {
-                if let Ok(request) = AccountCreationRequest::read(event)
-                    && !self.accounts.contains_key(&request.account)
-                {
-                    self.requested.insert(request.account, request.user);
-                }
-            }
             AccountCreated::TYPE => self.on_account_created(event),
             PendingTransaction::TYPE => self.on_order(event),
             AcceptedTransaction::TYPE => self.on_decision(event, Status::Accepted, None),
@@ -182,7 +168,6 @@ impl Ledger {
 
     fn on_account_created(&mut self, event: &Event) {
         let Ok(AccountCreated { user, account: id, name }) = AccountCreated::read(event) else { return };
-        self.requested.remove(&id);
         if self.accounts.contains_key(&id) || event.key != id.key() {
             return;
         }

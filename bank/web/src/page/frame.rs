@@ -1,6 +1,6 @@
 //! The frame of every page: head, header, injected faults, footer.
 
-use dacapo_reporting::page::frame::brand;
+use dacapo_picture::frame::brand;
 use maud::{DOCTYPE, Markup, html};
 
 use crate::{chaos::ChaosStatus, site::User};

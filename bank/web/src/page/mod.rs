@@ -10,7 +10,7 @@ pub(crate) mod welcome;
 
 use std::sync::LazyLock;
 
-use dacapo_reporting::page::frame::TOKENS;
+use dacapo_picture::frame::TOKENS;
 use maud::{Markup, html};
 
 /// The stylesheet: the shared colours, then the bank's own rules.

@@ -3,8 +3,8 @@
 //! The script writes only into elements with `data-f`, which names their content.
 
 use dacapo_bank::ids::AccountId;
-use dacapo_core::{CorrelationId, WallTime};
-use dacapo_reporting::{calendar, words};
+use dacapo_core::{CorrelationId, WallTime, uri};
+use dacapo_picture::{calendar, words};
 use maud::{Markup, html};
 
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 
 /// The URL at which the viewer shows all events of a correlation.
 fn viewer_url(viewer: Option<&str>, correlation: Option<&CorrelationId>) -> Option<String> {
-    Some(format!("{}/correlation/{}", viewer?, words::encoded(correlation?.as_str())))
+    Some(format!("{}/correlation/{}", viewer?, uri::encoded(correlation?.as_str())))
 }
 
 /// A point in time. The script converts it to the reader's time zone.

@@ -39,8 +39,9 @@ pub(super) struct LiveQuery {
     /// The position up to which the page knows everything. It is 0 if the page knows nothing.
     #[serde(default)]
     after: u64,
-    /// The user's mark at that position. A page of an older version sends none, and is trusted.
-    mark: Option<String>,
+    /// The user's mark at that position. Without it, the page gets the whole state.
+    #[serde(default)]
+    mark: String,
 }
 
 /// A message to the page.
@@ -79,7 +80,7 @@ pub(super) async fn live(
     let session = visitor.secret.session_hash();
     upgrade.max_message_size(MESSAGE_BYTES_MAX).on_upgrade(async move |socket| {
         let _permit = permit;
-        let (at, mark) = (Position(query.after), query.mark);
+        let (at, mark) = (Position(query.after), Some(query.mark));
         let mut channel =
             LiveConnection { site, user, session, socket, generation: None, at, mark, is_rebuilding: false };
         // An error only means that the page was closed.

@@ -163,7 +163,6 @@ pub type Signature = (Operation, super::Effect, bool, [String; 3]);
 
 impl super::Action {
     /// Its operation, object and content, and whether it has failed.
-    #[doc(hidden)]
     pub fn signature(&self) -> Signature {
         let Meaning { operation, content, source, .. } = &self.meaning;
         (*operation, self.effect, self.is_error, [&self.object, source, content].map(String::clone))

@@ -3,7 +3,6 @@
 //! The detail is stored separately from the records, so it changes neither step numbers nor the fingerprint.
 
 mod breach;
-#[doc(hidden)]
 pub mod meaning;
 mod request;
 mod stored;
@@ -32,25 +31,18 @@ pub struct Detail {
     /// What went over connections, as a pcapng file.
     pub packets: Vec<u8>,
     /// The secrets seen in the run, kept until its source lines are masked. They are never stored.
-    #[doc(hidden)]
     pub secrets: BTreeSet<String>,
     /// The hosts on which a process has loaded Node. They are never stored.
-    #[doc(hidden)]
     pub node_hosts: BTreeSet<dacapo_core::NodeName>,
     /// By the first step of each operation of a history: the host that answered it, and the hosts that this one asked. Never stored.
-    #[doc(hidden)]
     pub servers: BTreeMap<u64, Vec<NodeName>>,
     /// For a trial, what differs from calm runs.
-    #[doc(hidden)]
     pub differing: Vec<meaning::Differing>,
     /// What led to the violation of its run.
-    #[doc(hidden)]
     pub story: Vec<dacapo_core::finding::Line>,
     /// What the handlers, routes and folds of services on a bus did, in order. Only reported states are stored.
-    #[doc(hidden)]
     pub invocations: Vec<dacapo_core::invocation::Invocation>,
     /// The id that has failed, if services on a bus have broken a rule.
-    #[doc(hidden)]
     pub breach: Option<Breach>,
 }
 
@@ -121,11 +113,9 @@ pub struct Action {
     #[serde(skip_serializing_if = "is_default")]
     pub is_deciding: bool,
     /// Where in the application's source the action was made, if that is certain.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "is_default")]
     pub source: Option<Box<Source>>,
     /// What it does to data.
-    #[doc(hidden)]
     #[serde(skip)]
     pub meaning: meaning::Meaning,
 }
@@ -279,7 +269,6 @@ impl Action {
     }
 
     /// Returns the text. SQL that is longer than `chars_max` loses its quotes, table prefixes and long lists of columns.
-    #[doc(hidden)]
     pub fn plain(&self, chars_max: usize) -> String {
         let mut text = self.text.clone();
         let is_sql = ["select", "insert", "update", "delete"].contains(&&*text.get(..6).unwrap_or("").to_lowercase());

@@ -35,7 +35,6 @@ pub struct Request<'a> {
     /// Whether it has a response that is not a server error.
     pub has_succeeded: bool,
     /// The status of its last response.
-    #[doc(hidden)]
     pub status: Option<u16>,
     /// What it caused, in order.
     pub actions: Vec<&'a Action>,

@@ -16,13 +16,10 @@ pub const DETAIL: &str = "detail.jsonl";
 /// The file that holds the run's packets.
 pub const PACKETS: &str = "packets.pcapng";
 /// The file that holds the lines of the run's story.
-#[doc(hidden)]
 pub const STORY: &str = "story.json";
 /// The file that holds one reported state of a program per line.
-#[doc(hidden)]
 pub const STATES: &str = "states.jsonl";
 /// The file that describes the id that has failed.
-#[doc(hidden)]
 pub const BREACH: &str = "breach.json";
 
 impl Detail {

@@ -7,6 +7,7 @@ use dacapo_core::{
     trace::{Record, What},
 };
 use dacapo_picture::{
+    detail::Detail,
     file,
     run::{Fault, Manifest, Run, Violation},
 };
@@ -64,7 +65,7 @@ fn run(more: Vec<What>) -> Run {
 }
 
 fn page(more: Vec<What>) -> String {
-    file::page(&run(more), None, &[])
+    file::page(&run(more), Detail::NONE, None, &[])
 }
 
 #[test]
@@ -90,7 +91,7 @@ fn a_run_without_a_bus_shows_hosts_messages_faults_and_the_violation() {
 #[test]
 fn a_run_that_ends_with_a_request_shows_its_violation_too() {
     let whole = run(Vec::new());
-    let page = file::page(&Run { records: whole.records[..4].into(), ..whole }, None, &[]);
+    let page = file::page(&Run { records: whole.records[..4].into(), ..whole }, Detail::NONE, None, &[]);
     assert!(page.contains("<b>charged_once is violated: no order is charged twice</b>"));
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use dacapo_picture::words::lasting;
 use maud::{Markup, html};
 
-use super::elements::{Pages, lasting, share};
+use super::elements::{Pages, share};
 use crate::{
     page::summary::summary,
     progress::step_name,

@@ -3,14 +3,13 @@
 use std::ops::Range;
 
 use dacapo_core::workflow::Variant;
+use dacapo_picture::words::{count, grouped, shortened};
 use maud::{Markup, html};
 
-pub(super) use crate::words::lasting;
 use crate::{
     ask::Ask,
     page::{PageContext, span, state},
     progress::{Progress, step_name},
-    words::{count, grouped, shortened},
     workflows::{Beginning, Campaigns, Coverage, Row, Workflow, awaited},
 };
 

@@ -1,15 +1,19 @@
 //! `/workflows`: lists the variants of guessed workflows, grouped by their *beginning*, which is their first step.
 
+use dacapo_picture::words::{count, grouped, lasting};
 use maud::{Markup, html};
 
-use super::elements::{Pages, lasting, share, state_chip, steps, title};
+use super::elements::{Pages, share, state_chip, steps, title};
 use crate::{
     ask::Ask,
     export,
-    page::{PageContext, PageError, frame, parts, span},
+    page::{
+        PageContext, PageError,
+        frame::{self, Head, Here},
+        parts, span,
+    },
     progress::step_name,
     site::{Kind, Reply},
-    words::{count, grouped},
     workflows::{Beginning, Campaigns, Coverage, Draft, Row, WorkflowCounts},
 };
 
@@ -71,9 +75,8 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
     let span = span::parse(context, ask)?;
     let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     match ask.get("as") {
-        // A single line is valid as both JSON and JSON Lines. `Kind` is a released API, so it cannot get a variant for JSON.
         Some("json") => {
-            return Ok(Reply::of(Kind::JsonLines, format!("{}\n", export::workflows::json(&counts, campaigns))));
+            return Ok(Reply::of(Kind::Json, format!("{}\n", export::workflows::json(&counts, campaigns))));
         }
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
         None => {}
@@ -98,7 +101,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
         (other_pages)
         @if !campaigns.files.is_empty() { (pages.compared_with()) }
     };
-    Ok(Reply::page(frame::item_page(context, frame::WORKFLOWS, "Workflows", &body)))
+    Ok(Reply::page(frame::page(context, &Head::at(Here::Workflows, "Workflows"), &body)))
 }
 
 /// Says that the grouping is a guess, and offers a declaration if one holds for these workflows.

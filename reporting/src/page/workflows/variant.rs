@@ -1,12 +1,20 @@
 //! `/variant/{id}`: one variant, and its workflows.
 
+use dacapo_picture::{
+    frame::figure,
+    words::{grouped, lasting},
+};
 use maud::{Markup, html};
 
-use super::elements::{Pages, lasting, share, state_chip, steps, title};
+use super::elements::{Pages, share, state_chip, steps, title};
 use crate::{
     ask::Ask,
-    page::{PageContext, PageError, frame, parts, span, state, summary::summary},
-    words::grouped,
+    page::{
+        PageContext, PageError,
+        frame::{self, Head, Here},
+        parts, span, state,
+        summary::summary,
+    },
     workflows::{Beginning, Campaigns, Row, WorkflowCounts},
 };
 
@@ -31,7 +39,7 @@ pub(crate) fn show(
             None => p.empty { "No workflow that began among these events has this variant now." },
         }
     };
-    Ok(frame::item_page(context, frame::WORKFLOWS, &title, &body))
+    Ok(frame::page(context, &Head::at(Here::Workflows, &title), &body))
 }
 
 fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
@@ -39,10 +47,10 @@ fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
     html! {
         (steps(row, beginning.usual()))
         dl.figures {
-            (parts::figure("Workflows", &format!("{} of {}", grouped(row.workflows.len() as u64), grouped(beginning.total as u64))))
-            (parts::figure("Share", &share(beginning, row)))
-            (parts::figure("Median", &lasting(median_us)))
-            (parts::figure("Longest", &lasting(longest_us)))
+            (figure("Workflows", &format!("{} of {}", grouped(row.workflows.len() as u64), grouped(beginning.total as u64))))
+            (figure("Share", &share(beginning, row)))
+            (figure("Median", &lasting(median_us)))
+            (figure("Longest", &lasting(longest_us)))
         }
         div.cards {
             (pages.simulation_card(row.example()))

@@ -18,9 +18,9 @@ use dacapo_core::{
     store::{Commit, Completion, Ended, LaneChange, LaneRecord, ServiceRecord, Store as _, Taken},
     timer,
 };
+use dacapo_picture::declared::{Change, Declared, Transfer};
 use dacapo_reporting::{
     ask::Ask,
-    declared::{Change, Declared, Transfer},
     site::{Reply, Shown, Site},
 };
 use dacapo_service::invariants::Declarations;

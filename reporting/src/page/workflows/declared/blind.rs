@@ -1,13 +1,11 @@
 //! Shows the blind spots of declarations: ids that are not judged, warnings, and when each event type last occurred.
 
 use dacapo_check::Row;
+use dacapo_picture::words::grouped;
 use maud::{Markup, html};
 
 use super::elements::{Verdicts, id};
-use crate::{
-    page::{PageContext, PageError},
-    words::grouped,
-};
+use crate::page::{PageContext, PageError};
 
 /// The value of `?show=` that lists the ids that are not judged.
 pub(super) const NOT_JUDGED: &str = "not-judged";

@@ -2,6 +2,7 @@
 
 use dacapo_check::{Problem, Selection, Snapshot, State, Status, Variant};
 use dacapo_core::WallTime;
+use dacapo_picture::words::{count, grouped, lasting, shortened};
 use dacapo_service::invariants::Path;
 use maud::{Markup, html};
 
@@ -10,12 +11,11 @@ use crate::{
     page::{
         PageContext, PageError, parts, span,
         workflows::{
-            elements::{Pages, command, lasting},
+            elements::{Pages, command},
             one::id_link,
         },
     },
     site::RunningBus,
-    words::{count, grouped, shortened},
     workflows::{Campaigns, InCampaign},
 };
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_check::{Row, State, Variant};
+use dacapo_picture::words::{count, grouped, lasting};
 use maud::{Markup, html};
 
 use super::{
@@ -13,14 +14,15 @@ use super::{
 use crate::{
     export,
     page::{
-        PageContext, PageError, attention, frame, parts, span,
+        PageContext, PageError, attention,
+        frame::{self, Head, Here},
+        parts, span,
         workflows::{
-            elements::{Pages, lasting, percent},
+            elements::{Pages, percent},
             list::NEVER_SIMULATED,
         },
     },
     site::{Kind, Reply},
-    words::{count, grouped},
     workflows::{InCampaign, RARE_ONE_IN},
 };
 
@@ -107,7 +109,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
     match ask.get("as") {
         Some("json") => {
             let json = export::declared::json(context.log, snapshot, judged.selection()?, campaigns)?;
-            return Ok(Reply::of(Kind::JsonLines, format!("{json}\n")));
+            return Ok(Reply::of(Kind::Json, format!("{json}\n")));
         }
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
         None => {}
@@ -148,7 +150,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Resu
             (judged.last_events())
         }
     };
-    Ok(Reply::page(frame::item_page(context, frame::WORKFLOWS, "Workflows", &body)))
+    Ok(Reply::page(frame::page(context, &Head::at(Here::Workflows, "Workflows"), &body)))
 }
 
 fn variant_lines<'a>(judged: &Verdicts<'a>) -> Result<Vec<Line<'a>>, PageError> {

@@ -11,14 +11,18 @@ mod variant;
 use std::time::Duration;
 
 use dacapo_check::{Snapshot, Status};
+use dacapo_picture::words::grouped;
 use maud::{Markup, html};
 
 pub(crate) use self::elements::Verdicts;
 use super::one::{self, Sources};
 use crate::{
-    page::{PageContext, PageError, flow, frame, overview, parts},
+    page::{
+        PageContext, PageError, flow,
+        frame::{self, Head, Here},
+        overview, parts,
+    },
     site::Reply,
-    words::grouped,
 };
 
 /// How long a page waits for the newest events to be judged.
@@ -48,11 +52,11 @@ pub(crate) fn route(
         let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck" | blind::NOT_JUDGED));
         Ok(Some(match *path {
             // The overview and an id's page show the progress themselves. For the others it replaces the page, and an export fails.
-            [] | ["overview" | "waiting"] => Reply::page(overview::of(context, sources)?),
+            [] | ["overview" | "waiting"] => Reply::page(overview::show(context, sources)?),
             ["workflow"] => one::show_id(context, sources)?,
             _ if !status.has_caught_up => {
                 let body = html! { h1 { "Workflows" } (progress) };
-                let page = Reply::page(frame::item_page(context, frame::WORKFLOWS, "Workflows", &body));
+                let page = Reply::page(frame::page(context, &Head::at(Here::Workflows, "Workflows"), &body));
                 Reply { status: if ask.get("as").is_some() { 503 } else { 200 }, ..page }
             }
             ["workflow", event] => one::show_event(context, sources, event)?,

@@ -4,13 +4,11 @@
 
 use dacapo_check::{Error, Group, Problem, Row, State, history::Inquiry};
 use dacapo_core::digest::digest_of;
+use dacapo_picture::words::{count, grouped};
 use maud::{Markup, html};
 
 use super::elements::{Verdicts, id};
-use crate::{
-    page::{PageContext, PageError, attention},
-    words::{count, grouped},
-};
+use crate::page::{PageContext, PageError, attention};
 
 /// On the list of violated ids, a card shows at most this many groups.
 const GROUPS_MAX: usize = 50;

@@ -1,15 +1,17 @@
 //! `/variant/{id}`: one variant, and its cases.
 
 use dacapo_check::State;
+use dacapo_picture::{
+    frame::figure,
+    words::{grouped, lasting},
+};
 use maud::{Markup, html};
 
 use super::elements::{self, Verdicts, chip, steps, title};
-use crate::{
-    page::{
-        PageContext, PageError, frame, parts,
-        workflows::elements::{lasting, percent},
-    },
-    words::grouped,
+use crate::page::{
+    PageContext, PageError,
+    frame::{self, Head, Here},
+    workflows::elements::percent,
 };
 
 /// Renders the page, or returns `None` if no case currently has this variant.
@@ -27,10 +29,10 @@ pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -
         (judged.alerts())
         (steps(&path))
         dl.figures {
-            (parts::figure("Cases", &format!("{} of {}", grouped(variant.count), grouped(total))))
-            (parts::figure("Share", &percent(variant.count, total)))
-            (parts::figure("Median", &lasting(variant.median_us)))
-            (parts::figure("Longest", &lasting(variant.longest_us)))
+            (figure("Cases", &format!("{} of {}", grouped(variant.count), grouped(total))))
+            (figure("Share", &percent(variant.count, total)))
+            (figure("Median", &lasting(variant.median_us)))
+            (figure("Longest", &lasting(variant.longest_us)))
         }
         div.cards { (judged.simulation_card(variant.declaration, &path, variant.state)) }
         h2 { @if variant.state.is_problem() { "Cases, oldest first" } @else { "Cases, newest first" } }
@@ -44,5 +46,5 @@ pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -
         } }
         (other_pages)
     };
-    Ok(Some(frame::item_page(context, frame::WORKFLOWS, &title, &body)))
+    Ok(Some(frame::page(context, &Head::at(Here::Workflows, &title), &body)))
 }

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use dacapo_check::Snapshot;
-use dacapo_core::{Event, Key, Version, store::Query};
+use dacapo_core::{Event, Key, Version, store::Query, uri::encoded};
 
 use crate::{
     ask::Ask,
     filter::What,
     page::{PageContext, PageError},
-    words::encoded,
 };
 
 /// To find an id, at most this many causes of an event, or newest events of a key, are inspected.

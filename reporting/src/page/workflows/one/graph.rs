@@ -7,18 +7,16 @@ use dacapo_core::{CorrelationId, Event, bookkeeping::is_bookkeeping};
 use dacapo_picture::{
     causes,
     rails::{self, EventRows, Line, Order, Row, Tone},
+    words::{count, grouped},
 };
 use dacapo_service::invariants::happened;
 use maud::{Markup, html};
 
 use super::IdFacts;
-use crate::{
-    page::{
-        PageContext, PageError, parts,
-        rails::{Annotator, Handlers, awaited_row, folded_label, with_refusals},
-        violations::breaking_position,
-    },
-    words::{count, grouped},
+use crate::page::{
+    PageContext, PageError, parts,
+    rails::{Annotator, Handlers, awaited_row, folded_label, with_refusals},
+    violations::breaking_position,
 };
 
 /// The note below the graph names at most this many correlations that are shared with other ids.

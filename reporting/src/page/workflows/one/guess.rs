@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dacapo_core::{Event, Key, Version, bookkeeping::is_bookkeeping, store::Query};
+use dacapo_picture::words::count;
 use maud::{Markup, html};
 
 use crate::{
@@ -14,7 +15,6 @@ use crate::{
             elements::{Pages, share},
         },
     },
-    words::count,
     workflows::{Workflow, WorkflowCounts},
 };
 

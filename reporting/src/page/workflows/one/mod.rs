@@ -27,7 +27,11 @@ use super::{declared::Verdicts, elements::Pages};
 use crate::{
     ask::Ask,
     filter::{Filter, Term, What},
-    page::{PageContext, PageError, event, frame, violations::add_recorded},
+    page::{
+        PageContext, PageError, event,
+        frame::{self, Head, Here},
+        violations::add_recorded,
+    },
     site::{Reply, RunningBus},
     workflows::Campaigns,
 };
@@ -66,7 +70,7 @@ pub(crate) fn show_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Re
     let snapshot = sources.judged.map(|judged| judged.snapshot);
     let Some(id) = address::known_id(context, snapshot, input)? else {
         return Ok(match sources.progress {
-            Some(progress) => Reply::page(frame::item_page(context, frame::WORKFLOWS, input, progress)),
+            Some(progress) => Reply::page(frame::page(context, &Head::at(Here::Workflows, input), progress)),
             None => Reply::redirect(context.table(input.trim())),
         });
     };
@@ -160,7 +164,7 @@ fn page<'a>(
         @if let Some(judgement) = facts.judgement { (judgement.section(context)) }
         @if let Some(guess) = guess { (guess.section(&pages)) }
     } };
-    Ok(Reply::page(frame::item_page(context, frame::WORKFLOWS, facts.id, &body)))
+    Ok(Reply::page(frame::page(context, &Head::at(Here::Workflows, facts.id), &body)))
 }
 
 /// Builds a filter that searches for `text`. It is quoted, so that the search does not redirect back to the id's page.

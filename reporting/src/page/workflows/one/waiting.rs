@@ -1,14 +1,13 @@
 //! Says what an id waits for, or where it has stopped. The headline uses the same wording as the overview.
 
 use dacapo_check::history::{Reason, Wait};
-use dacapo_picture::causes::Call;
+use dacapo_picture::{causes::Call, words::count};
 use maud::{Markup, html};
 
 use super::verdict::{Finding, Rank, data, link};
 use crate::{
     page::{PageContext, parts},
     site::RunningBus,
-    words::count,
 };
 
 pub(super) fn finding(context: &PageContext<'_>, id: &str, bus: Option<&dyn RunningBus>, wait: &Wait) -> Finding {
