@@ -12,10 +12,8 @@ use std::{
 };
 
 use axum::serve::Listener;
-use dacapo_core::{
-    calendar::{DAY_SECONDS, day_number},
-    text_file,
-};
+use chrono::NaiveDateTime;
+use dacapo_core::text_file;
 use rustls::{
     ServerConfig,
     crypto::{CryptoProvider, ring},
@@ -255,22 +253,15 @@ pub fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
     let (_, _, not_after) = any_element(validity)?;
     let (tag, time, _) = any_element(not_after)?;
     let text = std::str::from_utf8(time).ok()?;
-    // A year of two or of four digits is followed by `MMDDhhmmss`.
-    let (year, rest) = match tag {
-        UTC_TIME => {
-            let (year, rest) = text.split_at_checked(2)?;
-            let year: u64 = year.parse().ok()?;
-            (if year < 50 { 2_000 + year } else { 1_900 + year }, rest)
-        }
-        GENERALIZED_TIME => {
-            let (year, rest) = text.split_at_checked(4)?;
-            (year.parse().ok()?, rest)
-        }
+    // A year of two or of four digits is followed by `MMDDhhmmss`. Two digits mean 1950 to 2049.
+    let century = match tag {
+        UTC_TIME if text < "50" => "20",
+        UTC_TIME => "19",
+        GENERALIZED_TIME => "",
         _ => return None,
     };
-    let number = |at: usize| rest.get(at..at + 2)?.parse::<u64>().ok();
-    let days = day_number(year, number(0)?, number(2)?)?;
-    i64::try_from(days * DAY_SECONDS + number(4)? * 3_600 + number(6)? * 60 + number(8)?).ok()
+    let time = NaiveDateTime::parse_and_remainder(&format!("{century}{text}"), "%Y%m%d%H%M%S").ok()?.0;
+    Some(time.and_utc().timestamp())
 }
 
 /// Parses a DER element that has this tag. Returns its content and the bytes after it.

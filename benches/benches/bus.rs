@@ -7,7 +7,7 @@ use dacapo_core::{
     EventId, EventType, InstanceName, Key, NewEvent, Now, ServiceName, Source, Timestamp, WallTime,
     bus::{Bus, Config, ConnId, Input, Output},
     store::Store,
-    wire::{Complete, Deliver, FromBus, Hello, Publish, Ready, Start, ToBus},
+    wire::{Complete, Deliver, FromBus, Hello, Publish, Ready, ToBus},
 };
 
 const EVENTS: u64 = 2_000;
@@ -31,15 +31,13 @@ impl Pair {
         let mut pair = Self { bus, store, deliveries: Vec::new(), completed: 0, receipts: 0 };
         pair.input(Input::Connected { conn: INSTANCE });
         pair.input(Input::Connected { conn: PUBLISHER });
-        let hello = Hello {
-            service: ServiceName::of("accounts"),
-            instance: InstanceName::of("accounts-1"),
-            incarnation: 1,
-            types: vec![EventType::of("Deposited")],
-            start: Start::Beginning,
-            credit: 256,
-            bearer: None,
-        };
+        let hello = Hello::new(
+            ServiceName::of("accounts"),
+            InstanceName::of("accounts-1"),
+            1,
+            vec![EventType::of("Deposited")],
+            256,
+        );
         pair.frame(INSTANCE, hello);
         pair.frame(INSTANCE, Ready {});
         pair
@@ -82,12 +80,12 @@ impl Pair {
                             at some length, until it has about as many bytes as the events of a bank have on average",
         )
         .with_source(Source::of("bench"));
-        self.frame(PUBLISHER, Publish { request: number, events: vec![event], guards: Vec::new() });
+        self.frame(PUBLISHER, Publish::new(number, vec![event]));
     }
 
     fn complete_all(&mut self) {
         while let Some(Deliver { token, event, .. }) = self.deliveries.pop() {
-            let complete = Complete { position: event.position, token, events: Vec::new(), guards: Vec::new() };
+            let complete = Complete::new(event.position, token, Vec::new());
             self.frame(INSTANCE, complete);
         }
     }

@@ -56,6 +56,13 @@ impl Exit {
             _ if error.chain().any(<dyn std::error::Error>::is::<Usage>) => Self::Usage,
             _ if error.is::<StoreGone>() => Self::StoreGone,
             _ if error.downcast_ref().and_then(dacapo_service::RunError::refusal).is_some() => Self::Refused,
+            _ if matches!(
+                error.downcast_ref(),
+                Some(dacapo_service::RunError::Driver(dacapo_service::driver::DriverError::BusTooOld(_)))
+            ) =>
+            {
+                Self::Refused
+            }
             _ => Self::Failed,
         }
     }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use dacapo_core::{EventType, WallTime, access::Glob, calendar::rfc3339_micros, moment::Moment, streams::Retirement};
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use dacapo_service::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -283,7 +283,7 @@ pub(crate) fn faint(text: impl Display) -> String {
     styled(FAINT, text)
 }
 
-pub(crate) use dacapo_reporting::words::{count, grouped};
+pub(crate) use dacapo_picture::words::{count, grouped};
 
 /// A duration in seconds, for people: `0.8 s`, `12 s`, `3 min 5 s`, `2 h 4 min`.
 pub(crate) fn span(seconds: f64) -> String {

@@ -25,7 +25,7 @@ pub struct RequestDetails {
     /// How its body is sent.
     #[serde(default, skip_serializing_if = "Encoding::is_json")]
     pub encoding: Encoding,
-    /// Its method, if that is none of `GET`, `POST`, `PUT` and `DELETE`.
+    /// Its method, if that is none of `GET`, `POST`, `PUT`, `PATCH` and `DELETE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
     /// The event that must be in the log before it is sent.

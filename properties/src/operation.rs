@@ -6,10 +6,7 @@ use dacapo_core::{
     Data, ServiceName,
     details::{AwaitedEvent, AwaitedTimers, Encoding, RequestDetails},
 };
-use dacapo_service::{
-    Method,
-    driver::routing::{method_name, nearest_method},
-};
+use dacapo_service::{Method, driver::routing::nearest_method};
 use serde::{Deserialize, Serialize};
 
 /// Something that a customer does: one HTTP request to a service, repeated with the same idempotency key until its
@@ -68,14 +65,14 @@ impl Operation {
         Self::request("DELETE", service, path)
     }
 
-    /// A PATCH, as [`request`](Self::request).
+    /// A PATCH, as [`get`](Self::get).
     #[track_caller]
     pub fn patch(service: &str, path: impl Into<String>) -> Self {
         Self::request("PATCH", service, path)
     }
 
-    /// A request with any method, such as `HEAD`, as [`get`](Self::get). Services on the bus have only the four of
-    /// [`Method`], and `PATCH`.
+    /// A request with any method, such as `HEAD`, as [`get`](Self::get). Services on the bus have only those of
+    /// [`Method`].
     #[track_caller]
     pub fn request(method: &str, service: &str, path: impl Into<String>) -> Self {
         let (service, path, body) = (ServiceName::of(service), path.into(), String::new());
@@ -89,7 +86,7 @@ impl Operation {
     #[must_use]
     pub fn with_method(self, name: &str) -> Self {
         let method = nearest_method(name);
-        let other = (method_name(method) != name).then(|| name.to_owned());
+        let other = (method.as_str() != name).then(|| name.to_owned());
         Self { method, ..self }.change_details(|details| details.method = other)
     }
 
@@ -180,7 +177,7 @@ impl Operation {
     pub fn method_name(&self) -> String {
         // If code has set the field `method` since, the field takes precedence.
         let other = self.details.method.clone().filter(|name| nearest_method(name) == self.method);
-        other.unwrap_or_else(|| method_name(self.method).to_owned())
+        other.unwrap_or_else(|| self.method.as_str().to_owned())
     }
 
     fn with_body(self, body: String, encoding: Encoding) -> Self {

@@ -177,7 +177,9 @@ def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
     texts = {
         "/gzip": reply(200, gzip.compress(text), content_encoding="gzip"),
         "/deflate": reply(200, zlib.compress(text), content_encoding="deflate"),
-        "/bare-deflate": reply(200, zlib.compress(text)[2:-4], content_encoding="deflate"),
+        "/marked": reply(200, b"\xef\xbb\xbf" + text),
+        "/little-endian": reply(200, "\ufeffZoë".encode("utf-16-le"), content_type="text/plain; charset=UTF-16"),
+        "/big-endian": reply(200, "\ufeffZoë".encode("utf-16-be"), content_type="text/plain; charset=UTF-16"),
         "/latin": reply(200, "Zoë".encode("latin-1"), content_type="text/plain; charset=ISO-8859-1"),
         "/chunks": reply(200, b"3\r\nZo\xc3\r\n1\r\n\xab\r\n0\r\n\r\n", content_length=None, transfer_encoding="chunked"),
         "/until-closed": reply(200, text, content_length=None),
@@ -188,12 +190,20 @@ def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
         "/too-large": reply(200, large + b"x"),
         "/inflates": reply(200, gzip.compress(large * 8), content_encoding="gzip"),
     }
-    replies = texts | missing | {"/bytes": reply(200, b"\x89PNG\xff"), "/large": reply(200, large)}
+    raw = {
+        "/bytes": (b"\x89PNG\xff", {}),
+        "/undeclared": ("Zoë".encode("utf-16"), {"content_type": "application/json"}),
+        "/unknown": (b"ok", {"content_type": "text/plain; charset=odd"}),
+        "/bare-deflate": (zlib.compress(text)[2:-4], {"content_encoding": "deflate"}),
+    }
+    replies = texts | missing | {path: reply(200, body, **headers) for path, (body, headers) in raw.items()} | {"/large": reply(200, large)}
     _, outside = begin(world, lambda request: replies[request.path])
     found = outcomes(world, replies)
     same({path: found[path] for path in texts}, dict.fromkeys(texts, {"status": 200, "body": "Zoë"}))
     same([(found[it]["status"], found[it]["body"], "error" in found[it]) for it in missing], [(200, "", True)] * 3)
-    same(found["/bytes"], {"status": 200, "body": base64.b64encode(b"\x89PNG\xff").decode(), "base64": True})
+    same(found["/bare-deflate"].pop("error"), "its Content-Encoding cannot be decoded")
+    for path, (body, _) in raw.items():
+        same(found[path], {"status": 200, "body": base64.b64encode(body).decode(), "base64": True})
     same((len(found["/large"]["body"]), len(outside.requests)), (len(large), len(replies)))
 
 

@@ -71,7 +71,6 @@ impl BoundedReader<'_> {
 impl Reader for BoundedReader<'_> {
     fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
         match read {
-            // Without types, the read asks for the next timers.
             Read::Undone { service, after, types, limit }
                 if !types.is_empty() && self.end.0.saturating_sub(after.0) > NEAR_END_MAX =>
             {

@@ -4,7 +4,7 @@ use std::{fmt, path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use dacapo_core::limits::BATCH_EVENTS_MAX;
-use dacapo_reporting::words::count;
+use dacapo_picture::words::count;
 use serde::{Serialize, Serializer};
 
 use crate::{arguments::duration, client::ClientArguments, exit::Usage};

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, rc::Rc, time::Duration};
 use anyhow::bail;
 use dacapo_core::{
     EventType, InstanceName, Position, ServiceName,
-    wire::{Bye, Complete, Deliver, FromBus, Hello, Ping, Ready, Start},
+    wire::{Bye, Capabilities, Complete, Deliver, FromBus, Hello, Ping, Ready, Start},
 };
 
 use super::{arguments::BenchArguments, connection::Connection, ledger::Ledger, publisher::EVENT_TYPE};
@@ -32,15 +32,16 @@ pub(super) async fn start(
 ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
     let mut connection = Connection::open(bus, arguments.client.secret()?.as_ref()).await?;
     let hello = Hello {
-        service: ServiceName::of(format!("bench-{}-{service}", std::process::id())),
-        instance: InstanceName::of(format!("bench-{service}-{number}")),
-        incarnation: u64::from(std::process::id()),
-        types: vec![EventType::of(EVENT_TYPE)],
         start: Start::Now,
-        credit: arguments.credit,
-        bearer: None,
+        ..Hello::new(
+            ServiceName::of(format!("bench-{}-{service}", std::process::id())),
+            InstanceName::of(format!("bench-{service}-{number}")),
+            u64::from(std::process::id()),
+            vec![EventType::of(EVENT_TYPE)],
+            arguments.credit,
+        )
     };
-    connection.queue(hello.with_early_deliveries(true));
+    connection.queue(Hello { capabilities: Capabilities { early: true, ..Capabilities::default() }, ..hello });
     connection.queue(Ready {});
     connection.send().await?;
     let welcome = connection.receive().await?;
@@ -82,12 +83,7 @@ impl Instance {
                     self.ledger.record_redelivery();
                 }
                 let position = deliver.event.position;
-                self.connection.queue(Complete {
-                    position,
-                    token: deliver.token,
-                    events: Vec::new(),
-                    guards: Vec::new(),
-                });
+                self.connection.queue(Complete::new(position, deliver.token, Vec::new()));
                 self.open.insert(position, deliver);
             }
             FromBus::Completed(completed) => {

@@ -147,7 +147,7 @@ impl Publisher {
     }
 
     fn send(&mut self, request: u64, open: Pending) {
-        self.connection.queue(Publish { request, events: open.events.clone(), guards: Vec::new() });
+        self.connection.queue(Publish::new(request, open.events.clone()));
         self.in_flight.insert(request, open);
     }
 

@@ -12,7 +12,6 @@ use dacapo_harness::{
     campaign::{result::SeedResult, tally::Tally},
     finding::{Identity, Occurrence, State},
     report::Telling,
-    workflows::CommonBaselines,
 };
 
 use super::retrial::{FreshTrials, Retrial};
@@ -93,9 +92,10 @@ impl TrialResults {
         let (runner, accepted) = (config.subject.runner()?, accepted::read_all(&config.subject)?);
         let (tester, mut tally) = (Tester::of(runner.scenario()), Tally::default());
         for &seed in &retrial.seeds {
-            let result = self.results.entry(seed).or_insert_with(|| {
-                run_seed(config, &*runner, &tester, &mut CommonBaselines::default(), Seed(seed), &accepted, &|_| {})
-            });
+            let result = self
+                .results
+                .entry(seed)
+                .or_insert_with(|| run_seed(config, &*runner, &tester, Seed(seed), &accepted, &|_| {}));
             // A code location that no trial sees any more may have been renamed, so a violation anywhere counts.
             let is_anywhere = identity.route.is_none() || retrial.unseen.is_some();
             if let Some((now, plan)) = result.occurrence_in_plan()

@@ -10,7 +10,7 @@ use clap::Args;
 use dacapo_backends::overview::Overview;
 use dacapo_check::{Error, Source, Verdict};
 use dacapo_core::WallTime;
-use dacapo_reporting::{calendar, words::grouped};
+use dacapo_picture::{calendar, words::grouped};
 use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use self::file::Check;

@@ -11,7 +11,7 @@ use dacapo_harness::{
     blame as blame_plan,
     campaign::result::{SeedResult, explained},
 };
-use dacapo_reporting::run::{Blamed, Run};
+use dacapo_picture::run::{Blamed, Run};
 use dacapo_sim::{Blame, BlameError, BlameOptions, Plan, RunOptions, Share, blame::Certainty, bugbase::KnownBug};
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dacapo_reporting::run::Run;
+use dacapo_picture::run::Run;
 use dacapo_sim::{
     BugBase, Engine, Engines, Plan, PlanError,
     bugbase::{self, KnownBug},

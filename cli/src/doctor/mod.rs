@@ -11,8 +11,8 @@ mod store;
 
 use dacapo_backends::{clock::SystemClock, location, server::Room};
 use dacapo_core::{WallTime, hooks::Clock as _, planted};
-use dacapo_harness::{Tester, workflows::CommonBaselines};
-use dacapo_reporting::calendar;
+use dacapo_harness::Tester;
+use dacapo_picture::calendar;
 use serde::Serialize;
 
 use crate::{
@@ -201,9 +201,7 @@ fn check_determinism(_: &Settings) -> Finding {
         Ok(both) => both,
         Err(error) => return Finding::new("determinism", Health::Bad, error.to_string()),
     };
-    let run = || {
-        run_seed(&config, &*runner, &Tester::of(runner.scenario()), &mut CommonBaselines::default(), SEED, &[], &|_| {})
-    };
+    let run = || run_seed(&config, &*runner, &Tester::of(runner.scenario()), SEED, &[], &|_| {});
     let (first, second) = (run(), run());
     if let Some(property) = first.failed() {
         let sentence = format!("seed {SEED} violates {property}; run `dacapo replay {SEED}`");

@@ -13,7 +13,7 @@ use dacapo_backends::{
     tls::{Certificate, certificates, expiry},
 };
 use dacapo_core::{WallTime, hooks::Clock as _};
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 
 use super::{Finding, Health};
 use crate::{serve, settings::Settings, token};

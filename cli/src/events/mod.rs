@@ -10,8 +10,8 @@ mod source;
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc, time::Duration};
 
 use dacapo_core::{Event, EventId, Position, store::Query};
+use dacapo_picture::calendar;
 use dacapo_reporting::{
-    calendar,
     filter::{EventOutcomes, Filter},
     graph::Graph,
     log::BeyondEnd,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use dacapo_core::{Event, Position, store::Query};
+use dacapo_picture::run::Run;
 use dacapo_reporting::{
     filter::{EventOutcomes, Filter},
     log::{BeyondEnd, Log},
-    run::Run,
 };
 use dacapo_service::{Client, ClientError, Method};
 use serde_json::Value;

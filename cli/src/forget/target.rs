@@ -145,9 +145,11 @@ impl Target {
             Log::Bus(bus, runtime) => {
                 let (method, path, body) = match &change {
                     Change::Declared(rule) => (Method::Post, vec!["v1", "personal"], json!(rule)),
-                    Change::Forgotten(all) => {
-                        (Method::Post, vec!["v1", "forgotten"], json!({"persons": all, "search": false}))
-                    }
+                    Change::Forgotten(_) | Change::NewLog => (
+                        Method::Post,
+                        vec!["v1", "forgotten"],
+                        json!({"persons": change.forgotten_names(), "search": false}),
+                    ),
                     Change::Lifted(one) => (Method::Delete, vec!["v1", "forgotten", one[0].as_str()], Value::Null),
                 };
                 runtime.block_on(bus.call(method, &path, &body)).map_err(cli_error)?

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use dacapo_bank::{accounts::Accounts, transactions::Transactions, users::Users};
-use dacapo_reporting::{log::Log, run::Run};
+use dacapo_picture::run::Run;
+use dacapo_reporting::log::Log;
 use dacapo_service::{
     lua::{LuaService, LuaSettings, Meaning, Script},
     past::{Code, PastError},

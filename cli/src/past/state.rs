@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
 use dacapo_core::{Event, Key, Version, moment::Moment, readable::readable};
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use dacapo_service::past::{EachStep, StateAt, changes};
 use serde_json::{Value, json};
 

@@ -6,10 +6,10 @@ use dacapo_core::{
     Now, Position,
     finding::Source,
     invocation::{self, Invocation, Kind},
-    personal::{Change, NOTICE},
+    personal::Change,
     trace::{How, What},
     underway,
-    wire::{FromBus, ToBus},
+    wire::{FromBus, Notice, ToBus},
 };
 use dacapo_service::instance::{Input, Machine, Output};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ impl ReportingMachine {
         Some(match output {
             Output::Send(ToBus::Hello(hello)) if !self.has_begun => {
                 self.has_begun = true;
-                let types: Vec<_> = hello.event_types().collect();
+                let types: Vec<_> = hello.types.iter().collect();
                 json!({ "kind": "begun", "service": hello.service, "instance": hello.instance, "types": types })
             }
             Output::Record(What::Applied { key, position, version, after, digest, how, .. }) => {
@@ -83,18 +83,19 @@ impl ReportingMachine {
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the machine says")]
 impl Machine for ReportingMachine {
     dacapo_service::forward_to! {
-        machine: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
+        machine: allow_early_deliveries, catching_up, check_invariants, digest,
         failing_timers, has_failing_read_model, has_read_models, header_names, incarnation, keep_data_in, key_lifetime,
         known_types, logs_replaced, outsides, poll_timeout, record_times, routes, stale_read_model, timers,
-        record_forgettings, trace_request, trust_failures, trust_responses, undeclared, wake_for_each_state
+        record_forgettings, trace_request, undeclared
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
         // A notice is the bus's list of changes to personal data, such as persons who were forgotten.
         if let Input::Frame(FromBus::Events(notice)) = &input
-            && notice.request == NOTICE
+            && notice.notice() == Some(Notice::Personal)
         {
-            let latest = notice.events.iter().rfind(|event| matches!(Change::of(event), Some(Change::Forgotten(_))));
+            let latest =
+                notice.events.iter().rfind(|event| Change::of(event).is_some_and(|change| change.is_forgetting()));
             self.last_forgetting = latest.map_or(Position::ZERO, |event| event.position);
         }
         underway::keeping_values(|| {

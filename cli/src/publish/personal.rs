@@ -62,7 +62,9 @@ impl PersonalChanges {
                     rule.fields.join(", ")
                 ),
             ),
-            Change::Forgotten(persons) => ("forgettings", forgetting_warning(persons, &why)),
+            Change::Forgotten(_) | Change::NewLog => {
+                ("forgettings", forgetting_warning(&change.forgotten_names(), &why))
+            }
             Change::Lifted(persons) => (
                 "liftings",
                 format!("the forgetting of {} is not lifted: {why}; see `dacapo forget --lift`", name_list(persons)),
@@ -99,8 +101,8 @@ impl PersonalChanges {
                 // Only a forgetting or its lifting gets this far.
                 _ if self.has_other_values(bus, imported).await? => return Ok(false),
                 // No search is needed, because the export names the copies that the original search found.
-                Change::Forgotten(persons) => {
-                    let body = json!({ "persons": persons, "search": false });
+                Change::Forgotten(_) | Change::NewLog => {
+                    let body = json!({ "persons": change.forgotten_names(), "search": false });
                     bus.call::<Value>(Method::Post, &["v1", "forgotten"], &body).await?;
                 }
                 Change::Lifted(persons) => {
@@ -115,7 +117,7 @@ impl PersonalChanges {
         }
         // A *handle* stands for a copy of a person's values, and is no person.
         match change {
-            Change::Declared(_) => {}
+            Change::Declared(_) | Change::NewLog => {}
             Change::Forgotten(persons) => self.forgotten.extend(persons.iter().filter(|it| !is_handle(it)).cloned()),
             Change::Lifted(persons) => persons.iter().for_each(|person| _ = self.forgotten.remove(person)),
         }

@@ -23,7 +23,7 @@ use dacapo_core::{
     Event, Position,
     store::{Cleaning, Query, Recovered, Store, StoreError},
 };
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use serde::Serialize;
 
 use super::{OLD_KEYS_WARNING, RestoreArguments};

@@ -21,7 +21,7 @@ use dacapo_core::{
     hooks::Clock as _,
     store::{Query, Reader, StoreError},
 };
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use serde::Serialize;
 
 use crate::{

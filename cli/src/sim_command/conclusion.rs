@@ -19,7 +19,7 @@ use dacapo_harness::{
     report::Violated,
 };
 
-use super::{CampaignInfo, failed_seeds, picture, report_files, saved_run, workflows};
+use super::{CampaignInfo, failed_seeds, picture, report_files, saved_run, variants};
 use crate::{
     bugs::{self, save, state::State},
     exit::Usage,
@@ -93,16 +93,11 @@ pub(super) fn report(
         failed_seeds::record(&tally.failed, info);
     }
     let found = save_failures(terminal, saver.as_deref_mut(), tally, info);
-    let endings = workflows::conclude(terminal, saver.as_deref(), tally, &found, info, directory);
+    if let Err(error) = variants::save(tally, &found, info, directory) {
+        terminal.error(&error);
+    }
     let learned = terminal.learned_lines();
-    let sources = Sources {
-        tally,
-        found: &found,
-        workflow_warnings: &endings,
-        info,
-        learned: &learned,
-        has_directory: directory.is_some(),
-    };
+    let sources = Sources { tally, found: &found, info, learned: &learned, has_directory: directory.is_some() };
     let report = build::of_campaign(&sources);
 
     let page = match directory {

@@ -9,7 +9,6 @@ use dacapo_harness::{
     cluster,
     report::Telling,
     simulation::Acceptance,
-    workflows::CommonBaselines,
 };
 use dacapo_properties::Scenario;
 use dacapo_sim::{
@@ -124,8 +123,7 @@ impl CampaignConfig {
         let (runner, accepted) = (self.subject.runner()?, super::accepted::read_all(&self.subject)?);
         let tester = Tester::of(runner.scenario());
         let examination = Examination { accepted: &accepted, ..Examination::PLAIN };
-        let result =
-            self.run((&*runner, &tester), (plan, engine), examination, None, &mut CommonBaselines::default())?;
+        let result = self.run((&*runner, &tester), (plan, engine), examination, None)?;
         Ok(result.judged_plan(plan).clone())
     }
 
@@ -145,7 +143,6 @@ impl CampaignConfig {
         (plan, engine): (&Plan, Engine),
         examination: Examination<'_>,
         repeat_strictly: Option<&dyn Fn() -> String>,
-        baselines: &mut CommonBaselines,
     ) -> anyhow::Result<SeedResult> {
         let scenario = runner.scenario();
         let runs = SeedRuns {
@@ -158,7 +155,7 @@ impl CampaignConfig {
             explains: &trials::is_first_of_finding,
             repeat_strictly,
         };
-        Ok(match runs.run(plan, &RunOptions { engine, ..RunOptions::default() }, baselines) {
+        Ok(match runs.run(plan, &RunOptions { engine, ..RunOptions::default() }) {
             Ok(run) => run.result,
             Err(error) => SeedResult::unusable(plan.seed, engine, error.to_string()).watched_by(tester),
         })
@@ -188,7 +185,6 @@ pub(crate) fn run_seed(
     config: &CampaignConfig,
     runner: &dyn Runner,
     tester: &Tester,
-    baselines: &mut CommonBaselines,
     seed: Seed,
     accepted: &[Acceptance],
     send: &(dyn Fn(Answer) + Sync),
@@ -201,7 +197,7 @@ pub(crate) fn run_seed(
     let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
     let run = |runner: &dyn Runner| {
         let plan = config.plan(runner.scenario(), seed)?;
-        config.run((runner, tester), (&plan, engine), examination, Some(&repeat), baselines)
+        config.run((runner, tester), (&plan, engine), examination, Some(&repeat))
     };
     let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| send(Answer::Running(it))), run);
     result.unwrap_or_else(|error| {

@@ -33,8 +33,8 @@ mod saved_run;
 mod stale_report;
 mod stories;
 pub(crate) mod trials;
+mod variants;
 pub(crate) mod worker;
-mod workflows;
 
 use dacapo_core::trace::Record;
 use dacapo_harness::{Plan, campaign::result::SeedResult, report::FailureReport};

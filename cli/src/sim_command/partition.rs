@@ -177,9 +177,6 @@ pub(crate) fn conclude(
     let failed = tally.failed.iter().chain(earlier.iter().filter_map(Earlier::failure));
     let config = &CampaignConfig { subject: pin_images(terminal, &config.subject, failed, &carried), ..config.clone() };
     let expected = config.expected_marks()?;
-    if !config.subject.scenario()?.demands_baseline_endings() {
-        tally.tested.workflows.forget_comparison();
-    }
     for end in &ends {
         super::trials::add_untried_routes(&mut tally, &end.routes);
         end.extent.add_doubt(&mut tally);

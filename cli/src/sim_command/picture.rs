@@ -9,7 +9,7 @@ use dacapo_harness::{
     campaign::{detailed::Depth, result::SeedResult},
     report::Violated,
 };
-use dacapo_reporting::run::Run;
+use dacapo_picture::run::Run;
 use dacapo_sim::{
     Engine, Minimality, Plan,
     bugbase::{KnownBug, Small},

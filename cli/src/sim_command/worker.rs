@@ -14,7 +14,6 @@ use anyhow::Context as _;
 use dacapo_harness::{
     Tester,
     campaign::{pulse::Pulse, result::SeedResult},
-    workflows::CommonBaselines,
 };
 use serde::{Deserialize, Serialize};
 
@@ -60,11 +59,10 @@ pub(super) fn work(
     let runner = config.subject.runner()?;
     let tester = Tester::of(runner.scenario());
     let accepted = accepted::read_all(&config.subject)?;
-    let mut baselines = CommonBaselines::default();
     for seed in seeds {
         let seed = seed?;
         // Errors of early messages are ignored: if the campaign is gone, sending the result fails too.
-        let run = || run_seed(config, &*runner, &tester, &mut baselines, seed, &accepted, &|answer| drop(send(answer)));
+        let run = || run_seed(config, &*runner, &tester, seed, &accepted, &|answer| drop(send(answer)));
         send(Answer::Done(run_safely(config, seed, run)))?;
     }
     Ok(())

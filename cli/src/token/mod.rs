@@ -21,7 +21,7 @@ use dacapo_core::{
     access::{Glob, Grant, PublishRight, RightError, Rights, Secret},
     hooks::Clock as _,
 };
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use dacapo_service::{Client, ClientError, Method};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! `dacapo diff`: the first difference between two recorded runs.
 
-use dacapo_reporting::run::{Run, divergence};
+use dacapo_picture::run::{Run, divergence};
 use dacapo_sim::narrate;
 
 use super::export::locate;

@@ -8,6 +8,10 @@ use std::{
 use anyhow::Context as _;
 use dacapo_backends::location;
 use dacapo_core::Event;
+use dacapo_picture::{
+    detail::PACKETS,
+    run::{Knew, Run},
+};
 use dacapo_reporting::{
     export::{
         dot, html, lines,
@@ -17,7 +21,6 @@ use dacapo_reporting::{
     filter::Filter,
     graph::Graph,
     log::{Anchor, Log},
-    run::{Knew, PACKETS, Run},
 };
 
 use super::{open_check, read_campaigns, read_money, record::DIRECTORY};
@@ -166,7 +169,7 @@ fn of_workflows(
              declare them in invariants.lua, as docs/guides/invariants.md shows",
         );
     }
-    let workflows = Workflows::read_with(&mut log, &filter, snapshot.as_ref())?;
+    let workflows = Workflows::read(&mut log, &filter, snapshot.as_ref())?;
     if let Some(rest) = workflows.rest() {
         terminal.note(rest);
     }
@@ -251,7 +254,7 @@ fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format
     let symbols = svg::symbols_of(&events);
     Ok(match format {
         Format::Dot => dot::graph(&graph),
-        Format::Svg => svg::themed(&svg::graph(&graph, &symbols, &outcomes), theme(arguments)),
+        Format::Svg => svg::themed(&svg::graph(&graph, &symbols, &outcomes, None), theme(arguments)),
         Format::Html | Format::JsonLines => html::events(&graph, &symbols, &outcomes, &filter.to_string()),
     })
 }

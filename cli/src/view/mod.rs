@@ -19,10 +19,12 @@ use axum::Router;
 use dacapo_backends::location;
 use dacapo_check::{Follow, Monitor};
 use dacapo_core::workflow::ReachedVariants;
-use dacapo_reporting::{
-    code::Services,
+use dacapo_picture::{
     declared::Declared,
     run::{self, Run},
+};
+use dacapo_reporting::{
+    code::Services,
     server::{self, ViewError},
     site::{RunningBus, Shown},
     workflows::Campaigns,
@@ -141,8 +143,8 @@ fn serve(
         let bus = bus.map(|(url, client)| -> Arc<dyn RunningBus> {
             Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
         });
-        let routes = server::router_with_monitor(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts)
-            .map_err(cli_error)?;
+        let routes =
+            server::router(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts).map_err(cli_error)?;
         let routes = protect(terminal, routes, address, token_store.as_deref())?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of: label });
         terminal.line(format_args!("{} http://{address}/  shows {label}  (Ctrl-C stops it)", strong("viewer")));
@@ -193,9 +195,8 @@ pub(crate) async fn spawn_beside(
     }
     let runs = Some(PathBuf::from(record::DIRECTORY)).filter(|path| path.is_dir());
     let shown = Shown { store: Some(store.to_owned()), runs, declared: Some(bank()), ..Shown::default() };
-    let routes =
-        server::router_with_monitor(shown, &viewer::bank(), None, Campaigns::default(), monitor.as_ref(), Vec::new())
-            .map_err(cli_error)?;
+    let routes = server::router(shown, &viewer::bank(), None, Campaigns::default(), monitor.as_ref(), Vec::new())
+        .map_err(cli_error)?;
     Ok((tokio::spawn(server::serve(listener, routes)), address))
 }
 

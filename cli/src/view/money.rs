@@ -1,6 +1,6 @@
 //! Which events of the demonstration bank move money, in the form of a file of `--money`.
 
-use dacapo_reporting::declared::{Change, Declared, Transfer};
+use dacapo_picture::declared::{Change, Declared, Transfer};
 
 /// Returns the bank's declaration.
 pub(crate) fn bank() -> Declared {

@@ -9,10 +9,8 @@ use std::{
 use anyhow::Context as _;
 use dacapo_core::underway;
 use dacapo_harness::{campaign::detailed::DetailedRun, secrets};
-use dacapo_reporting::{
-    export,
-    run::{self, Fault, Manifest, Run},
-};
+use dacapo_picture::run::{Fault, Manifest, Run};
+use dacapo_reporting::{export, run};
 use dacapo_sim::recording;
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -64,7 +62,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         ..manifest
     };
     secrets::create_directory(path).with_context(|| format!("cannot record the run in {}", path.display()))?;
-    let recorded = run::write_with(path, &manifest, outcome.records.clone(), detail)
+    let recorded = run::write(path, &manifest, outcome.records.clone(), detail)
         .with_context(|| format!("cannot record the run in {}", path.display()))?;
     // Logging is turned off, because the run has already printed what the declarations log.
     let judging = || underway::repeating(|| run::judge(&recorded, scenario.declarations()));

@@ -12,7 +12,7 @@ use dacapo_backends::{
     overview::{KeyOverview, Overview, WaitingTimer},
 };
 use dacapo_core::{Key, NameError, ServiceName, hooks::Clock as _, readable::readable, why::LaneFacts};
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use dacapo_service::{Client, ClientError, Method};
 use serde_json::Value;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview, WaitingTimer};
 use dacapo_core::{Key, WallTime, duration, limits::PAGE_EVENTS_MAX, readable::readable, why::WaitingEvent};
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 
 use crate::terminal::{Terminal, count, grouped, strong};
 

@@ -24,7 +24,8 @@ use dacapo_core::{
     Version, WallTime,
     store::{Commit, Completion, Ended, Query, Reader as _, Store as _},
 };
-use dacapo_reporting::{log::Log, run::Run};
+use dacapo_picture::run::Run;
+use dacapo_reporting::log::Log;
 
 use crate::{
     operate::restore::ends,
@@ -393,7 +394,7 @@ fn what_a_release_called_turmoil_runs_on_the_engine_that_it_was() {
 
     let recorded = on_turmoil(kept("run/run.json")).replace("dacapo replay", "dacapo replay --engine turmoil");
     put("run.json", recorded);
-    let manifest = dacapo_reporting::run::manifest(scratch.path()).expect("can be read");
+    let manifest = dacapo_picture::run::manifest(scratch.path()).expect("can be read");
     assert_eq!(manifest.engine, "stack");
     assert!(manifest.replay.contains(" --engine stack"), "{}", manifest.replay);
 }

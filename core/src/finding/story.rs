@@ -56,6 +56,10 @@ pub enum LineKind {
     Step,
     /// It belongs to the line above, as the output of a program does.
     Detail,
+    /// It counts the steps, requests or faults that the story leaves out.
+    Omission,
+    /// It says that a declared workflow, invariant or rule fails.
+    Failure,
     /// The name of the mistake, with its remedy.
     Pattern,
 }

@@ -6,7 +6,7 @@ use dacapo_core::{
     Expectation, Guard, Key, NewEvent, Version, narrate,
     readable::readable,
     trace::{Frame, Record, What},
-    wire::{Only, ToBus},
+    wire::ToBus,
 };
 
 /// Describes a record. A write's demands come before its details, since long rows are cut off at the end.
@@ -27,7 +27,7 @@ pub fn words(record: &Record) -> String {
 pub(crate) fn format_demands(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
     // The version that is demanded of each key. `None` is for a key that is written without an expectation or a guard.
     let mut keys: BTreeMap<&Key, Option<Version>> =
-        Only::guards(guards).iter().map(|guard| (&guard.key, Some(guard.version))).collect();
+        guards.iter().map(|guard| (&guard.key, Some(guard.version))).collect();
     for event in events {
         let demand = keys.entry(&event.key).or_default();
         if let Expectation::Version(version) = event.expectation {

@@ -77,7 +77,7 @@ fn records(commits: u64) -> Vec<Record> {
             },
         );
         let token = Token { term: Term(1), session: 1, epoch: 1, attempt: 1 };
-        let complete = Complete { position: Position(number), token, events: Vec::new(), guards: Vec::new() };
+        let complete = Complete::new(Position(number), token, Vec::new());
         put("accounts-0", at + 4_000, What::FrameSent { connection: 3, frame: Frame::from(ToBus::from(complete)) });
     }
     records
@@ -125,7 +125,7 @@ fn with_conflicts(commits: u64) -> Vec<Record> {
         &serde_json::json!({}),
     )
     .expecting(Version(0));
-    let publish = Publish { request: 7, events: vec![published], guards: Vec::new() };
+    let publish = Publish::new(7, vec![published]);
     let stale = Receipt::Inconsistent { key: Key::of("acc-alice"), head: Version(1), id: None };
     let receipts = |connection| {
         let frame = Frame::from(FromBus::from(Receipts { request: 7, receipts: vec![stale.clone()] }));

@@ -86,7 +86,9 @@ pub enum ClientError {
     #[error("cannot write the received data: {0}")]
     Write(#[source] io::Error),
     /// The server is not a bus.
-    #[error("{server} does not respond like a Dacapo bus: {why}; check the address, and that the bus is of 0.8.0 or later")]
+    #[error(
+        "{server} does not respond like a Dacapo bus: {why}; check the address, and that the bus is of 0.8.0 or later"
+    )]
     NotABus {
         /// The server, as `host:port`.
         server: String,

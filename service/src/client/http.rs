@@ -99,6 +99,7 @@ pub(crate) fn method(method: service::Method) -> Method {
         service::Method::Post => Method::POST,
         service::Method::Put => Method::PUT,
         service::Method::Delete => Method::DELETE,
+        service::Method::Patch => Method::PATCH,
     }
 }
 

@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     fn error(code: ErrorCode) -> Obstacle {
-        Obstacle::from_error(&wire::Error { code, message: "no".to_owned(), help: "wait".to_owned(), request: None })
+        Obstacle::from_error(&wire::Error::new(code, "no", "wait"))
     }
 
     /// After how many seconds it is given up, with an attempt each second.

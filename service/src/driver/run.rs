@@ -64,6 +64,9 @@ pub enum DriverError {
         /// Where.
         point: Point,
     },
+    /// A courier has found that its bus must be upgraded.
+    #[error(transparent)]
+    BusTooOld(#[from] crate::outside::BusTooOld),
 }
 
 /// Runs an instance until it is asked to end (`true` on `shutdown`) and has said goodbye. With a listener, the
@@ -256,9 +259,6 @@ impl<C: Connect> Driver<'_, C> {
     async fn run(&mut self, shutdown: &mut watch::Receiver<bool>) -> Result<(), DriverError> {
         self.world.record(What::Started { incarnation: self.machine.incarnation() });
         self.machine.allow_early_deliveries();
-        if self.world.hooks.allows_narrow_guards() {
-            self.machine.allow_narrow_guards();
-        }
         // Only a simulator records. There a panic must fail the run.
         if !self.world.hooks.recording() {
             self.machine.catch_panics();
@@ -275,7 +275,7 @@ impl<C: Connect> Driver<'_, C> {
             let _ = timeout(DRAIN_DEADLINE, socket.finish()).await;
             socket.close().await;
         }
-        Ok(())
+        self.machine.failure().map_or(Ok(()), |failure| Err(failure.into()))
     }
 
     /// Waits for whatever comes first. The bus has priority over HTTP, and HTTP over timers: a frame waiting in the socket

@@ -362,9 +362,9 @@ impl AnyInstance {
 
     pub(super) fn on_rejected(&mut self, rejected: &Rejected) {
         let open = self.deliveries.get(rejected.position).filter(|open| open.token == rejected.token);
-        let Some(complete) = open.and_then(|open| open.decided.as_ref()) else { return };
-        let reason = crate::schedule::explain_refusal(rejected.reason, &rejected.message, &complete.events);
-        self.nack(rejected.position, rejected.token, &reason);
+        if open.is_some_and(|open| open.decided.is_some()) {
+            self.nack(rejected.position, rejected.token, &rejected.message);
+        }
     }
 
     /// Extends the deliveries that take longer than half their deadline, and resends the completions whose replies are overdue.

@@ -28,8 +28,7 @@ impl AnyInstance {
     pub(super) fn begin_route_invocation(&self, request: &Request) {
         self.begin_invocation(Kind::Decision, None);
         invocation::note(|open| {
-            let route = request.matched_route();
-            open.request = format!("{} {}", route.method_name(), route.template());
+            open.request = request.matched_route().to_string();
             for (name, value) in &request.parameters {
                 open.request = open.request.replace(&format!("{{{name}}}"), value);
             }

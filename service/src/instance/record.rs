@@ -83,7 +83,7 @@ impl AnyInstance {
         if let Some(request) = request
             && let Some(idempotency_key) = &request.idempotency_key
         {
-            let (idempotency_key, route) = (idempotency_key.clone(), request.matched_route().template().to_owned());
+            let (idempotency_key, route) = (idempotency_key.clone(), request.route.to_owned());
             self.record(What::RouteRan { idempotency_key, route, time: self.now.wall });
         }
     }
@@ -99,8 +99,8 @@ impl AnyInstance {
     ) -> Option<Recorded> {
         let mut secrets = Secrets { declared: self.service.secrets(), found: Vec::new() };
         let mut record = Recorded::default();
-        record.method = request.matched_route().method_name().into();
-        record.route = request.matched_route().template().into();
+        record.method = request.method.as_str().into();
+        record.route = request.route.into();
         record.parameters.clone_from(&request.parameters);
         secrets.remove_from_parameters(&mut record.parameters);
         match parse_body(&request.body) {

@@ -8,9 +8,11 @@ use std::{
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, InstanceName, Key, NewEvent, Now, Position, Source, Term, Version,
     WallTime,
-    personal::{Change, NOTICE, Rule},
+    personal::{Change, Rule},
     trace::What,
-    wire::{Completed, Deliver, Events, FromBus, Head, Read, ReadWhat, Rebuild, Rebuilt, ToBus, Token, Welcome},
+    wire::{
+        Completed, Deliver, Events, FromBus, Head, Notice, Read, ReadWhat, Rebuild, Rebuilt, ToBus, Token, Welcome,
+    },
 };
 use dacapo_testkit::Scratch;
 use serde_json::{Value, json};
@@ -205,8 +207,7 @@ fn reading_the_log_after_a_forgetting_is_a_repeat() {
         logged.data = said.data;
         Arc::new(logged)
     });
-    let notice =
-        Events { request: NOTICE, events: events.to_vec(), heads: Vec::new(), position: Position(5), more: false };
+    let notice = Events { events: events.to_vec(), ..Notice::Personal.frame(Position(5)) };
     rig.instance.handle_input(Now::default(), Input::Frame(notice.into()));
     assert!(rig.instance.catching_up().is_some_and(|progress| progress.is_repeat));
 }

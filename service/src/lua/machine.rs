@@ -29,9 +29,9 @@ impl LuaMachine {
 
 impl Machine for LuaMachine {
     crate::forward_to! {
-        instance: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
+        instance: allow_early_deliveries, catching_up, check_invariants, digest,
         failing_timers, header_names, incarnation, key_lifetime, known_types, logs_replaced, outsides, record_times,
-        record_forgettings, routes, timers, trace_request, trust_failures, trust_responses, undeclared, wake_for_each_state
+        record_forgettings, routes, timers, trace_request, undeclared
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {

@@ -172,7 +172,7 @@ impl Logger {
 
     fn log_nack(&mut self, nack: &Nack) {
         // The courier has logged why it pauses.
-        if nack.pause().is_some() {
+        if nack.pause.is_some() {
             self.delivered.remove(&nack.position);
             return;
         }
@@ -198,8 +198,8 @@ impl Logger {
 
 impl Machine for LoggingMachine {
     crate::forward_to! {
-        machine: allow_early_deliveries, allow_narrow_guards, catch_panics, catching_up, check_invariants, digest,
-        failing_timers, has_failing_read_model, incarnation, logs_replaced, routes, stale_read_model, trace_request,
+        machine: allow_early_deliveries, catch_panics, catching_up, check_invariants, digest,
+        failing_timers, failure, has_failing_read_model, incarnation, logs_replaced, routes, stale_read_model, trace_request,
         undeclared
     }
 
@@ -224,8 +224,9 @@ impl Machine for LoggingMachine {
         let output = match self.machine.poll_output() {
             None => return Some(Output::Send(self.logger.frame_if_due()?)),
             // This asks the bus to list the service's types in the log, where `DroppedTypes` reads them.
-            Some(Output::Send(ToBus::Hello(hello))) if self.logger.dropped_types.is_some() => {
-                Output::Send(hello.with_list_types(true).into())
+            Some(Output::Send(ToBus::Hello(mut hello))) if self.logger.dropped_types.is_some() => {
+                hello.capabilities.list_types = true;
+                Output::Send(hello.into())
             }
             Some(output) => output,
         };

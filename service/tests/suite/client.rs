@@ -79,8 +79,11 @@ async fn what_cannot_be_published_says_why_and_what_to_do() {
         }
         other => panic!("{other:?}"),
     }
-    let guarded =
-        Batch { events: vec![paid("b", "l")], guards: vec![Guard { key: Key::of("k"), version: Version(7) }] };
+    let guarded = Batch {
+        events: vec![paid("b", "l")],
+        guards: vec![Guard { key: Key::of("k"), version: Version(7) }],
+        only: None,
+    };
     assert!(matches!(client.publish_all(guarded).await, Err(ClientError::Inconsistent { .. })));
     let nameless = NewEvent::new(event_id(), EventType::of("Paid"), Key::of("k"), &1);
     match client.publish(nameless).await {

@@ -39,6 +39,8 @@ pub struct RunOptions {
     pub clock: Option<Arc<dyn Clock>>,
     /// Sees each record as it passes.
     pub tap: Option<Tap>,
+    /// The console of the person who may pause the run. Its type belongs to the runner that supports that.
+    pub attendant: Option<Arc<dyn std::any::Any + Send + Sync>>,
     /// For the harness's own test.
     #[doc(hidden)]
     pub tamper: Option<Tamper>,

@@ -26,7 +26,11 @@ pub(crate) const PROBED_VARIABLE: &str = "DACAPO_PROBED";
 
 /// Updates the set of services whose parked keys the bus retries, from a service's `hello`.
 pub(crate) fn update_probed(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
-    _ = if hello.has_retry_parked() { probed.insert(hello.service.clone()) } else { probed.remove(&hello.service) };
+    _ = if hello.capabilities.retry_parked {
+        probed.insert(hello.service.clone())
+    } else {
+        probed.remove(&hello.service)
+    };
 }
 
 /// These programs of PostgreSQL refuse to run as root.

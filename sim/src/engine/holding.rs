@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Now, ServiceName, Timestamp,
-    personal::NOTICE,
-    wire::{Deliver, FromBus},
+    wire::{Deliver, FromBus, Notice},
 };
 use dacapo_harness::engine::deadlines::Hold;
 use dacapo_service::instance::{Input, Machine, Output};
@@ -48,7 +47,7 @@ impl Machine for HoldingMachine {
                 self.waiting.retain(|it| it.event.position != fenced.position || it.token != fenced.token);
             }
             // Releases them before a notice of forgetting: an instance assumes that later deliveries lack the forgotten values.
-            Input::Frame(FromBus::Events(page)) if page.request == NOTICE => {
+            Input::Frame(FromBus::Events(page)) if page.notice() == Some(Notice::Personal) => {
                 for deliver in self.waiting.drain(..) {
                     self.machine.handle_input(now, Input::Frame(deliver.into()));
                 }

@@ -9,9 +9,7 @@ use dacapo_core::{
     EventId, EventType, InstanceName, Key, NewEvent, Position, ServiceName, Source, Term,
     access::Secret,
     event::Data,
-    wire::{
-        Bye, Complete, Credit, Extend, Hello, Nack, Ping, Publish, Read, ReadWhat, Ready, Rebuild, Start, ToBus, Token,
-    },
+    wire::{Bye, Complete, Credit, Extend, Hello, Nack, Ping, Publish, Read, ReadWhat, Ready, Rebuild, ToBus, Token},
 };
 
 use super::setup;
@@ -94,16 +92,7 @@ impl Visit {
 
 /// A `hello` under the name of another instance, to get its deliveries.
 fn hello() -> ToBus {
-    Hello {
-        service: ServiceName::of("accounts"),
-        instance: InstanceName::of("accounts-0"),
-        incarnation: 1,
-        types: Vec::new(),
-        start: Start::Beginning,
-        credit: 8,
-        bearer: None,
-    }
-    .into()
+    Hello::new(ServiceName::of("accounts"), InstanceName::of("accounts-0"), 1, Vec::new(), 8).into()
 }
 
 /// Answers to a delivery of another instance, with a guessed token. Each guess comes from other bits of `drawn`.
@@ -117,9 +106,9 @@ fn forged(drawn: u64, number: u64) -> Vec<ToBus> {
     };
     let events = vec![event(drawn, number, "Rumour", "rumour-2")];
     vec![
-        Complete { position, token, events, guards: Vec::new() }.into(),
-        Complete { position, token, events: Vec::new(), guards: Vec::new() }.into(),
-        Nack { position, token, reason: "because".to_owned() }.into(),
+        Complete::new(position, token, events).into(),
+        Complete::new(position, token, Vec::new()).into(),
+        Nack::new(position, token, "because").into(),
         Extend { position, token }.into(),
     ]
 }
@@ -152,7 +141,7 @@ fn read(request: u64, key: &str) -> ToBus {
 
 fn publish(drawn: u64, number: u64, event_type: &str, key: &str) -> ToBus {
     let events = vec![event(drawn, number, event_type, key)];
-    Publish { request: number, events, guards: Vec::new() }.into()
+    Publish::new(number, events).into()
 }
 
 fn event(drawn: u64, number: u64, event_type: &str, key: &str) -> NewEvent {

@@ -73,7 +73,7 @@ fn types_of(spec: &ServiceSpec) -> BTreeSet<EventType> {
         instance.handle_input(Now::default(), input);
         while let Some(output) = instance.poll_output() {
             if let Output::Send(ToBus::Hello(hello)) = output {
-                types.extend(hello.without_options().types);
+                types.extend(hello.types);
             }
         }
     }

@@ -7,7 +7,7 @@
 use dacapo_core::{
     EventId, EventType, Expectation, InstanceName, Key, NewEvent, Position, ServiceName, Source, Version,
     bus::ConnId,
-    wire::{Complete, FromBus, Hello, Nack, Start, Token},
+    wire::{Complete, FromBus, Hello, Nack, Token},
 };
 
 use super::scope::Scope;
@@ -60,11 +60,11 @@ impl HeldDelivery {
             Key::of(format!("read-{}", self.key)),
             &self.position,
         );
-        Complete { position: self.position, token: self.token, events: vec![event], guards: Vec::new() }
+        Complete::new(self.position, self.token, vec![event])
     }
 
     pub(super) fn nack(&self) -> Nack {
-        Nack { position: self.position, token: self.token, reason: "it does not work".to_owned() }
+        Nack::new(self.position, self.token, "it does not work")
     }
 }
 
@@ -96,15 +96,13 @@ impl Peer {
     }
 
     pub(super) fn hello(&self, scope: &Scope) -> Hello {
-        Hello {
-            service: service_name(),
-            instance: instance_name(self.index),
-            incarnation: self.incarnation,
-            types: vec![EventType::of("Noted")],
-            start: Start::Beginning,
-            credit: scope.credit,
-            bearer: None,
-        }
+        Hello::new(
+            service_name(),
+            instance_name(self.index),
+            self.incarnation,
+            vec![EventType::of("Noted")],
+            scope.credit,
+        )
     }
 
     /// Handles the end of the connection. Its deliveries become stale, although it may still answer them.

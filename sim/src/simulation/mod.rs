@@ -181,8 +181,8 @@ impl Simulation {
 
     /// Types of events and paths that this test leaves out or misses on purpose; a `*` at the end stands for any rest.
     /// Other paths without a route make it inconclusive; for other handlers, see [`strict`](Self::strict).
-    pub fn untested<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
-        self.untested.extend(names.into_iter().map(str::to_owned));
+    pub fn untested(mut self, names: impl IntoIterator<Item: AsRef<str>>) -> Self {
+        self.untested.extend(names.into_iter().map(|name| name.as_ref().to_owned()));
         self
     }
 

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{
     CorrelationId, Data, Event, EventId, EventType, Expectation, Key, NewEvent, ServiceName, Source, Version, WallTime,
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
-    calendar::{DAY_SECONDS, date},
-    json,
+    calendar, json,
     limits::{BATCH_EVENTS_MAX, DATA_BYTES_MAX, TYPES_PER_SERVICE_MAX},
     store::EVERY_TYPE,
 };
@@ -269,16 +268,5 @@ pub(super) fn checksum(data: &Data) -> String {
 
 /// Formats a time like `Tue, 29 Feb 2000 08:15:30 +0000`.
 pub(super) fn rfc2822(time: WallTime) -> String {
-    // Day 0, 1 January 1970, was a Thursday.
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let (days, seconds) = (time.0 / MICROS_PER_SEC / DAY_SECONDS, time.0 / MICROS_PER_SEC % DAY_SECONDS);
-    let (year, month, day) = date(days);
-    let (weekday, month) = (DAYS[(days % 7) as usize], MONTHS[month as usize - 1]);
-    format!(
-        "{weekday}, {day:02} {month} {year} {:02}:{:02}:{:02} +0000",
-        seconds / 3_600,
-        seconds / 60 % 60,
-        seconds % 60
-    )
+    calendar::utc(time).format("%a, %d %b %Y %T %z").to_string()
 }

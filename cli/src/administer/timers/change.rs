@@ -114,7 +114,7 @@ impl<'a, 'w> Changer<'a, 'w> {
         }
         if !batch.events.is_empty() {
             let keys = ids.iter().map(|id| id.key.clone());
-            batch.guards = Only::new(keys, self.waiting.followed.iter().cloned()).with_guards(batch.guards);
+            batch.only = Only::new(keys, self.waiting.followed.iter().cloned());
             self.bus.publish_all(batch).await?;
         }
         for event_type in old_types {

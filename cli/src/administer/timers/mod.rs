@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use dacapo_core::{EventType, ServiceName, access::Glob, personal::Book, readable::readable, store::Taken};
-use dacapo_reporting::calendar;
+use dacapo_picture::calendar;
 use dacapo_service::{Client, ClientError, Method};
 use serde::Deserialize;
 use serde_json::{Value, json};

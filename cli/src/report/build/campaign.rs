@@ -9,7 +9,7 @@ use dacapo_harness::{
         ledger::{Ledger, State},
     },
 };
-use dacapo_reporting::words::says_more;
+use dacapo_picture::words::says_more;
 
 use super::{Sources, counts};
 use crate::{

@@ -80,9 +80,6 @@ fn add_coverage(out: &Passage, sources: &Sources<'_>, detail: Detail) {
         if info.subject.is_programs() {
             add_checked_built_ins(out, sources, detail);
         }
-        if let Some(sentence) = tally.tested.workflows.sentence() {
-            out.status("workflows", sentence);
-        }
     }
     if detail == Detail::Stats {
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();

@@ -41,8 +41,6 @@ use crate::{
 pub(crate) struct Sources<'a> {
     pub(crate) tally: &'a Tally,
     pub(crate) found: &'a [FailedRun<'a>],
-    /// The warnings about workflows, each with the command that replays it.
-    pub(crate) workflow_warnings: &'a [(Warning, Option<String>)],
     pub(crate) info: &'a CampaignInfo<'a>,
     /// What was learned from the test, as `(label, text)`.
     pub(crate) learned: &'a [(String, String)],

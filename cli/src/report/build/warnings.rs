@@ -3,7 +3,7 @@
 //! A warning with a story has an entry for each route. Any other warning is shown once, with a list of its further routes.
 
 use dacapo_core::finding::{Severity, Verdict};
-use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning, workflows};
+use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning};
 
 use super::Sources;
 use crate::{
@@ -12,12 +12,8 @@ use crate::{
     sim_command::{CampaignInfo, failed_seeds::SeedRun, program},
 };
 
-pub(super) fn entries(&Sources { tally, info, workflow_warnings, .. }: &Sources<'_>) -> Vec<Entry> {
+pub(super) fn entries(&Sources { tally, info, .. }: &Sources<'_>) -> Vec<Entry> {
     let mut entries = Vec::new();
-    for (warning, repeat) in workflow_warnings {
-        entries.push(Entry { repeat_command: repeat.clone(), ..of_warning(warning, &[], info) });
-    }
-    entries.extend(tally.tested.workflows.accepted().map(|(_, sentence)| accepted(workflows::PROPERTY, &sentence)));
     for alike in tally.tested.warnings().chunk_by(share_an_entry) {
         entries.push(of_warning(&alike[0], &alike[1..], info));
     }

@@ -4,7 +4,7 @@
 //! `##[` anywhere in a line. Reports quote the output of programs, so both forms are escaped in all other output.
 
 use dacapo_core::finding::{Comparison, Source};
-use dacapo_reporting::words::clipped;
+use dacapo_picture::words::clipped;
 
 use super::{Entry, Level, notes, statement, title};
 use crate::repository;

@@ -4,10 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::readable::readable;
 use dacapo_harness::finding::{Identity, State};
-use dacapo_reporting::{
-    run::{Detail, Run},
-    story,
-};
+use dacapo_picture::{detail::Detail, run::Run, story};
 use maud::{Markup, html};
 
 use crate::{

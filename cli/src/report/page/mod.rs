@@ -15,7 +15,7 @@ use std::{
 use anyhow::Context as _;
 use dacapo_core::readable::readable;
 use dacapo_harness::secrets;
-use dacapo_reporting::{export, page::parts::figure, story::with_code};
+use dacapo_picture::{file, frame::figure, story::with_code};
 use maud::{Markup, html};
 
 use super::{Entry, Level, Outcome, Report, campaign::Campaign, text::Form};
@@ -75,7 +75,7 @@ pub(super) fn document(report: &Report) -> String {
         @if !responses.is_empty() { details.twin { summary { "Responses by route and status" } pre.payload { (responses) } } }
         @if let Some(code) = &campaign.provenance { p.faint.small { (code) ", fingerprint " (campaign.fingerprint) } }
     } };
-    export::html::alone(&format!("Campaign {word}"), &parts, &body)
+    file::alone(&format!("Campaign {word}"), &parts, &body)
 }
 
 fn warnings(entries: &[&Entry]) -> Markup {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dacapo_reporting::export;
+use dacapo_picture::file;
 use maud::html;
 
 use super::{origin, write_page};
@@ -24,5 +24,5 @@ pub(crate) fn write(
         @if let Some((date, code)) = began { (origin(Some(date), code)) }
         @if let Some(error) = error { pre.payload { (masked_error(error)) } }
     } };
-    write_page(directory, &export::html::alone(&format!("Campaign {state}"), &[], &body)).map(drop)
+    write_page(directory, &file::alone(&format!("Campaign {state}"), &[], &body)).map(drop)
 }

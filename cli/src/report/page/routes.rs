@@ -7,7 +7,7 @@ use dacapo_harness::tested::{
     TrialKind,
     ledger::{Account, State, Weight},
 };
-use dacapo_reporting::story::with_code;
+use dacapo_picture::story::with_code;
 use maud::{Markup, html};
 
 use super::findings;

@@ -22,10 +22,10 @@ use dacapo_core::{
     trace,
     wire::{FromBus, ToBus},
 };
+use dacapo_picture::run::{self, Manifest, Run};
 use dacapo_reporting::{
     ask::Ask,
     filter::Filter,
-    run::{self, Manifest, Run},
     site::{Shown, Site},
 };
 use dacapo_sim::Plan;

@@ -18,7 +18,7 @@ use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Expectation, InstanceName, Key, NewEvent, Position, Receipt, ServiceName,
     Source, Version,
     store::{Ended, Query, Reader as _},
-    wire::{self, Complete, Deliver, FromBus, Hello, Ping, Publish, Ready, Start, ToBus},
+    wire::{self, Complete, Deliver, FromBus, Hello, Ping, Publish, Ready, ToBus},
 };
 use futures_util::{SinkExt as _, StreamExt as _};
 use rustix::process::{Pid, Signal, kill_process};
@@ -122,7 +122,7 @@ pub(crate) async fn publisher(mut bus: Bus, stop: watch::Receiver<bool>) -> Rece
 /// Sends what is open and takes receipts until nothing is; none: the connection is gone.
 async fn exchange(socket: &mut Socket, open: &mut BTreeMap<u64, NewEvent>, accepted: &mut Receipts) -> Option<()> {
     for (request, event) in open.iter() {
-        socket.send(Publish { request: *request, events: vec![event.clone()], guards: vec![] }).await?;
+        socket.send(Publish::new(*request, vec![event.clone()])).await?;
     }
     while !open.is_empty() {
         for frame in socket.receive().await? {
@@ -189,15 +189,7 @@ pub(crate) async fn instance(
 }
 
 fn hello() -> Hello {
-    Hello {
-        service: ServiceName::of("auditor"),
-        instance: InstanceName::of("auditor-1"),
-        incarnation: 1,
-        types: vec![EventType::of("Paid")],
-        start: Start::Beginning,
-        credit: CREDIT.into(),
-        bearer: None,
-    }
+    Hello::new(ServiceName::of("auditor"), InstanceName::of("auditor-1"), 1, vec![EventType::of("Paid")], CREDIT.into())
 }
 
 /// Returns when all is done; none: the connection is gone.
@@ -272,7 +264,7 @@ fn completion(deliver: &Deliver) -> Complete {
         Key::of(format!("audit-{}", deliver.event.key)),
         &deliver.event.version,
     );
-    Complete { position: deliver.event.position, token: deliver.token, events: vec![audit], guards: vec![] }
+    Complete::new(deliver.event.position, deliver.token, vec![audit])
 }
 
 /// The key whose event an audit is about.
@@ -440,7 +432,7 @@ pub(crate) async fn hold_one(mut bus: Bus) -> Socket {
     socket.send(hello()).await.expect("is sent");
     socket.send(Ready {}).await.expect("is sent");
     let event = NewEvent { id: EventId::of("held-1"), key: Key::of("acc 1"), source: None, ..payment(1, 0, 0) };
-    socket.send(Publish { request: 1, events: vec![event], guards: vec![] }).await.expect("is sent");
+    socket.send(Publish::new(1, vec![event])).await.expect("is sent");
     loop {
         let frames = socket.receive().await.expect("the bus is there");
         if frames.iter().any(|frame| matches!(frame, FromBus::Deliver(_))) {

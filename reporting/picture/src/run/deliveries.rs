@@ -55,8 +55,8 @@ pub fn deliveries(records: &[Record], position: Position) -> Vec<Delivery> {
                     record_answer(&mut found, complete.token, record.step, "complete".to_owned());
                 }
                 ToBus::Nack(nack) if nack.position == position => {
-                    let kind = if nack.pause().is_some() { "pause" } else { "nack" };
-                    record_answer(&mut found, nack.token, record.step, format!("{kind}: {}", nack.text()));
+                    let kind = if nack.pause.is_some() { "pause" } else { "nack" };
+                    record_answer(&mut found, nack.token, record.step, format!("{kind}: {}", nack.reason));
                 }
                 _ => {}
             },

@@ -124,8 +124,8 @@ impl<'a> Story<'a> {
             ToBus::Publish(publish) => (&publish.events, &publish.guards),
             ToBus::Complete(complete) => (&complete.events, &complete.guards),
             ToBus::Nack(nack) => {
-                let does = if nack.pause().is_some() { "pauses" } else { "fails at" };
-                return Some(format!("{does} {}: {}", self.event_name(nack.position), nack.text()));
+                let does = if nack.pause.is_some() { "pauses" } else { "fails at" };
+                return Some(format!("{does} {}: {}", self.event_name(nack.position), nack.reason));
             }
             _ => return None,
         };

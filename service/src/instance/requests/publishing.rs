@@ -144,8 +144,7 @@ impl AnyInstance {
                 self.queues.release(Waiter::Request(id));
                 self.runnable.push_back(Waiter::Request(id));
             }
-            Some(Receipt::Refused { reason, message, .. }) => {
-                let message = crate::schedule::explain_refusal(*reason, message, &batch.events);
+            Some(Receipt::Refused { message, .. }) => {
                 self.answer_refusal(id, &format!("the bus refused the events: {message}"));
             }
             None => self.respond(id, Response::error(500, "the bus gave no receipt; repeat the request")),

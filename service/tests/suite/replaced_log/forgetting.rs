@@ -1,6 +1,9 @@
 //! A forgetting makes a script fold the whole log again only if it must.
 
-use dacapo_core::personal::{AffectedKeys, Change, KEY, NOTICE, Rule};
+use dacapo_core::{
+    personal::{AffectedKeys, Change, KEY, Rule},
+    wire::Notice,
+};
 
 use super::*;
 
@@ -20,7 +23,7 @@ impl Played {
         let events: Vec<_> = changes.next().into_iter().chain(changes.next_back()).collect();
         if !events.is_empty() {
             let position = Position(self.log.len() as u64);
-            self.say(Events { request: NOTICE, events, heads: Vec::new(), position, more: false });
+            self.say(Events { events, ..Notice::Personal.frame(position) });
         }
     }
 

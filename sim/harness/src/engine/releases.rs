@@ -4,7 +4,6 @@
 
 use dacapo_core::{
     EventType, NodeName, Now, ServiceName, Timestamp, WallTime,
-    streams::Instead,
     wire::{Hello, ToBus},
 };
 use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
@@ -87,8 +86,9 @@ impl Releases {
     pub fn obsolete(&self, scenario: &dyn Scenario) -> Vec<(ServiceName, EventType)> {
         let mut obsolete = Vec::new();
         for former in &self.previous {
-            let types = scenario.services().iter().find(|it| it.name == former.name).map(types_of).unwrap_or_default();
-            let replaced: Vec<EventType> = types.iter().filter_map(Instead::from_entry).map(|it| it.old).collect();
+            let hello = scenario.services().iter().find(|it| it.name == former.name).and_then(hello_of);
+            let (types, moves) = hello.map(|hello| (hello.types, hello.moves)).unwrap_or_default();
+            let replaced: Vec<EventType> = moves.into_iter().map(|it| it.old).collect();
             let dropped = types_of(former).into_iter().filter(|it| !types.contains(it) && !replaced.contains(it));
             obsolete.extend(dropped.map(|event_type| (former.name.clone(), event_type)));
         }
@@ -98,11 +98,11 @@ impl Releases {
 
 /// What a release declares in its `hello`.
 fn types_of(release: &ServiceSpec) -> Vec<EventType> {
-    hello_of(release).map(|hello| hello.without_options().types).unwrap_or_default()
+    hello_of(release).map(|hello| hello.types).unwrap_or_default()
 }
 
 fn retries_parked(release: &ServiceSpec) -> bool {
-    hello_of(release).is_some_and(|hello| hello.has_retry_parked())
+    hello_of(release).is_some_and(|hello| hello.capabilities.retry_parked)
 }
 
 fn hello_of(release: &ServiceSpec) -> Option<Hello> {

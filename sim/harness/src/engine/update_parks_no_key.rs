@@ -81,7 +81,7 @@ impl UpdateParksNoKey {
                 self.updated.extend(is_old.then(|| hello.service.to_string()));
                 self.instances.insert(record.node.clone(), Instance { service: hello.service.clone(), is_old });
             }
-            (ToBus::Nack(nack), Some(instance)) if nack.pause().is_none() => self.on_nack(record, instance, nack),
+            (ToBus::Nack(nack), Some(instance)) if nack.pause.is_none() => self.on_nack(record, instance, nack),
             (ToBus::Complete(complete), Some(instance)) => {
                 self.on_write(&instance, &complete.events);
                 return self.on_complete(record, instance, complete.position);
@@ -111,11 +111,11 @@ impl UpdateParksNoKey {
         let earlier = self.failing.remove(&delivery);
         let (was_disturbed, was_stopped) = earlier.map_or((false, false), |it| (it.is_disturbed, it.is_stopped));
         let is_disturbed = was_disturbed || self.injects_failures || !self.other_faults_on.is_empty();
-        let is_stopped = was_stopped || is_unreadable(nack.text());
+        let is_stopped = was_stopped || is_unreadable(&nack.reason);
         if !self.has_begun {
             self.failed_before.extend((is_stopped || !is_disturbed).then_some(handler));
         } else if is_old && self.is_of_new_release(&event) && !self.failed_before.contains(&handler) {
-            let reason = nack.text().to_owned();
+            let reason = nack.reason.clone();
             self.failing.insert(delivery, Failure { event, reason, at: record.into(), is_disturbed, is_stopped });
         }
     }

@@ -7,7 +7,7 @@ use dacapo_core::{
     Event, NodeName, Position, Receipt, ServiceName,
     store::Commit,
     trace::{Frame, How, InCluster, Record, What},
-    wire::{FromBus, GIVE_BACK, PAUSES_GRANTED, ToBus, Token},
+    wire::{FromBus, Notice, ToBus, Token},
 };
 use dacapo_picture::{
     run::{Fate, Message, messages},
@@ -365,11 +365,11 @@ impl<'a> MessageStory<'a> {
                 format!("{client} completes {} in {}{with}", self.event(complete.position), epoch(complete.token))
             }
             ToBus::Rebuild(rebuild) => format!("{client} asks for all events after position {}", rebuild.after),
-            ToBus::Nack(nack) => match (self.event(nack.position), nack.pause()) {
+            ToBus::Nack(nack) => match (self.event(nack.position), nack.pause) {
                 (event, Some(pause)) => {
-                    format!("{client} pauses {event} for {} ms: {}", pause.as_millis(), nack.text())
+                    format!("{client} pauses {event} for {} ms: {}", pause.ms, nack.reason)
                 }
-                (event, None) => format!("{client} fails to handle {event}: {}", nack.text()),
+                (event, None) => format!("{client} fails to handle {event}: {}", nack.reason),
             },
             _ => return None,
         })
@@ -391,7 +391,7 @@ impl<'a> MessageStory<'a> {
                 format!("the bus tells {client} that {} is no longer its to complete", self.event(it.position))
             }
             // A page with one of these two numbers is a signal of the bus, and answers no request for events.
-            FromBus::Events(page) if ![PAUSES_GRANTED, GIVE_BACK].contains(&page.request) => {
+            FromBus::Events(page) if !matches!(page.notice(), Some(Notice::PausesGranted | Notice::GiveBack)) => {
                 format!("the bus sends {client} {} events, as all up to position {}", page.events.len(), page.position)
             }
             FromBus::Receipts(receipts) => match receipts.receipts.first()? {

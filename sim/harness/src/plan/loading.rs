@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use dacapo_core::planted::Bug;
 use dacapo_properties::{Operation, Scenario};
+use dacapo_service::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -46,6 +47,7 @@ impl TryFrom<StoredPlan> for Plan {
         check_version(version).map_err(|error| error.to_string())?;
         let details =
             load_details(details.unwrap_or_default(), version).map_err(|error| format!("{error}, in `details`"))?;
+        let operations = operations.into_iter().map(load_operation).collect();
         Ok(Self { version: VERSION, seed, scenario, profile, settings, details, mask, operations, faults, bug })
     }
 }
@@ -99,6 +101,14 @@ pub(crate) fn check_version(version: u32) -> Result<(), PlanError> {
     if (1..=VERSION).contains(&version) { Ok(()) } else { Err(PlanError::Version(version)) }
 }
 
+/// Up to version 6, a `PATCH` is a `POST` whose details name the method.
+fn load_operation(operation: Operation) -> Operation {
+    match operation.details.method.clone() {
+        Some(name) if operation.method == Method::Post => operation.with_method(&name),
+        _ => operation,
+    }
+}
+
 fn load_details(mut members: Map<String, Value>, version: u32) -> serde_json::Result<PlanDetails> {
     members.retain(|name, _| !DROPPED_DETAILS.contains(&name.as_str()));
     let (member, check) = REMOVED_CHECK;
@@ -145,6 +155,15 @@ mod tests {
     fn the_times_of_the_first_two_versions_count_from_the_start_of_the_run() {
         let waits = |version| load(version, &Value::Null).unwrap().ready_within() > Duration::ZERO;
         assert_eq!([1, 2, 3].map(waits), [false, false, true]);
+    }
+
+    #[test]
+    fn a_patch_of_version_6_stays_a_patch() {
+        let mut file = json!(Plan::empty("shop", 1, Settings::plain()));
+        let mut patch = json!(Operation::post("shop", "/orders/1"));
+        patch["details"] = json!({ "method": "PATCH" });
+        (file["version"], file["operations"]) = (6.into(), json!([patch]));
+        assert_eq!(Plan::from_json(&file.to_string()).unwrap().operations, [Operation::patch("shop", "/orders/1")]);
     }
 
     #[test]

@@ -33,8 +33,8 @@ impl Plan {
 
 fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) -> Result<(), String> {
     let details = &operation.details;
-    // The details name a method only if it is none of GET, POST, PUT and DELETE.
-    if let Some(method) = details.method.as_ref().filter(|method| is_on_bus && *method != "PATCH") {
+    // The details name a method only if it is none of GET, POST, PUT, PATCH and DELETE.
+    if let Some(method) = details.method.as_ref().filter(|_| is_on_bus) {
         return Err(format!("a service on the bus has no routes for {method}; use GET, POST, PUT, PATCH or DELETE"));
     }
     // Final reads may have headers and forms, which the service ignores.

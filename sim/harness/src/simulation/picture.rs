@@ -27,5 +27,5 @@ pub(super) fn draw(
     recording::explain_in_detail(&mut manifest, scenario, &failure.plan, &outcome, detail);
     manifest.commands = failure.repeat().into_iter().map(|command| ("find it again".to_owned(), command)).collect();
     let run = Run { id: String::new(), path: PathBuf::new(), manifest, records: outcome.records.into() };
-    file::page_with(&run, detail, None, &[])
+    file::page(&run, detail, None, &[])
 }

@@ -87,7 +87,7 @@ impl Tester {
         let mut clients = Cast::of(scenario, 0);
         clients.services.retain(|(name, _)| scenario.clients().contains(name));
         let mut paths = scenario.action_paths();
-        paths.extend(routes.values().flatten().map(|route| route.template().to_owned()));
+        paths.extend(routes.values().flatten().map(|route| route.path.to_owned()));
         let watched = TesterState {
             segments: paths.iter().flat_map(|path| path.split(['/', '?'])).map(str::to_owned).collect(),
             action_paths: scenario.action_paths(),
@@ -115,7 +115,7 @@ impl Tester {
         for operation in &plan.operations {
             let (method, path) = (operation.method_name(), operation.path.split('?').next().unwrap_or_default());
             let found = routes.get(&operation.service).and_then(|routes| find(routes, &method, path, "").ok());
-            let route = found.map(|(route, _)| route.template());
+            let route = found.map(|(route, _)| route.path);
             counter.planned.insert(operation.id, traffic::row_label(&operation.service, &method, route, path));
         }
     }
@@ -174,12 +174,10 @@ impl Tester {
             }
         }
         for (service, routes) in &routes {
-            for route in
-                routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.template()))
-            {
-                let method = route.method_name();
+            for route in routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.path)) {
+                let method = route.method.as_str();
                 let called = called_routes.contains(&(service.clone(), method, route.path));
-                let (method, template, service) = (method.to_owned(), route.template().to_owned(), service.to_string());
+                let (method, template, service) = (method.to_owned(), route.path.to_owned(), service.to_string());
                 tested.called.insert(EntryPoint::Route { method, template, service }, called);
             }
         }
@@ -236,7 +234,7 @@ impl TesterState {
                     self.add_instance(&record.node, false);
                     self.services.insert(self.instance(record, *connection), hello.service.clone());
                     let types = self.types.entry(hello.service.clone()).or_default();
-                    for taken in hello.event_types() {
+                    for taken in &hello.types {
                         types.entry(taken.clone()).or_default();
                     }
                 }
@@ -341,8 +339,8 @@ impl TesterState {
     fn route(&mut self, service: &ServiceName, method: &str, path: &str) -> Option<&'static str> {
         let routes = self.routes.get(service)?;
         if let Ok((route, _)) = find(routes, method, path, "") {
-            self.called_routes.insert((service.clone(), route.method_name(), route.path));
-            return Some(route.template());
+            self.called_routes.insert((service.clone(), route.method.as_str(), route.path));
+            return Some(route.path);
         }
         if !is_exempt(&self.exempt, path) {
             self.tested.nowhere.get_or_insert_with(|| format!("{service} has no route for {method} {path}"));

@@ -1,6 +1,6 @@
 //! Imitates how Compose passes values on: it types `True`, `010` and `1.10`, and splits commands by rules of its own.
 
-use dacapo_core::calendar;
+use chrono::NaiveDate;
 
 /// Returns the text that Compose makes of an unquoted value, if that is a boolean, a number or a date.
 pub(super) fn typed(text: &str) -> Option<String> {
@@ -33,7 +33,7 @@ fn float(text: &str) -> Option<String> {
 }
 
 fn date(text: &str) -> Option<String> {
-    let three = |text: &str, separator: char| -> Option<[u64; 3]> {
+    let three = |text: &str, separator: char| -> Option<[u32; 3]> {
         text.split(separator).map(|it| it.parse().ok()).collect::<Option<Vec<_>>>()?.try_into().ok()
     };
     let (day, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "0:0:0"));
@@ -46,8 +46,7 @@ fn date(text: &str) -> Option<String> {
     if !has_form || hour > 23 || minute.max(second) > 59 {
         return None;
     }
-    // The calendar repeats every 400 years, and ours begins in 1970.
-    calendar::day_number(2000 + year % 400, month, day)?;
+    NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day)?;
     let zone = match zone {
         "" | "Z" | "+00:00" => "+0000 UTC".to_owned(),
         zone => format!("{zone} {zone}").replace(':', ""),

@@ -18,7 +18,6 @@ use dacapo_core::{
     Event, EventType, Key, NodeName, ServiceName,
     readable::readable,
     store::{Commit, LaneChange, LaneRecord},
-    streams::Instead,
     wire::ToBus,
 };
 use dacapo_harness::{Harm, Plan, Trigger, engine::faults::Down};
@@ -138,17 +137,17 @@ impl Updates {
                 self.services.insert(connection, hello.service.clone());
                 let types = if is_former { &mut self.former_types } else { &mut self.new_types };
                 // A type that a service moves away from needs no administrator.
-                let moved = hello.types.iter().filter_map(Instead::from_entry).map(|it| it.old);
-                types.entry(hello.service.clone()).or_default().extend(hello.event_types().cloned().chain(moved));
+                let moved = hello.moves.iter().map(|it| it.old.clone());
+                types.entry(hello.service.clone()).or_default().extend(hello.types.iter().cloned().chain(moved));
             }
-            ToBus::Nack(nack) if nack.pause().is_none() => {
+            ToBus::Nack(nack) if nack.pause.is_none() => {
                 let Some((service, entry)) = self.services.get(&connection).zip(log.at(nack.position)) else { return };
                 let lane = (service.clone(), entry.event.key.clone());
                 let handler = (service.clone(), entry.event.event_type.clone());
                 if !self.has_begun() {
                     self.failed_before.insert(handler);
                 } else if is_former && !self.failed_before.contains(&handler) {
-                    let reason = readable(nack.text()).into_owned();
+                    let reason = readable(&nack.reason).into_owned();
                     self.failing.insert(lane, Failure { host, event: Arc::clone(&entry.event), reason });
                 } else {
                     self.failing.remove(&lane);

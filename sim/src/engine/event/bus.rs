@@ -508,7 +508,7 @@ impl BusProcess {
     fn handle_output(&mut self, run_state: &mut RunState, output: Output) -> Result<(), BusExit> {
         let bus = self.id();
         match output {
-            Output::Send { conn, frame } => self.connections.send(&mut self.clients.with(run_state), conn, frame, None),
+            Output::Send { conn, frame } => self.connections.send(&mut self.clients.with(run_state), conn, frame),
             Output::Answer { conn, answer } => self.connections.answer(&mut self.clients.with(run_state), conn, answer),
             Output::Close { conn } => self.connections.close(&mut self.clients.with(run_state), conn, Ending::ByTheBus),
             Output::Commit(commit) => {

@@ -35,7 +35,7 @@ impl OperatorProcess {
         let Some(which) = self.open.iter().position(|open| *open == Some(connection)) else { return };
         match event {
             SocketEvent::Opened if which == PUBLISHING => {
-                let note = Publish { request: self.visits, events: vec![self.note(run_state)], guards: Vec::new() };
+                let note = Publish::new(self.visits, vec![self.note(run_state)]);
                 run_state.send_to_bus(connection, Hashed::new(note.into()));
             }
             SocketEvent::Opened => run_state.request(connection, HttpRequest::Log),

@@ -161,7 +161,7 @@ impl World {
 
     fn publish(&mut self, index: usize) -> Result<Input, Box<Violation>> {
         let events = vec![peers::event(&self.scope, index)];
-        self.frame_input(PUBLISHER, Publish { request: index as u64 + 1, events, guards: Vec::new() })
+        self.frame_input(PUBLISHER, Publish::new(index as u64 + 1, events))
     }
 
     fn admin_input(&mut self, admin: Admin) -> Input {

@@ -184,7 +184,7 @@ async fn publish(shared: &Arc<Shared>, permit: &Permit, text: &str) -> Result<()
     let event = incoming::of_text(text).map_err(|error| (1_007, error.to_string()))?;
     loop {
         let request = digest_of(0, &event.id);
-        let publish = |events: Vec<NewEvent>| Publish { request, events, guards: Vec::new() };
+        let publish = |events: Vec<NewEvent>| Publish::new(request, events);
         let answer = super::publish(shared, permit, std::slice::from_ref(&event), publish).await;
         let answer = answer.map_err(|error| (1_001, error.message().to_owned()))?;
         match answer {

@@ -115,7 +115,7 @@ impl<'a> Handlings<'a> {
         self.past.records.iter().filter(|record| record.step >= committed).find(|record| {
             let What::FrameReceived { frame: Frame::ToBus(frame), .. } = &record.what else { return false };
             let ToBus::Hello(hello) = &**frame else { return false };
-            hello.service.as_str() == service && hello.event_types().any(|taken| *taken == event.event_type)
+            hello.service.as_str() == service && hello.types.contains(&event.event_type)
         })
     }
 

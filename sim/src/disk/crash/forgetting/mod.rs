@@ -15,7 +15,7 @@ use dacapo_core::{
     planted::Planted,
     store::{Cleaning, Commit, Query, Reader as _, Store as _, StoreError},
     trace::FollowerState,
-    wire::{Complete, Deliver, FromBus, Hello, Publish, Read, ReadWhat, Ready, Start, ToBus},
+    wire::{Complete, Deliver, FromBus, Hello, Publish, Read, ReadWhat, Ready, ToBus},
 };
 use dacapo_properties::scenario::Draw as _;
 use serde_json::json;
@@ -195,10 +195,7 @@ impl Run {
         if self.promise.end.0 < 2 {
             running.change(&Change::Declared(Rule::new(EventType::of("Named"), ["name"])));
         }
-        running.send(
-            INSTANCE,
-            Hello { service, instance, incarnation: 1, types, start: Start::Beginning, credit: 8, bearer: None },
-        );
+        running.send(INSTANCE, Hello::new(service, instance, 1, types, 8));
         running.send(INSTANCE, Ready {});
         for _ in 0..STEPS_PER_INCARNATION {
             self.step(&mut running)?;
@@ -216,7 +213,7 @@ impl Run {
         match self.draw.below(40) {
             0..10 => {
                 let events = vec![self.next_event(person)];
-                running.send(CLIENT, Publish { request: 1, events, guards: Vec::new() });
+                running.send(CLIENT, Publish::new(1, events));
             }
             10..13 => running.change(&Change::Forgotten(vec![person])),
             13..17 => running.change(&Change::Lifted(vec![person])),
@@ -232,7 +229,7 @@ impl Run {
                     let id = EventId::of(format!("copy-{}", event.id));
                     events.push(NewEvent::new(id, EventType::of("Copied"), person, &[&event.data]));
                 }
-                running.send(INSTANCE, Complete { position: event.position, token, events, guards: Vec::new() });
+                running.send(INSTANCE, Complete::new(event.position, token, events));
             }
             23..32 => std::mem::take(&mut running.answers).into_iter().for_each(|answer| running.input(answer)),
             32..39 => return self.commit(running),

@@ -145,7 +145,7 @@ impl Transport for Sockets<'_> {
         self.run_state.record(self.clients.host, what);
     }
 
-    fn send(&mut self, conn: ConnId, to: &ConnectionId, frame: FromBus, _: Option<Position>) -> Result<(), Full> {
+    fn send(&mut self, conn: ConnId, to: &ConnectionId, frame: FromBus) -> Result<(), Full> {
         let frame = Hashed::new(frame);
         self.record(What::FrameSent { connection: conn.0, frame: Frame::FromBus(frame.clone()) });
         let queued = self.queued(to);
