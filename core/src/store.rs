@@ -606,6 +606,14 @@ mod tests {
             Read::Keys { after: Some(key), limit },
             NextTimers::read(WallTime(7), 0),
         ];
-        assert_eq!(reads.map(|read| digest_of(0, &read)), [0; 6]);
+        let hashes = [
+            1_773_921_884_269_325_207,
+            10_767_735_973_764_206_003,
+            11_533_113_328_538_192_759,
+            481_006_972_163_913_516,
+            8_161_307_634_473_825_905,
+            14_664_811_328_548_496_572,
+        ];
+        assert_eq!(reads.map(|read| digest_of(0, &read)), hashes);
     }
 }

@@ -98,9 +98,9 @@ impl Outbound<'_> {
         match frame.map_err(|why| disconnected(&why))? {
             FromBus::Deliver(delivery) => self.lanes.on_delivery(delivery),
             FromBus::Fenced(fenced) => self.lanes.on_fenced(&fenced),
-            FromBus::Events(notice) if notice.notice() == Some(Notice::Personal) => {
+            FromBus::Events(page) if page.notice() == Some(Notice::Personal) => {
                 self.privacy = personal::Book::default();
-                self.privacy.extend(&notice.events);
+                self.privacy.extend(&page.events);
             }
             FromBus::Error(error) => return Err(disconnected(&error.message)),
             FromBus::Closing(closing) => return Err(disconnected(&closing.reason)),
