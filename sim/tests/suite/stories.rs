@@ -112,8 +112,9 @@ fn a_fault_that_is_not_needed_gives_no_title() {
     let faults = r#"
         bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
     let story = story_of(LATE, &(once("Weighed", "Cancelled") + faults));
-    assert!(story.starts_with("Cancelled on parcel-1@4 {}: follows Weighed at post.lua:3"), "{story}");
-    assert_has(&story, &["follows Weighed\nNo fault is needed", "The requests, in order:"]);
+    let message = "Cancelled on parcel-1@4 {}: follows Weighed (workload.lua:3); sent at post.lua:3";
+    assert!(story.starts_with(&format!("{message} at post.lua:3\n{message}\nNo fault is needed")), "{story}");
+    assert_has(&story, &["The requests, in order:"]);
 }
 
 #[test]
@@ -174,7 +175,7 @@ fn wrappers_are_reported_with_their_callers() {
           send("Cancelled", key)
         end)"#;
     let story = story_of(post, &once("Weighed", "Cancelled"));
-    assert_has(&story, &["follows Weighed at post.lua:5", "[through post.lua:2]", r#"post.lua:4: on("Weighed""#]);
+    assert_has(&story, &["sent at post.lua:2 at post.lua:5", "[through post.lua:2]", r#"post.lua:4: on("Weighed""#]);
 }
 
 /// The lines to look at, the likeliest first.
@@ -302,7 +303,7 @@ fn a_timer_that_still_waits_or_a_needed_jump_is_reported_first() {
           for _, event in ipairs(events) do if event.type == "Due" then return end end
           return false, "parcel-1 has Booked, and no Due follows"
         end)"#;
-    assert_has(&story_of(post, rule), &["follows\nThe run was cut short."]);
+    assert_has(&story_of(post, rule), &["follows (workload.lua:2)\nThe run was cut short."]);
     let rules = once("Booked", "Due") + "bus:time_passes(3, 90000)";
     assert_has(&story_of(post, &rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
 }
