@@ -81,8 +81,6 @@ pub(crate) struct Work {
     settings: Settings,
     chance: Chance,
     patience: Patience,
-    /// Until this time of the plan, a request that keeps failing is repeated ever more slowly.
-    slows_until_us: u64,
     /// Hosts of programs with their services, in the order of their addresses.
     hosts: Vec<(NodeName, ServiceName)>,
     /// The hosts of a rolling update. If one fails at a request, the retry goes to it again, since another release would hide that.
@@ -104,7 +102,6 @@ impl Work {
             settings: request.plan.settings.clone(),
             chance: Chance::new(request.plan.seed, None),
             patience: Patience::of(&request.plan),
-            slows_until_us: request.plan.settings.duration_us,
             updated: updated_hosts(&request.plan),
             client: request.system.client,
             hosts: request.system.hosts.iter().map(|host| (host.name.clone(), host.service.clone())).collect(),
@@ -306,9 +303,9 @@ impl Customers {
             setbacks.failing = Some((to, in_a_row));
         }
         let usual_us = asking::back_off_us(settings, chance, id, attempt);
-        // The pause doubles with every second attempt beyond the quick ones, up to five times, until `slows_until_us`.
+        // The pause doubles with every second attempt beyond the quick ones, up to five times, until the faults end.
         let slow_us = usual_us << (attempt.saturating_sub(QUICK_ATTEMPTS) / 2).min(5);
-        let left_us = self.work.slows_until_us.saturating_sub(self.now_us());
+        let left_us = self.work.settings.duration_us.saturating_sub(self.now_us());
         sleep(Duration::from_micros(slow_us.min(left_us).max(usual_us))).await;
     }
 

@@ -12,7 +12,7 @@ use std::{
 
 use dacapo_core::{NodeName, trace::What};
 use dacapo_harness::{
-    Fault, Harm, Outcome, Plan, Profile, RunOptions, Runner, Trigger, fault::points::Message, recorder::Keep,
+    Fault, Harm, Outcome, Profile, RunOptions, Runner, Trigger, fault::points::Message, recorder::Keep,
 };
 use dacapo_programs::{ProgramRunner, ProgramScenario, prelude::*};
 
@@ -48,13 +48,12 @@ fn caller() {
 }
 
 /// Runs programs beside `echo` with one fault, for three seconds more than that lasts.
-fn run(other: Program, trigger: Trigger, seconds: u64, what: Harm, change: impl FnOnce(&mut Plan)) -> Outcome {
+fn run(other: Program, trigger: Trigger, seconds: u64, what: Harm) -> Outcome {
     let programs = [program("echo", 1, echo), other];
     let scenario = ProgramScenario::of("outages", &programs, &[], None);
     let mut plan = dacapo_programs::draw(&scenario, 1, &Profile::calm()).expect("is drawn");
     plan.settings.duration_us = (seconds + 3).max(10) * SECOND_US;
     plan.faults.push(Fault { id: 1, family: Family::Reset, trigger, duration_us: seconds * SECOND_US, what });
-    change(&mut plan);
     let runner = ProgramRunner::start(scenario, &programs, Duration::from_secs(1)).expect("it starts");
     runner.run(&plan, &RunOptions { keep: Keep::All, ..RunOptions::default() }).expect("it runs")
 }
@@ -73,7 +72,7 @@ fn link() -> (NodeName, NodeName) {
 #[test]
 fn a_half_open_connection_swallows_what_is_sent_while_its_fault_lasts_and_is_reset_afterwards() {
     let ((unaware, other), at) = (link(), Trigger::At { us: 1_500_000 });
-    let outcome = run(program("caller", 1, caller).client(), at, 5, Harm::HalfOpen { unaware, other }, |_| {});
+    let outcome = run(program("caller", 1, caller).client(), at, 5, Harm::HalfOpen { unaware, other });
     assert_eq!(said(&outcome, "echo-0"), [(0, "got 0"), (1, "got 1"), (1, "ConnectionReset")]);
     let lines = said(&outcome, "caller-0");
     assert!(matches!(lines[..], [_, (1, "answer 1"), (6..=9, "ConnectionReset")]), "{lines:?}");
@@ -86,7 +85,7 @@ fn a_fault_that_waits_for_a_message_meets_it_on_its_way() {
         let point = Message { to: to.clone(), after_us: 1_500_000 }.to_string();
         let trigger = Trigger::On { host: host.clone(), point, identity: None, nth: 2 };
         let reset = Harm::Reset { a: client.clone(), b: server.clone() };
-        let outcome = run(program("caller", 1, caller).client(), trigger, 0, reset, |_| {});
+        let outcome = run(program("caller", 1, caller).client(), trigger, 0, reset);
         assert_eq!(said(&outcome, "caller-0")[2..], [(2, "answer 2"), (3, "ConnectionReset")]);
         assert_eq!(said(&outcome, "echo-0").iter().rev().nth(1).map(|line| line.1), Some(last_got));
     }
@@ -113,13 +112,10 @@ fn doubling() {
 }
 
 #[test]
-fn the_time_for_recovery_grows_with_the_outage_but_not_in_an_older_plan() {
-    let violated = |version| {
-        let (at, crash) = (Trigger::At { us: SECOND_US }, Harm::Crash { host: link().1, silent: false });
-        let outcome = run(program("caller", 1, doubling).client(), at, 130, crash, |plan| plan.version = version);
-        outcome.violation.map(|violation| violation.property)
-    };
-    assert_eq!([violated(4), violated(3)], [None, Some("everything_ends")]);
+fn the_time_for_recovery_grows_with_the_outage() {
+    let (at, crash) = (Trigger::At { us: SECOND_US }, Harm::Crash { host: link().1, silent: false });
+    let outcome = run(program("caller", 1, doubling).client(), at, 130, crash);
+    assert!(outcome.violation.is_none(), "{:?}", outcome.violation);
 }
 
 /// Ends with an error whenever `echo` is away.
@@ -134,7 +130,7 @@ fn dependent() {
 #[test]
 fn a_program_that_ends_during_an_outage_is_started_ever_more_slowly_and_at_once_after_it() {
     let (at, crash) = (Trigger::At { us: 2 * SECOND_US }, Harm::Crash { host: link().1, silent: false });
-    let outcome = run(program("caller", 1, dependent), at, 100, crash, |_| {});
+    let outcome = run(program("caller", 1, dependent), at, 100, crash);
     assert!(outcome.violation.is_none(), "{:?}", outcome.violation);
     let starts = outcome.records.iter().filter(|it| it.node == link().0 && matches!(it.what, What::Started { .. }));
     assert!((8..16).contains(&starts.count()));

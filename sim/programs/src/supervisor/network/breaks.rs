@@ -111,19 +111,15 @@ impl Network {
         self.schedule_probe(id, side, world);
     }
 
-    /// Resets the selected connections, and notifies every end that still exists.
-    fn reset_all(&mut self, which: impl Fn(&Connection) -> bool, world: &World<'_>) {
+    /// Resets all connections between two hosts, and notifies every end that still exists.
+    pub(in crate::supervisor) fn reset(&mut self, a: Host, b: Host, world: &World<'_>) {
+        let is_between = |it: &Connection| [[a, b], [b, a]].contains(&it.hosts.map(|host| world.owner(host)));
         let all = std::mem::take(&mut self.connections);
-        let (ended, others): (BTreeMap<_, _>, _) = all.into_iter().partition(|(_, connection)| which(connection));
+        let (ended, others): (BTreeMap<_, _>, _) = all.into_iter().partition(|(_, connection)| is_between(connection));
         self.connections = others;
         for end in ended.into_values().flat_map(|connection| connection.ends).flatten() {
             self.fail_socket(&end, errno::ECONNRESET, world);
         }
-    }
-
-    /// Resets all connections between two hosts, and notifies both.
-    pub(in crate::supervisor) fn reset(&mut self, a: Host, b: Host, world: &World<'_>) {
-        self.reset_all(|connection| [[a, b], [b, a]].contains(&connection.hosts.map(|host| world.owner(host))), world);
     }
 
     /// Ends all connections between two hosts at `other` only. `unaware` is not notified, and loses the data in flight to it.

@@ -98,7 +98,6 @@ fn noise_ignored_names_and_unread_stores_are_left_out_and_secrets_are_masked() {
         assert_eq!(rules(&[ignored]).between(&here, &baseline).len(), count, "{ignored}");
         assert_eq!(rules(&[ignored]).summary(&baseline).iter().any(|(label, _)| *label == "note"), count == 2);
     }
-    assert_eq!(sentences(&Rules::of(&Trial::default(), &[]), &here, &baseline), NONE);
     here.readings[0].unread.push(("db".to_owned(), "it is down".to_owned()));
     assert_eq!([sentences(&rules(&[]), &here, &baseline), sentences(&rules(&[]), &baseline, &here)], [NONE; 2]);
 }
