@@ -106,8 +106,8 @@ pub use dacapo_harness::{
     self, actions,
     fault::Family,
     simulation::{
-        Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Exchange, Failure, Faults, Planned,
-        SetupError, Shape, Sometimes, Which, at, plan, seed, seeds,
+        Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Failure, Faults, Planned, SetupError,
+        Shape, Sometimes, Which, at, plan, seed, seeds,
     },
 };
 pub use dacapo_properties::{self, Operation, scenario::Draw};
@@ -135,7 +135,7 @@ pub use self::{
 /// Everything that a test of programs needs.
 pub mod prelude {
     pub use crate::{
-        Acceptance, Draw, Exchange, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan,
+        Acceptance, Answer, Draw, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan,
         program, promise, seed, seeds,
     };
 }

@@ -1,7 +1,7 @@
 //! Defines properties by closures, which observe the responses, output and messages of programs.
 
 use dacapo_core::{Event, NodeName};
-use dacapo_harness::simulation::{self, Always, Answer, Eventually, Exchange, Observation};
+use dacapo_harness::simulation::{self, Always, Answer, Eventually, Observation};
 
 /// An observation for the closures of a test, in the order in which things happen.
 #[derive(Debug, Clone, Copy)]
@@ -61,13 +61,13 @@ impl Promise {
     pub fn exchanges<S: Clone + Send + Sync + 'static>(
         self,
         start: S,
-        judge: impl Fn(&mut S, &Exchange) -> Result<(), String> + Send + Sync + 'static,
+        judge: impl Fn(&mut S, &Answer) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
         self.0.exchanges(start, judge)
     }
 
     /// Checks all of them at the end, which is where an order of overlapping requests can be searched for.
-    pub fn history(self, judge: impl Fn(&[Exchange]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
+    pub fn history(self, judge: impl Fn(&[Answer]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
         self.0.history(judge)
     }
 

@@ -295,7 +295,6 @@ impl Run<'_> {
         let active = self.faults.active().map(|(fault, _)| fault);
         CallFaults {
             are_aimed: self.details.aims_at_calls,
-            spares_keyless: true,
             chance: &self.chance,
             active: active.filter(|it| is_planned(it) || !without.contains(&it.family)).collect(),
         }
