@@ -6,7 +6,8 @@ use dacapo_core::{
     Event, EventId, EventType, InstanceName, ServiceName, Timestamp, WallTime, access::Secret, digest::digest_of,
     hooks::Entropy as _, store::Query, system::SystemEntropy, wire::Hello,
 };
-use dacapo_service::{Client, driver::BusConnect};
+use dacapo_service::{Client, Method, driver::BusConnect};
+use serde_json::Value;
 use tokio::{runtime::Runtime, time};
 
 use crate::{
@@ -101,6 +102,17 @@ impl Bridge {
     /// Checks that the bus responds, and lets the token read.
     pub(crate) fn check_bus(&self) -> Result<(), Error> {
         self.find_event(&EventId::of("$none")).map(drop)
+    }
+
+    /// Refuses a bus before 0.8.0, which may withhold system events from a permanent copy. No response names the release, but
+    /// only later ones list the `prefixes` of personal fields.
+    pub(crate) fn check_release(&self) -> Result<(), Error> {
+        let rules: Value = self.wait_for(self.bus.client.call(Method::Get, &["v1", "personal"], &Value::Null))??;
+        if rules.get("prefixes").is_none() {
+            let why = "the bus is older than 0.8.0, and may withhold its system events";
+            return Err(Error::Refused(format!("cannot make a permanent copy: {why}; upgrade the bus first")));
+        }
+        Ok(())
     }
 
     /// The time of the first event that the token may read.

@@ -58,6 +58,9 @@ pub fn send_out(
     service: Option<ServiceName>,
     http: Option<SocketAddr>,
 ) -> Result<Infallible, Error> {
+    if selection.is_copy() {
+        bridge.check_release()?;
+    }
     let service = service.unwrap_or_else(|| bridge.service());
     let instance = Claimed::of(&service);
     let producer = Producer::new(&bridge.settings, &bridge.topic.name)?;

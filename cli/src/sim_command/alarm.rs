@@ -28,7 +28,7 @@ impl Alarm<'_> {
         let saved = saver.and_then(|saver| {
             save::set_inputs(saver, self.subject);
             let origin = || save::origin(self.provenance, self.subject);
-            saver.keep_provisionally_with(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
+            saver.keep_provisionally(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
             Some(format!("; saved in {}", saver.directory().display()))
         });
         // The terminal leaves a trial's differences to its story. The JUnit file gets them, as it may be all that a killed job leaves.

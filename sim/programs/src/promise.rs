@@ -7,7 +7,7 @@ use dacapo_harness::simulation::{self, Always, Answer, Eventually, Observation};
 #[derive(Debug, Clone, Copy)]
 pub enum Seen<'a> {
     /// A customer has received an answer. Attempts with unknown outcome (a time-out, a 5xx) are repeated; an
-    /// [`Exchange`] shows them, with times and headers.
+    /// [`Answer`] shows them, with times and headers.
     Answer(&'a Answer),
     /// A program has written a line: host and text.
     Said(&'a NodeName, &'a str),

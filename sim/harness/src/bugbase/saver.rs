@@ -105,17 +105,6 @@ impl FailureSaver {
         &mut self,
         scenario: &dyn Scenario,
         engine: Engine,
-        violated: &Violated,
-        origin: &dyn Fn() -> Provenance,
-    ) -> Result<(), BugBaseError> {
-        self.keep_provisionally_with(scenario, engine, (violated, None), origin)
-    }
-
-    /// Like [`keep_provisionally`](Self::keep_provisionally), for a violation that comes with its finding.
-    pub fn keep_provisionally_with(
-        &mut self,
-        scenario: &dyn Scenario,
-        engine: Engine,
         (violated, finding): (&Violated, Option<&TrialFinding>),
         origin: &dyn Fn() -> Provenance,
     ) -> Result<(), BugBaseError> {

@@ -51,7 +51,7 @@ pub struct TableRows {
 impl Trial {
     /// The tables of a fixture.
     pub fn tables_of(&self, fixture: &Fixture) -> Vec<&TableRows> {
-        fixture.tables.iter().filter_map(|key| self.tables.get(key)).collect()
+        fixture.tables.iter().filter_map(|key| self.tables.get(key)).map(AsRef::as_ref).collect()
     }
 
     /// The fixtures of all its requests.

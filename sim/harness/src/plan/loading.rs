@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use super::{BUS_REVISION, Plan, PlanDetails, PlanError, REVISION, Settings, Trial, VERSION, rest::has_bus};
 use crate::{
     engine::Engine,
-    fault::{Family, Fault},
+    fault::{Family, Fault, Harm},
 };
 
 /// Members of `details` that versions up to 6 may have, and that mean nothing any more.
@@ -45,8 +45,10 @@ impl TryFrom<StoredPlan> for Plan {
     fn try_from(stored: StoredPlan) -> Result<Self, String> {
         let StoredPlan { version, seed, scenario, profile, settings, details, mask, operations, faults, bug } = stored;
         check_version(version).map_err(|error| error.to_string())?;
-        let details =
+        let mut details =
             load_details(details.unwrap_or_default(), version).map_err(|error| format!("{error}, in `details`"))?;
+        // Up to version 3, each power cut may lose any name whose folder was not synced.
+        details.unordered_names |= version <= 3 && faults.iter().any(|it| matches!(it.what, Harm::PowerCut { .. }));
         let operations = operations.into_iter().map(load_operation).collect();
         Ok(Self { version: VERSION, seed, scenario, profile, settings, details, mask, operations, faults, bug })
     }

@@ -4,7 +4,10 @@
 
 mod upgrade;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dacapo_core::{ServiceName, finding::TrialKind};
 use dacapo_properties::Scenario;
@@ -102,7 +105,7 @@ pub struct Trial {
     pub requests: Vec<TrialRequest>,
     /// The tables of the requests' fixtures.
     #[serde(skip_serializing_if = "is_default")]
-    pub tables: BTreeMap<u32, TableRows>,
+    pub tables: BTreeMap<u32, Arc<TableRows>>,
 }
 
 /// A recorded request.

@@ -198,7 +198,7 @@ fn a_request_that_writes_only_bookkeeping_is_held_at_its_last_write() {
         "POST /code -> 200 -> read:sessions,buckets write:buckets call:mail write:sessions",
         "POST /login -> 403 -> write:buckets,sessions",
     ]);
-    model.whole.tables.insert(0, TableRows::default());
+    model.whole.tables.insert(0, TableRows::default().into());
     let own = &model.step(1).access_set;
     let holds = holds::against(own, &model.usage_of_state(&model.whole, own), Earliest::Start);
     assert_eq!(points(&holds.likely), "write:sessions call:mail");

@@ -76,7 +76,7 @@ pub(super) fn attach(whole: &mut Trial, exchanges: &[Exchange]) {
             }
         }
     }
-    whole.tables = (0..).zip(pool.tables.into_iter().cloned()).collect();
+    whole.tables = (0..).zip(pool.tables.into_iter().map(|table| table.clone().into())).collect();
 }
 
 /// Whether some column has this value.

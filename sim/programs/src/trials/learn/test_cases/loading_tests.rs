@@ -92,7 +92,7 @@ impl RecordedSystem {
         let (mut trial, mut moves) = (Trial::default(), vec![Move::Rest(1_000_000)]);
         for (id, tables) in (1..).zip(fixtures) {
             let keys: Vec<u32> = (trial.tables.len() as u32..).take(tables.len()).collect();
-            trial.tables.extend(keys.iter().copied().zip(tables));
+            trial.tables.extend(keys.iter().copied().zip(tables.into_iter().map(Into::into)));
             let mut request = TrialRequest::new(id, ServiceName::of("app"), 80, "GET".to_owned());
             (request.path, request.fixture) =
                 (vec![Piece::Text("/".into())], Some(Fixture::new(Some(YEAR_2036_US), keys)));
