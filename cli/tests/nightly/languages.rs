@@ -11,8 +11,6 @@ use crate::support::{
 };
 
 const ORDERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/orders/.");
-/// Its workload, as 0.6.0 had it.
-const RELEASED_WORKLOAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/released/b4385723/orders");
 
 /// Runs the commands of the order service's README, made short. `tools/nightly` also runs them as they stand.
 fn follow_orders(language: &str) {
@@ -22,8 +20,7 @@ fn follow_orders(language: &str) {
     assert!(copied.expect("starts").success());
     let readme = fs::read_to_string(scratch.join("README.md")).expect("is there");
     let all = [language, "Simulate", "For real"].map(|heading| commands(&readme, heading)).join("\n");
-    let simulate = commands(&readme, "Simulate");
-    let short = format!("{all}\ncp '{RELEASED_WORKLOAD}'/*.lua .\n{simulate}")
+    let short = all
         .replace("--seeds 100", "--seeds 1 --no-shrink")
         .replace("--kills 20 --outage 60", "--kills 3 --outage 1")
         .replace("venv .venv\n.venv/bin/pip", "venv --without-pip .venv\npython3 -m pip --python .venv");

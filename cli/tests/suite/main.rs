@@ -69,7 +69,6 @@ mod recorded_rivals;
 mod recorded_test;
 mod regressions;
 mod released;
-mod released_program;
 mod repeated_requests;
 mod reporting_order;
 mod rules;

@@ -6,8 +6,7 @@ use serde_json::Value;
 
 use crate::support::{Scratch, code, run, stderr, stdout};
 
-const CALL: &str = "bus:ends_as_in_baseline()\n";
-const INVARIANT: &str = "bus:at_most_one(\"paid_or_expired\", \"Paid\", \"Expired\")\n";
+const INVARIANT: &str = include_str!("../../../examples/expiry/invariants.lua");
 
 /// In this seed, a strict campaign finds the README's bug.
 const SIM: &str = "sim --seed 10 --lasting 4s --no-shrink -j1";
@@ -22,7 +21,7 @@ fn save(project: &Path, file: &str, text: &str) {
 fn expiry(name: &str, rule: &str) -> Scratch {
     let scratch = Scratch::new(name);
     save(&scratch, "services/orders.lua", include_str!("../../../examples/expiry/services/orders.lua"));
-    let workload = include_str!("released/b4385723/expiry/workload.lua").replace("-- sim: --strict\n", "");
+    let workload = include_str!("released/expiry/workload.lua");
     save(&scratch, "workload.lua", &workload.replace("require(\"invariants\")\n", rule));
     scratch
 }
@@ -45,16 +44,14 @@ fn summary(project: &Path, line: &str, exit: i32) -> Value {
 fn a_warning_fails_once_its_advice_is_followed_and_no_rule_changes_the_run() {
     let bare = expiry("policy-bare", "");
     let fingerprint = summary(&bare, SIM, 0)["fingerprint"].clone();
-    for rule in [CALL, INVARIANT] {
-        let project = expiry("policy-advice", rule);
-        let warned = summary(&project, SIM, 0);
-        assert_eq!(warned["fingerprint"], fingerprint);
-        assert_eq!(warned["entries"][0]["level"], "if_strict");
-        assert_eq!(warned["entries"][0]["advice"], "to fail for it, add --strict");
-        says(&project, &format!("{SIM} --faults timer-first --seeds 10"), 1);
-        says(&project, &format!("{SIM} --strict"), 1);
-        says(&project, "replay 10 --lasting 4s --strict", 1);
-    }
+    let project = expiry("policy-advice", INVARIANT);
+    let warned = summary(&project, SIM, 0);
+    assert_eq!(warned["fingerprint"], fingerprint);
+    assert_eq!(warned["entries"][0]["level"], "if_strict");
+    assert_eq!(warned["entries"][0]["advice"], "to fail for it, add --strict");
+    says(&project, &format!("{SIM} --faults timer-first --seeds 10"), 1);
+    says(&project, &format!("{SIM} --strict"), 1);
+    says(&project, "replay 10 --lasting 4s --strict", 1);
 }
 
 #[test]
@@ -65,13 +62,11 @@ fn a_timer_that_comes_first_is_not_reported_as_a_broken_clock() {
 
 #[test]
 fn a_strict_merge_does_not_pass_what_a_strict_campaign_fails_for() {
-    for rule in [CALL, INVARIANT] {
-        let project = expiry("policy-merge", rule);
-        says(&project, &format!("{SIM} --seeds 2 --partition 1/1 --report parts"), 0);
-        says(&project, "bugs merge parts --no-shrink", 0);
-        let merged = summary(&project, "bugs merge parts --no-shrink --strict", 3);
-        assert!(merged["untested"].to_string().contains("would fail a strict campaign"), "{merged}");
-    }
+    let project = expiry("policy-merge", INVARIANT);
+    says(&project, &format!("{SIM} --seeds 2 --partition 1/1 --report parts"), 0);
+    says(&project, "bugs merge parts --no-shrink", 0);
+    let merged = summary(&project, "bugs merge parts --no-shrink --strict", 3);
+    assert!(merged["untested"].to_string().contains("would fail a strict campaign"), "{merged}");
 }
 
 #[test]

@@ -5,12 +5,12 @@
 
 mod declared;
 mod keys;
+mod patched;
 mod paused;
 mod programs;
 mod timers;
 mod trials;
 mod workflows;
-mod workloads;
 
 use std::{
     fs,
@@ -34,7 +34,8 @@ use crate::{
 /// The commits that were released up to 0.4.0, oldest first. Each has files of all its formats.
 const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "2414febd", "c302c72f"];
 
-/// Of later ones, only what is new in their files is kept. [`declared`] has that of 0.6.0, and [`paused`] that of 0.7.0.
+/// Of later ones, only what is new in their files is kept. [`declared`] has that of 0.6.0, [`paused`] that of 0.7.0,
+/// and [`patched`] that of 0.8.0.
 const SINCE_0_5: &[&str] = &["38c33229"];
 
 /// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.

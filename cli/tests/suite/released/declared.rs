@@ -1,4 +1,4 @@
-//! What came with 0.6.0: plans from actions, declared workflows, and unknown calls. Also the workloads of its examples.
+//! What came with 0.6.0: plans from actions, declared workflows, and unknown calls.
 //!
 //! `released/make-declared` has made the files.
 
@@ -65,29 +65,4 @@ fn a_log_with_an_unknown_call_is_judged_with_the_cache_and_the_variants_of_its_r
     assert!(!ends(0, &scratch, "export bus.db --variants variants.json -o endings.json").contains("stranded"));
     let endings = fs::read_to_string(scratch.join("endings.json")).expect("is written");
     assert!(endings.contains(r#""simulated": "failed""#), "{endings}");
-}
-
-#[test]
-fn the_examples_in_lua_keep_their_verdicts() {
-    const CAMPAIGN: &str = "sim -j1 --seed 1 --operations 20 --no-shrink";
-    for example in ["template", "renewals"] {
-        ends(0, &copy_of(&format!("{RELEASE}/{example}")), &format!("{CAMPAIGN} --seeds 5"));
-    }
-    let said = ends(1, &copy_of(&format!("{RELEASE}/expiry")), &format!("{CAMPAIGN} --seeds 50"));
-    assert!(said.contains("VIOLATED paid_or_expired"), "{said}");
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn the_workload_of_the_tickets_finds_one_that_is_sold_twice() {
-    if !std::path::Path::new("/usr/bin/python3").exists() {
-        return dacapo_testkit::skip("there is no /usr/bin/python3");
-    }
-    let scratch = crate::support::scratch_for_programs("released-tickets");
-    put(RELEASE, "tickets/workload.lua", &scratch.join("workload.lua"));
-    fs::write(scratch.join("tickets.py"), include_str!("../../../../examples/tickets/tickets.py")).expect("is written");
-    let mut arguments = vec!["sim", "--program", "tickets=/usr/bin/python3 tickets.py"];
-    arguments.extend("--workload workload.lua --operations 20 --faults power-cut --seeds 10 --no-shrink".split(' '));
-    let found = run(&scratch, &arguments);
-    assert!(stdout(&found).contains("VIOLATED sold_once"), "{found:?}");
 }

@@ -82,7 +82,7 @@ pub(super) fn make_the_calls(directory: &Path, script: &str, store: &str, sent: 
 }
 
 /// Responds to one call, and returns its customer and its idempotency key.
-fn confirm(mut link: &TcpStream) -> String {
+pub(super) fn confirm(mut link: &TcpStream) -> String {
     let mut reader = BufReader::new(link);
     let head: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let header = |name: &str| {

@@ -1,5 +1,4 @@
 -- Eight orders are placed, each with 15 minutes to pay. Most are paid a second later.
--- sim: --strict
 bus:workload(function(customers, operations, seconds)
   local requests = {}
   for id = 1, 8 do
