@@ -27,6 +27,7 @@ mod invariants;
 mod judging;
 mod kill9;
 mod languages;
+mod last_release;
 mod ledger;
 mod long_timers;
 mod lua;

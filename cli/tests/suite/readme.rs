@@ -23,7 +23,7 @@ mod program;
 mod properties;
 #[cfg(target_os = "linux")]
 mod python;
-mod reader;
+pub(crate) mod reader;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod router;
 #[cfg(target_os = "linux")]
@@ -32,9 +32,9 @@ mod saga;
 mod stock;
 #[cfg(target_os = "linux")]
 mod tickets;
-mod tutorial;
+pub(crate) mod tutorial;
 #[cfg(target_os = "linux")]
-mod typescript;
+pub(crate) mod typescript;
 
 use std::{collections::BTreeSet, fs, path::Path, process::Output};
 

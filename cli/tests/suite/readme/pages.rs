@@ -42,6 +42,13 @@ impl Page {
         block.lines().skip(1).map(str::to_owned).collect()
     }
 
+    /// The content of each block in this language.
+    pub(crate) fn blocks_in(&self, language: &str) -> Vec<String> {
+        let text = self.text();
+        let fence = format!("```{language}\n");
+        text.split(&fence).skip(1).map(|rest| rest.split_once("```").expect("the block ends").0.to_owned()).collect()
+    }
+
     /// Writes what a command has printed into a block, if that was asked for.
     pub(crate) fn update(&self, name: &str, command: &str, printed: &str) {
         if std::env::var_os("DACAPO_UPDATE_README").is_none() {
@@ -110,7 +117,7 @@ impl Command {
 }
 
 /// A line as a shell splits it, up to a comment, a pipe or the next command.
-pub(super) fn words(line: &str) -> Vec<String> {
+pub(crate) fn words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for character in line.chars() {
         match (quote, character) {

@@ -8,7 +8,7 @@ use std::{fs, path::Path};
 use super::pages::{Page, words};
 
 /// Goes through the page in a directory. `run` gets the words of each command, and the output that the page shows.
-pub(super) fn follow(page: &Page, directory: &Path, mut run: impl FnMut(&[&str], &str)) {
+pub(crate) fn follow(page: &Page, directory: &Path, mut run: impl FnMut(&[&str], &str)) {
     let text = page.text();
     let mut parts = text.split("```");
     while let (Some(prose), Some(block)) = (parts.next(), parts.next()) {
@@ -44,7 +44,7 @@ fn edit(file: &Path, diff: &str) {
 }
 
 /// The exit code that belongs to the shown output.
-pub(super) fn code_of(shown: &str) -> i32 {
+pub(crate) fn code_of(shown: &str) -> i32 {
     i32::from(shown.contains("\nfailed: "))
 }
 

@@ -20,6 +20,11 @@ fn curl(arguments: &[&str]) -> String {
 
 #[test]
 fn a_service_with_a_timer_is_simulated_fixed_served_and_seen_in_the_viewer() {
+    follow_on_a_bus(&Page::of("docs/tutorials/bus-service.md"), assert_shows);
+}
+
+/// Demands the exit codes and the responses that the page shows. `compare` gets what a command should print, and what it has printed.
+pub(crate) fn follow_on_a_bus(page: &Page, compare: fn(&str, &str)) {
     if Command::new("curl").arg("--version").output().is_err() {
         return crate::support::skip("curl is not installed");
     }
@@ -27,7 +32,7 @@ fn a_service_with_a_timer_is_simulated_fixed_served_and_seen_in_the_viewer() {
     let mut servers = Vec::new();
     // Each address of the page, and the one that stands in for it.
     let mut addresses: Vec<(String, String)> = Vec::new();
-    follow(&Page::of("docs/tutorials/bus-service.md"), scratch.path(), |words, shown| {
+    follow(page, scratch.path(), |words, shown| {
         let real = |word: &str| addresses.iter().fold(word.to_owned(), |word, (shown, real)| word.replace(shown, real));
         let words: Vec<String> = words.iter().copied().map(real).collect();
         match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -44,7 +49,7 @@ fn a_service_with_a_timer_is_simulated_fixed_served_and_seen_in_the_viewer() {
             ["dacapo", arguments @ ..] => {
                 let output = run(scratch.path(), arguments);
                 assert_eq!(code(&output), code_of(shown), "{words:?}: {output:?}");
-                assert_shows(shown, &(stdout(&output) + &stderr(&output)));
+                compare(shown, &(stdout(&output) + &stderr(&output)));
             }
             _ => panic!("{words:?} is not tried"),
         }

@@ -16,11 +16,11 @@ const GUIDE: &str = "docs/guides/python-and-typescript.md";
 const PAGES_WITH_EXAMPLES: [&str; 2] = [GUIDE, "docs/guides/timers.md"];
 const CHECK_OF_STATE: &str = r#"if ((await step.state(event.key)) === "Placed")"#;
 
-/// Makes a project with the settings of the template, and with the client that is already built.
-fn project(client: &Path) -> Scratch {
+/// Makes a project with the settings of a template, and with the client that is already built.
+pub(crate) fn project(template: &Path, client: &Path) -> Scratch {
     let scratch = scratch_for_programs("readme-typescript");
     for file in ["package.json", "tsconfig.json"] {
-        fs::copy(root().join("cli/src/new/typescript").join(file), scratch.join(file)).expect("is copied");
+        fs::copy(template.join(file), scratch.join(file)).expect("is copied");
     }
     fs::create_dir(scratch.join("node_modules")).expect("is made");
     symlink(client, scratch.join("node_modules/dacapo")).expect("is linked");
@@ -32,12 +32,12 @@ fn project(client: &Path) -> Scratch {
 fn the_examples_compile_and_the_workflow_holds_until_its_timeout_ignores_the_state() {
     let Some(built) = built() else { return };
     let client = Path::new(&built).join("typescript");
-    let (scratch, guide) = (project(&client), Page::of(GUIDE));
+    let (scratch, guide) = (project(&root().join("cli/src/new/typescript"), &client), Page::of(GUIDE));
     let save = |file: &str, text: &str| fs::write(scratch.join(file), text).expect("is saved");
 
-    let texts = PAGES_WITH_EXAMPLES.map(|page| Page::of(page).text());
-    for (number, rest) in texts.iter().flat_map(|text| text.split("```typescript\n").skip(1)).enumerate() {
-        save(&format!("example-{number}.ts"), rest.split_once("```").expect("the block ends").0);
+    let examples = PAGES_WITH_EXAMPLES.iter().flat_map(|page| Page::of(page).blocks_in("typescript"));
+    for (number, example) in examples.enumerate() {
+        save(&format!("example-{number}.ts"), &example);
     }
     save("given.d.ts", include_str!("given.d.ts"));
     save("shop.ts", &guide.block("twin of the service").join("\n"));

@@ -95,7 +95,13 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 const BUILT_BY_SCRIPT: &str = "sim/programs/preload";
 
 /// Packages that are no members of the workspace: their dependencies must not come into its lock file.
-const APART: &[&str] = &["benches/peers", "benches/compare", "examples/stock", "sim/hooks"];
+const APART: &[&str] = &[
+    "benches/peers",
+    "benches/compare",
+    "cli/tests/suite/last_release/copies/templates/rust",
+    "examples/stock",
+    "sim/hooks",
+];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the workspace is above").to_owned()
