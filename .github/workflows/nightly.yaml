@@ -16,9 +16,8 @@ jobs:
     timeout-minutes: 360
     container: { image: "rust:1-bookworm", options: --privileged --init }
     steps:
-      # `tools/semver` compares with former commits.
       - uses: actions/checkout@v4
-        with: { fetch-depth: 0, persist-credentials: false }
+        with: { persist-credentials: false }
       - uses: actions/setup-node@v4
         with: { node-version: 20 }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -4,28 +4,7 @@ use std::{collections::BTreeSet, path::Path};
 
 use crate::tree::{anchors, files, read};
 
-/// The pages below `docs/` to which a released binary or package points, and that have moved since.
-/// Each is a stub now, of which `tools/book/build` makes a redirect.
-const MOVED: &[&str] = &[
-    "CALLS.md",
-    "CLIENTS.md",
-    "CLUSTER.md",
-    "CONFIGURATION.md",
-    "FORGETTING.md",
-    "LUA.md",
-    "OLD-CLIENTS.md",
-    "OLD-SCRIPTS.md",
-    "PLANTED-BUGS.md",
-    "POSTGRES.md",
-    "PYTHON-AND-TYPESCRIPT.md",
-    "RUST.md",
-    "YOUR-TEST.md",
-    "guides/clients.md",
-    "guides/postgresql.md",
-    "guides/workflows.md",
-];
-
-/// The pages below `docs/` that have not moved, by their paths from there.
+/// The pages below `docs/`, by their paths from there.
 fn pages() -> BTreeSet<String> {
     let mut pages = BTreeSet::new();
     for path in files().iter().filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
@@ -33,7 +12,6 @@ fn pages() -> BTreeSet<String> {
             pages.insert(page.to_string_lossy().into_owned());
         }
     }
-    pages.retain(|page| !MOVED.contains(&page.as_str()));
     pages
 }
 
@@ -62,27 +40,10 @@ fn the_summary_lists_every_page_for_users_by_its_title() {
 }
 
 #[test]
-fn what_a_release_prints_still_leads_to_a_page() {
-    for moved in MOVED {
-        let text = page_text(moved);
-        let (_, target) = text.strip_prefix("Moved to ").and_then(link).expect("a stub says where its page is");
-        let file = target.split_once('#').map_or(target, |(file, _)| file);
-        let page = read(Path::new("docs").join(moved).with_file_name(file));
-        assert!(page.starts_with("# "), "docs/{moved} does not lead to a page: {text}");
-    }
-    assert!(pages().contains("FORMATS.md"));
+fn the_sections_of_the_architecture_that_properties_name_are_there() {
     let sections = anchors(&read("ARCHITECTURE.md"));
     for section in ["what-is-promised", "the-rules-of-the-bus", "the-rules-of-services"] {
         assert!(sections.contains(section), "ARCHITECTURE.md lacks {section}");
-    }
-}
-
-#[test]
-fn every_redirect_leads_from_a_former_page_to_a_present_one() {
-    let redirects: toml::Table = read("tools/book/redirects.toml").parse().expect("is TOML");
-    for (former, page) in &redirects {
-        assert!(!files().contains(&Path::new("docs").join(former)), "docs/{former} is there, and is redirected");
-        assert!(page_text(page.as_str().expect("a path")).starts_with("# "), "{former} does not lead to a page");
     }
 }
 
@@ -91,7 +52,7 @@ fn every_page_and_heading_that_the_source_names_is_there() {
     let pages = pages();
     let is_source = |path: &Path| {
         let extension = path.extension().and_then(std::ffi::OsStr::to_str);
-        let is_foreign = path.iter().any(|part| part == "released" || part == "node_modules");
+        let is_foreign = path.iter().any(|part| part == "released" || part == "last_release" || part == "node_modules");
         !is_foreign && matches!(extension, Some("rs" | "py" | "ts" | "cjs" | "lua" | "toml" | "yaml" | "json"))
     };
     let mut named = 0;

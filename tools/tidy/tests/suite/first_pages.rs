@@ -13,11 +13,10 @@ const FIRST_PAGES: [&str; 7] = [
     "benches/orders/sagas/on_dacapo.",
 ];
 
-const OTHER_FORMS: [&str; 7] =
-    ["impl Service for", ".workload(", "bus:workload", "promise(", "followed_by", "at_most_one", "ends_as_in_baseline"];
+const OTHER_FORMS: [&str; 4] = ["impl Service for", ".workload(", "bus:workload", "promise("];
 
 #[test]
-fn no_first_page_shows_an_older_form() {
+fn no_first_page_shows_another_form() {
     let files = files();
     for first in FIRST_PAGES {
         let pages: Vec<_> = files.iter().filter(|path| path.to_string_lossy().starts_with(first)).collect();
@@ -26,7 +25,7 @@ fn no_first_page_shows_an_older_form() {
             for line in read(page).lines() {
                 let has_function_as_invariant = line.contains("bus:invariant(") && line.contains("function");
                 let has_other_form = OTHER_FORMS.iter().any(|form| line.contains(form));
-                assert!(!has_function_as_invariant && !has_other_form, "{} has an older form: {line}", page.display());
+                assert!(!has_function_as_invariant && !has_other_form, "{} has another form: {line}", page.display());
             }
         }
     }

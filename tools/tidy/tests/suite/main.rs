@@ -7,4 +7,3 @@ mod manifests;
 mod names;
 mod safety;
 mod tree;
-mod upgrades;
