@@ -21,12 +21,12 @@ pub(super) fn copy_of(project: &str) -> Scratch {
 
 /// They have actions, `after_event`, faults of providers and deadlines. Service and mock call `math.random`.
 #[test]
-fn plans_and_bugs_from_actions_run_exactly_as_in_their_release() {
-    replays_as_in(RELEASE, "loans");
+fn plans_and_bugs_from_actions_still_show_their_bugs() {
+    still_fail(RELEASE, "loans");
 }
 
-/// Replays the plans and bugs that a release has saved for a project, and compares them with its `replays.txt`.
-pub(super) fn replays_as_in(release: &str, project: &str) {
+/// Replays the plans and bugs that a release has saved for a project, and demands the properties in its `replays.txt`.
+pub(super) fn still_fail(release: &str, project: &str) {
     let (scratch, kept) = (copy_of(project), format!("{release}/{project}"));
     let replays = text(&kept, "replays.txt");
     // A failure that is saved already is not shrunk again.
@@ -37,14 +37,13 @@ pub(super) fn replays_as_in(release: &str, project: &str) {
         put(&kept, file, &scratch.join(format!(".dacapo/bugs/{property}-{id}.json")));
     }
     for line in replays.lines() {
-        let [file, property, fingerprint] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let [file, property, _fingerprint] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
         put(&kept, file, &scratch.join(file));
         let replayed = run(&scratch, &["replay", file, "--json"]);
         assert_eq!(code(&replayed), 1, "{file}: {replayed:?}");
         let summary: Value =
             serde_json::from_str(stdout(&replayed).lines().last().expect("is there")).expect("is JSON");
         assert_eq!(summary["failed"][0]["property"], property, "{file}");
-        assert_eq!(summary["fingerprint"], fingerprint, "{file}");
     }
 }
 

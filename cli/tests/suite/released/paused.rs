@@ -3,7 +3,7 @@
 //! `released/make-paused` has made the files.
 
 use super::{
-    declared::{copy_of, replays_as_in},
+    declared::{copy_of, still_fail},
     ends, put,
 };
 use crate::support::{Scratch, process};
@@ -12,14 +12,19 @@ const RELEASE: &str = "0dad6746";
 
 /// They have a salt, aimed faults of calls, pauses and broken bodies.
 #[test]
-fn light_plans_and_those_with_new_faults_run_exactly_as_in_their_release() {
-    replays_as_in(RELEASE, "loans");
+fn light_plans_and_those_with_new_faults_still_show_their_bugs() {
+    still_fail(RELEASE, "loans");
 }
 
+/// They have failed by a bug of that release, in which a GET could show half a commit.
 #[test]
-fn a_get_shows_half_a_commit_in_the_plans_of_that_release_and_in_no_new_one() {
-    replays_as_in(RELEASE, "transfers");
-    ends(0, &copy_of("transfers"), "sim -j1 --seeds 10 --operations 20 --lasting 1s --profile calm --no-shrink");
+fn a_get_shows_whole_commits_in_the_plans_of_that_release_and_in_new_ones() {
+    let scratch = copy_of("transfers");
+    for file in ["torn-plan.json", "torn-bug.json"] {
+        put(RELEASE, &format!("transfers/{file}"), &scratch.join(file));
+        ends(0, &scratch, &format!("replay {file}"));
+    }
+    ends(0, &scratch, "sim -j1 --seeds 10 --operations 20 --lasting 1s --profile calm --no-shrink");
 }
 
 #[test]

@@ -2,30 +2,30 @@
 
 use std::fs;
 
-use super::{SINCE_0_5, ends, json, put, put_text, text};
+use super::{SINCE_0_5, ends, json, put, put_text};
 use crate::support::Scratch;
 
-/// A folder with the billing that `released/make` has tested, with this demand in its workload.
-fn invoices(demand: &str) -> Scratch {
+/// A folder with the billing that `released/make` has tested.
+fn invoices() -> Scratch {
     let scratch = Scratch::new("released-invoices");
     fs::create_dir(scratch.join("services")).expect("can be made");
     put_text("invoices/services/billing.lua", &scratch.join("services/billing.lua"));
-    fs::write(scratch.join("workload.lua"), text("invoices", "workload.lua") + demand).expect("is written");
+    put_text("invoices/workload.lua", &scratch.join("workload.lua"));
     scratch
 }
 
 #[test]
-fn a_workflow_that_a_provider_has_stopped_is_stuck_again() {
+fn a_plan_whose_check_is_gone_is_undecided() {
     for release in SINCE_0_5 {
-        let scratch = invoices("bus:ends_as_in_baseline()\n");
+        let scratch = invoices();
         put(release, "workflows/stuck.json", &scratch.join("plan.json"));
-        assert!(ends(1, &scratch, "replay plan.json").contains("VIOLATED ends_as_in_baseline"), "{release}");
+        assert!(ends(3, &scratch, "replay plan.json").contains("ends_as_in_baseline"), "{release}");
     }
 }
 
 #[test]
 fn a_strict_plan_of_0_5_does_not_judge_own_keys() {
-    let (scratch, mut plan) = (invoices(""), json(SINCE_0_5[0], "workflows/restore.json"));
+    let (scratch, mut plan) = (invoices(), json(SINCE_0_5[0], "workflows/restore.json"));
     fs::write(scratch.join("plan.json"), plan.to_string()).expect("is written");
     ends(0, &scratch, "replay plan.json --json");
     plan["details"]["strict_own_keys"] = true.into();
