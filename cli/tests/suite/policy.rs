@@ -6,7 +6,9 @@ use serde_json::Value;
 
 use crate::support::{Scratch, code, run, stderr, stdout};
 
-const INVARIANT: &str = include_str!("../../../examples/expiry/invariants.lua");
+const INVARIANT: &str =
+    "local function once(order) assert(not order.has_ended, 'ends twice'); order.has_ended = true end
+    bus:invariant('paid_or_expired', { on = { Paid = once, Expired = once } })\n";
 
 /// In this seed, a strict campaign finds the README's bug.
 const SIM: &str = "sim --seed 10 --lasting 4s --no-shrink -j1";

@@ -51,8 +51,9 @@ fn the_scripts_of_the_guides_serve_on_a_real_bus() {
     let bus = process::bus(&scratch);
     let on_bus = |line: &str| ends(0, &scratch, &format!("{line} --bus {}", bus.url));
     let start = |page: &str, name: &str, additions: &[&str]| {
-        let parts = [&[&*format!("bus:register(\"{name}\")")], additions].concat().into_iter();
-        save(&scratch, &format!("{name}.lua"), &parts.map(|text| example(page, "lua", text)).collect::<String>());
+        let mut script = example(page, "lua", &format!("bus:register(\"{name}\")"));
+        script.extend(additions.iter().map(|text| example(page, "lua", text)));
+        save(&scratch, &format!("{name}.lua"), &script);
         process::service(&scratch, &bus, &format!("{name}.lua"), &[])
     };
     let has = |event_type: &'static str| move |events: &[Value]| events.iter().any(|event| event["type"] == event_type);

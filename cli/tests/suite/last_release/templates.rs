@@ -73,7 +73,7 @@ impl Project {
 fn the_service_in_lua_passes_and_fails_with_its_mistake() {
     let project = Project::of("lua");
     project.passes(3);
-    let mistake = [r#"bus:send("Taken", key, false"#, r#"bus:send("Taken", key, true"#];
+    let mistake = [r#""Taken", "shelf-" .. args.id, false"#, r#""Taken", "shelf-" .. args.id, true"#];
     project.fails_with_mistake("services/stock.lua", mistake, "shelves");
 }
 
@@ -83,7 +83,9 @@ fn the_program_passes_and_fails_with_its_mistake() {
     let project = Project::of("program");
     project.passes(3);
     project.fails_with_mistake("app.py", ["SYNC = True", "SYNC = False"], "confirmed_note_is_there");
-    project.ends(0, "dacapo bugs rerun");
+    if repeats(false, true) {
+        project.ends(0, "dacapo bugs rerun");
+    }
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn journals_with_second_runs_merge_as_their_release_merged_them() {
 
 #[test]
 fn a_regression_fails_a_campaign_until_its_service_is_mended() {
-    const CAMPAIGN: &str = "sim -j1 --seeds 1 --no-shrink";
+    const CAMPAIGN: &str = "sim -j1 --strict --seeds 5 --no-shrink";
     const LISTENER: &str = "bus:add_event_listener(\"PaymentDue\", function(_, key)\n";
     let with_regression = || {
         let scratch = copy_of("expiry");
@@ -101,12 +101,13 @@ fn a_regression_fails_a_campaign_until_its_service_is_mended() {
         put(RELEASE, "regression.json", &scratch.join("regressions/a-paid-order-expired.json"));
         scratch
     };
-    ends(0, &copy_of("expiry"), CAMPAIGN);
-    assert!(ends(1, &with_regression(), CAMPAIGN).contains("VIOLATED paid_or_expired"));
+    let said = ends(1, &with_regression(), CAMPAIGN);
+    assert!(said.contains("still fails regressions/a-paid-order-expired.json: paid_or_expired"), "{said}");
 
     let mended = with_regression();
     let check = "if redis:get(key).status ~= \"open\" then return end\n";
     let service = text("expiry", "services/orders.lua").replace(LISTENER, &[LISTENER, check].concat());
     fs::write(mended.join("services/orders.lua"), service).expect("is written");
-    ends(0, &mended, CAMPAIGN);
+    let said = ends(0, &mended, CAMPAIGN);
+    assert!(!said.contains("not tried"), "{said}");
 }
