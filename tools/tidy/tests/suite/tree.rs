@@ -27,7 +27,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
     ("check", &["core", "reporting/picture", "service", "backends", "backends/http"]),
     ("reporting", &["core", "reporting/picture", "service", "backends", "backends/http", "check"]),
-    ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting"]),
+    ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting", "reporting/picture"]),
     (
         "cli",
         &[
@@ -41,6 +41,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "bank",
             "sim",
             "reporting",
+            "reporting/picture",
             "bank/web",
             "bridge",
             "check",
