@@ -20,9 +20,10 @@ fn light_plans_and_those_with_new_faults_still_show_their_bugs() {
 #[test]
 fn a_get_shows_whole_commits_in_the_plans_of_that_release_and_in_new_ones() {
     let scratch = copy_of("transfers");
-    for file in ["torn-plan.json", "torn-bug.json"] {
+    // The saved bug is undecided, since its scripts are unchanged and only the revision differs.
+    for (file, exit) in [("torn-plan.json", 0), ("torn-bug.json", 3)] {
         put(RELEASE, &format!("transfers/{file}"), &scratch.join(file));
-        ends(0, &scratch, &format!("replay {file}"));
+        ends(exit, &scratch, &format!("replay {file}"));
     }
     ends(0, &scratch, "sim -j1 --seeds 10 --operations 20 --lasting 1s --profile calm --no-shrink");
 }
