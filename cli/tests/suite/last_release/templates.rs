@@ -79,7 +79,9 @@ fn the_service_in_lua_passes_and_fails_with_its_mistake() {
 
 #[test]
 fn the_program_passes_and_fails_with_its_mistake() {
-    let Some(_) = python() else { return };
+    if python().is_none() {
+        return;
+    }
     let project = Project::of("program");
     project.passes(3);
     project.fails_with_mistake("app.py", ["SYNC = True", "SYNC = False"], "confirmed_note_is_there");
