@@ -5,12 +5,12 @@
 
 mod declared;
 mod keys;
+mod patched;
 mod paused;
 mod programs;
 mod timers;
 mod trials;
 mod workflows;
-mod workloads;
 
 use std::{
     fs,
@@ -35,7 +35,8 @@ use crate::{
 /// The commits that were released up to 0.4.0, oldest first. Each has files of all its formats.
 const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "2414febd", "c302c72f"];
 
-/// Of later ones, only what is new in their files is kept. [`declared`] has that of 0.6.0, and [`paused`] that of 0.7.0.
+/// Of later ones, only what is new in their files is kept. [`declared`] has that of 0.6.0, [`paused`] that of 0.7.0,
+/// and [`patched`] that of 0.8.0.
 const SINCE_0_5: &[&str] = &["38c33229"];
 
 /// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.
@@ -378,14 +379,11 @@ fn what_a_release_called_turmoil_runs_on_the_engine_that_it_was() {
     assert_eq!(engines(&["replay", "bug.json"]), serde_json::json!({ "stack": 1 }));
     assert_eq!(engines(&["replay", "bug.json", "--engine", "turmoil"]), serde_json::json!({ "turmoil": 1 }));
 
-    // A plan names no engine: the seed says it, as it did then.
-    let of_seed = |seed: u64| kept("plan.json").replacen("\"seed\": 1,", &format!("\"seed\": {seed},"), 1);
-    for (seed, engine) in [(10, "stack"), (25, "event")] {
-        put("plan.json", of_seed(seed));
+    // A plan names no engine: its seed says it, as in a new plan.
+    for (seed, engine) in [(10, "stack"), (25, "turmoil")] {
+        put("plan.json", kept("plan.json").replacen("\"seed\": 1,", &format!("\"seed\": {seed},"), 1));
         assert_eq!(engines(&["replay", "plan.json"]), serde_json::json!({ engine: 1 }), "seed {seed}");
     }
-    put("plan.json", of_seed(25).replacen("\"version\": 1,", "\"version\": 2,", 1));
-    assert_eq!(engines(&["replay", "plan.json"]), serde_json::json!({ "turmoil": 1 }));
 
     let regression = "../bank/regressions/a-refusal-and-a-late-copy.json";
     let regression = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(regression)).expect("can be read");

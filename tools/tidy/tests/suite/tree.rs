@@ -27,7 +27,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
     ("check", &["core", "reporting/picture", "service", "backends", "backends/http"]),
     ("reporting", &["core", "reporting/picture", "service", "backends", "backends/http", "check"]),
-    ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting"]),
+    ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting", "reporting/picture"]),
     (
         "cli",
         &[
@@ -41,6 +41,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "bank",
             "sim",
             "reporting",
+            "reporting/picture",
             "bank/web",
             "bridge",
             "check",
@@ -95,7 +96,13 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 const BUILT_BY_SCRIPT: &str = "sim/programs/preload";
 
 /// Packages that are no members of the workspace: their dependencies must not come into its lock file.
-const APART: &[&str] = &["benches/peers", "benches/compare", "examples/stock", "sim/hooks"];
+const APART: &[&str] = &[
+    "benches/peers",
+    "benches/compare",
+    "cli/tests/suite/last_release/copies/templates/rust",
+    "examples/stock",
+    "sim/hooks",
+];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the workspace is above").to_owned()
