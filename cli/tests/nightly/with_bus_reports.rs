@@ -38,7 +38,7 @@ async def count(event, step):
 asyncio.run(service.run())"#;
     let Some(subject) = Subject::in_python("twice") else { return };
     subject.trial.write("counts.py", SERVICE);
-    let rule = r#"bus:at_most_one("once", "Asked", "Doubled")
+    let rule = r#"bus:invariant("once", function(seen) return seen.type ~= "Doubled" end)
         bus:invariant("prints", function(seen) printed = printed or seen.type == "said" and seen.text == "has counted 41"
           return printed or seen.type ~= "Doubled" end)"#;
     subject.trial.write("w.lua", &format!("{}\n{rule}", WORKLOAD.replace("0, 5", "0, 0")));

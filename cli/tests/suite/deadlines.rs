@@ -116,7 +116,7 @@ bus:add_event_listener("Due", function(_, key, _, data)
   if data.step == LAST or key ~= "order-1" then return bus:send("Ended", key, false, nil, {}) end
   bus:schedule("Due", key, { step = data.step + 1 }, { after = 3600 })
 end)"#;
-    let ends = "bus:followed_by('sagas_end', 'Placed', 'Ended')";
+    let ends = "bus:workflow('sagas_end', { begins = 'Placed', ends = 'Ended' })";
     assert_prints(&simulated(&service.replace("LAST", "5"), ends, &CALM), 0, &["passed"]);
     let endless = simulated(&service.replace("LAST", "0"), ends, &CALM);
     assert_prints(&endless, 1, &["VIOLATED sagas_end", "1 timer still waits: Due of order-1"]);
@@ -147,7 +147,7 @@ end)"#;
     let workload = r#"
 others = { { at = 0, service = "shop", path = "/ann/login" }, { at = 1, service = "shop", path = "/ann/buy" } }
 bus:faults({ { at = 0, lasting = 4, harm = { kind = "timer_first", share_permille = 1000, lag_us = 300000, handled = true } } })
-bus:followed_by("all_buy", "LoggedIn", "Bought")"#;
+bus:workflow("all_buy", { begins = "LoggedIn", ends = "Bought" })"#;
     for (status, code, words) in
         [("401", 0, "expired session (first in seed 1): all_buy"), ("404", 1, "VIOLATED all_buy")]
     {
@@ -155,7 +155,7 @@ bus:followed_by("all_buy", "LoggedIn", "Bought")"#;
     }
     // Without the jump, a saga still gets its time.
     let with_saga = service.replace("STATUS", "401") + &EXPIRES.replace("Lost", "Ended");
-    let workload = [workload, "bus:followed_by('sagas_end', 'Placed', 'Ended')"].join("\n");
+    let workload = [workload, "bus:workflow('sagas_end', { begins = 'Placed', ends = 'Ended' })"].join("\n");
     assert_prints(&simulated(&with_saga, &workload, &CALM), 0, &["expired session"]);
 }
 
@@ -172,6 +172,6 @@ bus:add_event_listener("Charged", function(_, _, _, data)
 end)
 bus:add_route("/coupon", POST, function() return redis:get("sale") and 403 or HTTP_OK end)"#;
     let late = r#"others = { { at = 2.8, service = "shop", path = "/coupon" } }
-bus:followed_by("all_are_paid", "Placed", "Paid")"#;
+bus:workflow("all_are_paid", { begins = "Placed", ends = "Paid" })"#;
     assert_prints(&simulated(service, &(waiting("'key'") + late), &CALM), 1, &["VIOLATED all_are_paid"]);
 }

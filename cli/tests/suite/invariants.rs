@@ -104,7 +104,6 @@ fn what_judges_nothing_is_named_and_only_some_of_it_keeps_a_campaign_from_passin
         (misspelt, [0, 3], "the ending Shiped, which no run had (the nearest is Shipped)"),
         (&format!("{misspelt} bus:untested('Lost', 'Shiped')"), [0, 0], "every property held"),
         ("bus:workflow('order', { begins = 'Placed', ends = 'Shipped', by = function() end })", [3, 3], "judged no id"),
-        ("bus:at_most_one('once', 'Placed', 'Shiped')", [0, 0], "`once` names Shiped"),
         ("bus:invariant('f', function(event) return event.type ~= 'Shiped' end)", [0, 0], "`f` names Shiped"),
         ("bus:at_the_end('f', function() assert(charges == 0) end)", [0, 3], "own copy of `charges`"),
         ("bus:at_the_end('f', function(_, _, mocks) print(mocks.bank[1].efect) end)", [0, 0], "mocks.bank[].efect"),

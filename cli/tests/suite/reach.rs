@@ -60,7 +60,9 @@ fn printed(project: &Scratch, line: &str, exit: i32) -> String {
 
 #[test]
 fn a_request_pays_the_bill_of_its_event_and_a_guard_lets_it_do_that_once() {
-    let shop = project("reach-event", BILLING, &format!("{PAYING}bus:at_most_one('paid_once', 'Paid')"));
+    let once =
+        "bus:invariant('paid_once', { on = { Paid = function(state) assert(not state.paid) state.paid = true end } })";
+    let shop = project("reach-event", BILLING, &[PAYING, once].concat());
     let text = printed(&shop, "sim --seeds 10 --operations 40 --stats --verify", 0);
     assert!(text.contains("/pay 200:") && text.contains("/file 200:") && !text.contains(" 400:"), "{text}");
 }
@@ -99,16 +101,7 @@ fn a_route_does_not_fail_on_two_keys_that_it_has_read_around_one_commit() {
           end
           return all
         end)";
-    let shop = project("reach-torn", service, workload);
-    printed(&shop, "sim --seeds 3 --profile calm --no-shrink", 0);
-    // A plan without a revision is as 0.6.0 has saved it, and runs as it did.
-    let (scenario, options) = (scenario(&shop), RunOptions { engine: Engine::Event, ..RunOptions::default() });
-    let passes = |seed| {
-        let mut plan = Plan::draw(&scenario, seed, &Profile::calm());
-        plan.details.bus_revision = 0;
-        dacapo_sim::run(&scenario, &plan, &options).unwrap().passed()
-    };
-    assert!(!(1..=3).all(passes));
+    printed(&project("reach-torn", service, workload), "sim --seeds 3 --profile calm --no-shrink", 0);
 }
 
 #[test]

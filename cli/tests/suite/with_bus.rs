@@ -124,7 +124,7 @@ bus:faults({ { at = 0, lasting = 6,
 fn requests_wait_for_events_among_programs_also_across_a_restore() {
     const RESTORE: &str = r#"
 bus:faults({ { at = 1, lasting = 2, harm = { kind = "restore", asked_us = 0 } } })
-bus:followed_by("approved_orders_are_paid", "Approved", "Paid")"#;
+bus:workflow("approved_orders_are_paid", { begins = "Approved", ends = "Paid" })"#;
     let trial = Trial::of("bus-waits");
     std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/orders.lua", include_str!("../../../sim/tests/suite/lua/approvals.lua"));

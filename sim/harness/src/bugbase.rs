@@ -30,7 +30,7 @@ use self::{inputs::Inputs, standing::Standing};
 use crate::{
     engine::Engine,
     finding::{Identity, Occurrence},
-    plan::{ImagePin, Plan, PlanError, loading::Versioned},
+    plan::{ImagePin, Plan, PlanError, loading::FileVersion},
     report::Violated,
     secrets,
     shrink::Minimality,
@@ -561,7 +561,7 @@ pub fn read(path: &Path) -> Result<KnownBug, BugBaseError> {
     let io = |source| BugBaseError::Io { doing: "read", path: path.to_owned(), source };
     let malformed = |reason: String| BugBaseError::Malformed { path: path.to_owned(), reason };
     let text = fs::read(path).and_then(|bytes| Ok(text_file::decode(&bytes)?)).map_err(io)?;
-    let Versioned { version } = serde_json::from_str(&text).map_err(|error| malformed(error.to_string()))?;
+    let FileVersion { version } = serde_json::from_str(&text).map_err(|error| malformed(error.to_string()))?;
     if !(1..=VERSION).contains(&version) {
         return Err(BugBaseError::Version { path: path.to_owned(), found: version });
     }

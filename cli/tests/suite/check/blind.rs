@@ -15,7 +15,8 @@ const SHOP: &str = "
         state.left, state.zones[event.data.to.zone] = state.left - event.data.count, true
         assert(state.left >= 0, 'is oversold by ' .. -state.left)
       end } })
-    bus:at_most_one('shipped_once', 'Shipped')";
+    bus:invariant('shipped_once', { on = {
+      Shipped = function(state) assert(not state.seen, 'is shipped twice') state.seen = true end } })";
 
 const PERSONS: u64 = 5;
 
@@ -122,7 +123,7 @@ fn an_id_that_may_miss_an_event_on_which_by_fails_does_not_outrank_that_mistake(
     // Both a violation before the lost event and one of another rule are certain.
     for rule in [
         "bus:invariant('early', { by = function(event) return event.data.order end, on = { Placed = function() error('no') end } })",
-        "bus:at_most_one('once', 'Shipped')",
+        "bus:invariant('once', { on = { Shipped = function(state) assert(not state.seen, 'happens twice') state.seen = true end } })",
     ] {
         write(here, "invariants.lua", &format!("{workflow}{rule}"));
         says(here, OF_STORE, 1, &["FAILED: 2 violated and 1 stuck"]);

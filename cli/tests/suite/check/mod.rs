@@ -159,7 +159,9 @@ fn what_judges_nothing_or_fails_gets_no_pass_and_stops_no_other() {
         write(
             here,
             "rules.lua",
-            &format!("bus:invariant('odd', {{ on = {{ {on} }} }}) bus:at_most_one('one', 'Placed')"),
+            &format!(
+                "bus:invariant('odd', {{ on = {{ {on} }} }}) bus:invariant('one', {{ on = {{ Placed = function() end }} }})"
+            ),
         );
         says(here, OF_STORE, exit, &["`odd`", said, "one  4 ids judged"]);
     }

@@ -145,18 +145,3 @@ echo one > /dev/tty; echo two >&0; echo three > /proc/1/fd/1";
     let said = ["app-0 one", "app-0 two", "app-0 three", "app-0 is healthy"];
     assert_traces("terminal", keys, &format!("{WAITS}{TERMINAL}"), &said);
 }
-
-#[test]
-fn an_older_plan_finds_none_of_this() {
-    const SCRIPT: &str =
-        "echo finds $(ls -d /proc/net /sys/fs /dev/tty 2> /dev/null | wc -l) $(stat -c %d /data) [$TERM] $(tty)
-httpd; sleep 1; kill 1; exit 3";
-    let Some(project) = project("older", "tty: true, volumes: [/data]", SCRIPT) else { return };
-    let found = project.run(&format!("sim -n 1 --no-shrink {CALM} --report out"));
-    assert_prints(&found, 1, &["finds 3 2065 [xterm] /dev/pts/0", "code 3"]);
-    let saved = fs::read(project.trial.scratch.join("out/plan-1.json")).expect("is saved");
-    let mut plan: Value = serde_json::from_slice(&saved).expect("is JSON");
-    plan["details"]["revision"] = json!(1);
-    project.trial.write("older.json", &plan.to_string());
-    assert_prints(&project.run("replay older.json --trace"), 1, &["finds 0 2049 [] not a tty", "died of signal 15"]);
-}

@@ -46,15 +46,6 @@ volumes: {{ site: {{ driver_opts: {{ type: none, o: bind, device: ./site }} }} }
     assert_prints(&found, 1, &["VIOLATED unanswered", "call customer customer-service"]);
     let said = ["customer=first", "customers=first", "-2=first", "-3=.", "outer:81=first", "site=bound"];
     assert_prints(&project.run("replay .dacapo/r/plan-1.json --trace"), 1, &said);
-
-    let text = fs::read(project.trial.scratch.join(".dacapo/r/plan-1.json")).unwrap();
-    let mut plan: Value = serde_json::from_slice(&text).unwrap();
-    // The oldest plans start commands through /usr/bin/env, which this image lacks.
-    for revision in [1, 0] {
-        plan["details"]["revision"] = revision.into();
-        project.trial.write("old.json", &plan.to_string());
-        assert_prints(&project.run("replay old.json --trace"), 1, &["customers=first", "-2=.", "outer:81=.", "site=."]);
-    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::{
     engine::Engine,
     plan::{
         Plan, PlanError,
-        loading::{Versioned, check_version, not_a_plan},
+        loading::{FileVersion, check_version, not_a_plan},
     },
 };
 
@@ -39,9 +39,9 @@ impl Regression {
     pub fn from_json(text: &str) -> Result<Option<Self>, PlanError> {
         #[derive(Deserialize)]
         struct Head {
-            plan: Option<Versioned>,
+            plan: Option<FileVersion>,
         }
-        let Some(Versioned { version }) = serde_json::from_str::<Head>(text).map_err(not_a_plan)?.plan else {
+        let Some(FileVersion { version }) = serde_json::from_str::<Head>(text).map_err(not_a_plan)?.plan else {
             return Ok(None);
         };
         check_version(version)?;

@@ -74,6 +74,15 @@ impl Engine {
         if self == Self::Event && plan.is_of_cluster() { Self::Stack } else { self }
     }
 
+    /// The engine that this name means in a bug or a regression of this version. In version 1, `turmoil` names the full stack.
+    #[must_use]
+    pub(crate) const fn named_in(self, version: u32) -> Self {
+        match self {
+            Self::Turmoil if version <= 1 => Self::Stack,
+            engine => engine,
+        }
+    }
+
     /// Its name on the command line.
     pub const fn name(self) -> &'static str {
         match self {

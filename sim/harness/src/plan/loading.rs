@@ -1,4 +1,4 @@
-//! Turns the plan of any release into today's. No other code knows how older plans differ.
+//! Turns the plan of any release into today's. No other code knows how the versions differ.
 //!
 //! A loaded plan runs with today's behaviour. Its revisions stay as labels, since it may then take another course than the
 //! one in which it has failed.
@@ -12,10 +12,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::{BUS_REVISION, Plan, PlanDetails, PlanError, REVISION, Settings, Trial, VERSION, rest::has_bus};
-use crate::{
-    engine::Engine,
-    fault::{Family, Fault, Harm},
-};
+use crate::fault::{Family, Fault, Harm};
 
 /// Members of `details` that versions up to 6 may have, and that mean nothing any more.
 const DROPPED_DETAILS: [&str; 4] = ["couriers_doubt", "one_clock", "states_together", "final_reads"];
@@ -58,7 +55,7 @@ impl Plan {
     /// Reads a plan's JSON text, of any version.
     pub fn from_json(text: &str) -> Result<Self, PlanError> {
         // The version comes first, since a later one may have members that are unknown here.
-        check_version(serde_json::from_str::<Versioned>(text).map_err(not_a_plan)?.version)?;
+        check_version(serde_json::from_str::<FileVersion>(text).map_err(not_a_plan)?.version)?;
         serde_json::from_str(text).map_err(not_a_plan)
     }
 
@@ -75,20 +72,9 @@ impl Plan {
     }
 }
 
-impl Engine {
-    /// The engine that this name means in a file of this version. In version 1, `turmoil` names the full stack.
-    #[must_use]
-    pub(crate) const fn named_in(self, version: u32) -> Self {
-        match self {
-            Self::Turmoil if version <= 1 => Self::Stack,
-            engine => engine,
-        }
-    }
-}
-
 /// The version of a plan or a bug, which can be read before the rest.
 #[derive(Deserialize)]
-pub(crate) struct Versioned {
+pub(crate) struct FileVersion {
     pub(crate) version: u32,
 }
 
