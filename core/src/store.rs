@@ -326,13 +326,13 @@ impl Hash for Read {
         match self {
             Self::Undone { service, after, types, limit } => (0_isize, service, after, types, limit).hash(state),
             Self::Lane { service, key, after, through, types, limit } => {
-                (1_isize, service, key, after, through, types, limit).hash(state)
+                (1_isize, service, key, after, through, types, limit).hash(state);
             }
             Self::Key { key, after, types, limit } => (2_isize, key, after, types, limit).hash(state),
             Self::Log { after, types, limit } => (3_isize, after, types, limit).hash(state),
             Self::Keys { after, limit } => (4_isize, after, limit).hash(state),
             Self::NextTimers(NextTimers { until, limit }) => {
-                (0_isize, ServiceName::of("$timers"), until.0, 0_usize, limit).hash(state)
+                (0_isize, ServiceName::of("$timers"), until.0, 0_usize, limit).hash(state);
             }
         }
     }

@@ -84,8 +84,6 @@ pub(crate) struct ComposeSettings {
     /// Whether the files have an `x-dacapo` key, at the top or in a service.
     pub(crate) has_dacapo_keys: bool,
     date_us: Option<u64>,
-    /// Notes on values that reach a service in another form than they were written.
-    pub(crate) value_notes: Vec<String>,
     /// The name of the compose project.
     pub(crate) name: Option<String>,
     /// The compose files, and the local paths that they name.

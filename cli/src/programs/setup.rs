@@ -210,7 +210,6 @@ pub(super) fn compose_settings(named: &Programs) -> ComposeSettings {
         has_test: compose.test().is_named(),
         has_dacapo_keys: compose.has_own_keys(),
         date_us: compose.date_us(),
-        value_notes: compose.notes_on_values(),
         error: None,
         files: compose.files().to_vec(),
         links: compose.links().iter().cloned().collect(),

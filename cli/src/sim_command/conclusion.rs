@@ -72,7 +72,7 @@ pub(super) struct Outputs<'a> {
 /// Saves the failures and prints the result. A plan that cannot be executed is a usage error.
 pub(super) fn report(
     terminal: &Terminal,
-    mut saver: Option<&mut FailureSaver>,
+    saver: Option<&mut FailureSaver>,
     tally: &Tally,
     info: &CampaignInfo<'_>,
     Outputs { directory, junit }: Outputs<'_>,
@@ -92,7 +92,7 @@ pub(super) fn report(
     if !info.is_replay {
         failed_seeds::record(&tally.failed, info);
     }
-    let found = save_failures(terminal, saver.as_deref_mut(), tally, info);
+    let found = save_failures(terminal, saver, tally, info);
     if let Err(error) = variants::save(tally, &found, info, directory) {
         terminal.error(&error);
     }

@@ -203,17 +203,15 @@ impl Earlier {
     fn read_promoted(file: &Path) -> anyhow::Result<Self> {
         let text = files::read(file, "a regression")?;
         // The directory of a Rust `check` also holds bare plans.
-        let (plan, engine, identity) = match Regression::from_json(&text)? {
-            Some(Regression { story, property, engine, finding, plan, .. }) => {
+        let (plan, engine, identity) =
+            if let Some(Regression { story, property, engine, finding, plan, .. }) = Regression::from_json(&text)? {
                 let identity = Occurrence::new(&plan, &property, &story, finding).identity;
                 (plan, engine, identity)
-            }
-            None => {
+            } else {
                 let plan = Plan::from_json(&text)?;
                 let engine = Engines::of_plan(&plan);
                 (plan, engine, Identity::default())
-            }
-        };
+            };
         Ok(Self { file: file.to_owned(), identity, plan: Some((plan, engine)), ..Self::default() })
     }
 }
@@ -300,7 +298,7 @@ impl Replayer<'_> {
             bail!("it needs --faults {kind}");
         }
         // Each opt-in fault of the plan must be one that the campaign draws, and for which it fails.
-        let policy = self.config.policy(self.runner.scenario());
+        let policy = self.config.policy();
         let is_drawn = |kind: Family| profile.families.contains_key(&kind) && policy.fails(Needs::new_fault(kind));
         if let Some(fault) = saved.new_faults().find(|fault| !is_drawn(fault.family)) {
             bail!("it needs --strict for its {}", fault.family);

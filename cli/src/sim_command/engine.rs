@@ -95,8 +95,8 @@ impl CampaignConfig {
         Ok(situations.chain(Reached::default().missed(&reach)).collect())
     }
 
-    pub(super) fn policy(&self, scenario: &dyn Scenario) -> Policy {
-        let mut policy = Policy::new(self.is_strict, &self.profile, scenario);
+    pub(super) fn policy(&self) -> Policy {
+        let mut policy = Policy::new(self.is_strict, &self.profile);
         // Trials have no opt-in faults. The planted bugs below need them.
         policy.draws_new_faults &= !self.subject.has_test();
         policy.draws_new_faults |= matches!(
@@ -108,12 +108,12 @@ impl CampaignConfig {
 
     /// Returns the profile from which plans are drawn, after the policy has been applied.
     pub(super) fn effective_profile(&self, scenario: &dyn Scenario) -> anyhow::Result<Profile> {
-        Ok(self.policy(scenario).profile(&profile::parse(&self.profile)?, scenario))
+        Ok(self.policy().profile(&profile::parse(&self.profile)?, scenario))
     }
 
     /// Draws the plan of a seed. `scenario` must be that of this configuration's subject.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        let policy = self.policy(scenario);
+        let policy = self.policy();
         let drawn = self.draw(scenario, seed.0, &self.effective_profile(scenario)?)?;
         Ok(policy.mark_drawn(drawn, scenario))
     }
@@ -147,7 +147,7 @@ impl CampaignConfig {
         let scenario = runner.scenario();
         let runs = SeedRuns {
             runner,
-            policy: &self.policy(scenario),
+            policy: &self.policy(),
             profile: &profile::parse(&self.profile)?,
             draw: &|seed, from| self.draw(scenario, seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
             tester,

@@ -5,7 +5,7 @@ use std::{
     fs,
 };
 
-use dacapo_harness::{Engine, Family, Plan, Profile, RunOptions, Trigger, campaign::mix::Mix, plan::StoreKind};
+use dacapo_harness::{Family, Plan, Profile, Trigger, campaign::mix::Mix, plan::StoreKind};
 use dacapo_sim::lua::LuaScenario;
 
 use crate::support::{Scratch, code, run, stderr, stdout};

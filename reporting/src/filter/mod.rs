@@ -17,8 +17,6 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{NameError, Position, WallTime};
 
-/// Whether a text matches a pattern, in which `*` stands for any characters, or none.
-
 /// For `--help`, and for the viewer's page of help.
 pub const HELP: &str = "\
 Filters:

@@ -96,7 +96,7 @@ impl Doubts {
             }
             // This frame follows the welcome, and says up to where earlier buses have delivered events.
             FromBus::Events(grant) if grant.notice() == Some(Notice::PausesGranted) => {
-                self.inherited_up_to = grant.position
+                self.inherited_up_to = grant.position;
             }
             FromBus::Deliver(deliver) => self.record_delivery(now, deliver),
             FromBus::Completed(completed) => drop(self.calls.remove(&completed.position)),

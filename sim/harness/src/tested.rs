@@ -403,7 +403,7 @@ mod tests {
             "workflows": { "judged": 3, "variants": [of_seed, of_baseline], "found": {}, "accepted": [] },
         });
         let tested: Tested = serde_json::from_value(stored).expect("is read");
-        assert_eq!(Vec::from_iter(tested.runs()), [("as drawn", 4), ("as if strict", 2)]);
+        assert_eq!(tested.runs().collect::<Vec<_>>(), [("as drawn", 4), ("as if strict", 2)]);
         assert_eq!(serde_json::json!(tested.workflows), serde_json::json!({ "variants": [of_seed] }));
     }
 

@@ -71,7 +71,7 @@ fn of_run(result: &SeedResult, violated: &Violated) -> Entry {
         entry.violation = Some(Box::new(Violation {
             plan,
             violated: violated.clone(),
-            brief_story: result.brief_story().to_vec(),
+            brief_story: result.brief_story(),
             gist: finding.as_ref().map(gist).unwrap_or_default(),
             finding,
             unshrunk: None,

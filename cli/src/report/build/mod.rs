@@ -22,7 +22,6 @@ use dacapo_core::finding::{Diagnosis, Verdict};
 use dacapo_harness::{
     campaign::{properties, tally::Tally, verdict::Conclusion},
     simulation::MergedCheck,
-    tested::Warning,
 };
 
 pub(crate) use self::{

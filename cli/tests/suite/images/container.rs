@@ -2,9 +2,9 @@
 
 use std::{fs, process::Command};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{CALM, CLIENT, project::Project, trace};
+use super::{CLIENT, project::Project, trace};
 use crate::support::{stdout, trial::assert_prints};
 
 /// `is COMMAND TEXT` complains unless the output ends with the text.

@@ -2,7 +2,7 @@
 
 use std::{fs, process::Command};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{CALM, CLIENT, project::Project, word_after};
 use crate::support::{code, stderr, stdout, trial::assert_prints};

@@ -50,6 +50,7 @@ enum Readiness {
 
 /// What a customer does next.
 #[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "it is matched at once, and never stored")]
 pub enum Next {
     /// Everything is done.
     Finished,

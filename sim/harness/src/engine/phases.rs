@@ -33,7 +33,7 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let judge = new(&plan.settings.limits, properties()).renewing(spares);
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
-    policy::judging_keys(with_operators(judge), &details)
+    policy::judging_keys(with_operators(judge), details)
 }
 
 /// The phase that a run is in.

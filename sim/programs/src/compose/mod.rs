@@ -120,7 +120,6 @@ pub struct Compose {
     date_us: Option<u64>,
     operations: Option<usize>,
     notes: Vec<String>,
-    notes_on_values: Vec<String>,
     stand_ins: BTreeMap<String, StandIn>,
     files: Vec<PathBuf>,
     links: BTreeSet<PathBuf>,
@@ -195,7 +194,6 @@ impl Compose {
         names::make_unique(&mut compose.programs, &mut project);
         compose.links = project.links.take();
         compose.name.clone_from(&project.name);
-        compose.notes_on_values = project.notes_on_values().collect();
         compose.notes = project.all_notes();
         compose.stand_ins = project.stand_ins;
         compose.files = project.files;
@@ -232,7 +230,7 @@ impl Compose {
             ours.read("date", |it| parse_date(it.text()?).map_err(|why| it.error(format!("cannot be used: {why}"))))?;
         let accepted = ours.items("accept")?.iter().map(accept::read).collect::<Result<_, _>>()?;
         ours.finish_ours("test, clients, checks, faults, without, lasting, operations, recover_within, date, accept, images, images_from")?;
-        let (notes, notes_on_values, stand_ins, files, contexts, variables, choice_report, origin) = Default::default();
+        let (notes, stand_ins, files, contexts, variables, choice_report, origin) = Default::default();
         Ok(Self {
             has_own_keys: false,
             programs,
@@ -245,7 +243,6 @@ impl Compose {
             date_us,
             operations,
             notes,
-            notes_on_values,
             stand_ins,
             files,
             links: BTreeSet::new(),
@@ -313,12 +310,6 @@ impl Compose {
     #[doc(hidden)]
     pub fn lasting(&self) -> Option<Duration> {
         self.lasting
-    }
-
-    /// Those of its notes that are about values which services get in another form than they are written.
-    #[doc(hidden)]
-    pub fn notes_on_values(&self) -> Vec<String> {
-        self.notes_on_values.clone()
     }
 
     /// Its `date`, in microseconds since 1970.
@@ -548,11 +539,8 @@ impl Project {
         let notes = [("without effect in a simulation", ignored), ("variables without a value, taken as empty", unset)];
         let notes =
             notes.into_iter().filter(|(_, list)| !list.is_empty()).map(|(what, list)| format!("{what}: {list}"));
-        notes.chain(self.notes_on_values()).chain(self.notes.iter().cloned()).collect()
-    }
-
-    fn notes_on_values(&self) -> impl Iterator<Item = String> {
-        self.variables.surprises.iter().map(|it| format!("as in Compose, {it}"))
+        let on_values = self.variables.surprises.iter().map(|it| format!("as in Compose, {it}"));
+        notes.chain(on_values).chain(self.notes.iter().cloned()).collect()
     }
 }
 

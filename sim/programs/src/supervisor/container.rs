@@ -35,7 +35,7 @@ impl Run<'_> {
     }
 
     /// Sets `TERM` for a container with a terminal, unless it has that variable.
-    pub(super) fn name_terminal(&self, spec: &mut ProgramSpec) {
+    pub(super) fn name_terminal(spec: &mut ProgramSpec) {
         let is_named = spec.variables.iter().any(|(name, _)| name == "TERM");
         if spec.runtime.has_terminal && !is_named {
             spec.variables.push(("TERM".to_owned(), "xterm".to_owned()));

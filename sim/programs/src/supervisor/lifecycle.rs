@@ -181,7 +181,7 @@ impl Run<'_> {
             spec.variables.retain(|(name, _)| name != "PYTHONDONTWRITEBYTECODE");
         }
         self.add_bus_settings(&mut spec);
-        self.name_terminal(&mut spec);
+        Self::name_terminal(&mut spec);
         self.choose_release(n, &mut spec)?;
         let mut code = host::build_code(&spec.code, &spec.variables);
         if spec.is_bus {

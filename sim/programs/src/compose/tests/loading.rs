@@ -129,7 +129,7 @@ fn each_value_that_is_not_passed_on_as_written_has_a_note() {
     let folder =
         Folder::of("surprises").with(&[("e.env", "C=1\nD= #x\nE=\"\\bin\""), ("Dockerfile", "FROM x\nENV F=1")]);
     let keys = "    build: .\n    entrypoint: a \"\\d\"\n    env_file: e.env\n    environment: { A: True, B: 1, C: }";
-    let notes = folder.read(&[format!("{A}{IMAGE}{keys}").as_bytes()]).unwrap().notes_on_values().join("\n");
+    let notes = folder.read(&[format!("{A}{IMAGE}{keys}").as_bytes()]).unwrap().notes().join("\n");
     let expected =
         ["a gets A in", "C without a value", "D of e.env", "E of e.env", "a takes F from", "in the entrypoint of a"];
     assert!(expected.iter().all(|part| notes.contains(part)), "{notes}");
