@@ -48,7 +48,7 @@
 //! | [`glob`] | patterns of names |
 //! | [`system`] | the clock and the entropy of the operating system |
 //! | [`underway`] | what a simulated run is doing |
-//! | [`details`] | data that a released struct has no field for |
+//! | [`details`] | the headers, encoding and waits of a simulated request |
 //! | [`uri`] | texts as parts of an address |
 //! | [`hashed`] | values that records share and hash once |
 //! | [`hooks`] | clock, entropy, and where a simulator injects faults |

@@ -160,21 +160,24 @@ def ages_are_by_the_clock_of_the_bus(world):
 @rule()
 def a_bus_that_tells_no_time_is_too_old(world):
     """If a call comes without `dacapodelivered`, make no attempt, end, and say that the bus is too old. But make a call whose
-    attributes have more than 65,000 bytes, since they may have no room for it."""
+    attributes have no room for it within their 65,536 bytes."""
     service, outside = begin(world, lambda _: reply(201))
 
-    def deliver_without_time(**more):
+    def deliver_without_time(*, is_full):
         def change(frame):
             if frame["kind"] != "deliver" or frame["event"]["type"] != REQUESTED:
                 return frame
             attributes = {name: it for name, it in frame["event"]["attributes"].items() if name != "dacapodelivered"}
-            return frame | {"event": frame["event"] | {"attributes": attributes | more}}
+            if is_full:
+                room = 65_520 - len("".join(["padding", *attributes, *attributes.values()]))
+                attributes["padding"] = "é" * (room // 2)
+            return frame | {"event": frame["event"] | {"attributes": attributes}}
 
         service.relay.change = change
 
-    deliver_without_time(padding="é" * 32_500)
+    deliver_without_time(is_full=True)
     same(outcomes(world, ["/full"])["/full"]["status"], 201)
-    deliver_without_time()
+    deliver_without_time(is_full=False)
     world.publish(told("k", calls=[{"path": "/never"}]))
     same(service.ended(), 77)
     service.logs(

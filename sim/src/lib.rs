@@ -81,13 +81,6 @@ pub mod run {
     pub use crate::simulator::{Simulator, run};
 }
 
-/// Campaigns: many seeds, on one or several threads.
-pub mod campaign {
-    pub use dacapo_harness::campaign::*;
-
-    pub use crate::simulator::explore;
-}
-
 /// Runs one plan twice, and checks that the runs are the same, record by record.
 pub mod verify {
     pub use dacapo_harness::verify::*;
@@ -111,12 +104,11 @@ pub mod blame {
 
 pub use blame::{Blame, BlameError, BlameOptions, Share, blame};
 pub use bugbase::BugBase;
-pub use campaign::{Campaign, Progress, Report, explore};
 pub use dacapo_core;
 pub use dacapo_core::narrate;
 pub use dacapo_harness::{
-    Budget, bugbase, cast, cluster, draw, engines, fault, liveness, marks, partition, plan, profile, recorder,
-    recording, seed, shapes, swarm,
+    Budget, bugbase, campaign, cast, cluster, draw, engines, fault, liveness, marks, partition, plan, profile,
+    recorder, recording, seed, shapes, swarm,
 };
 pub use dacapo_properties;
 pub use dacapo_service;

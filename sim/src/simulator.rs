@@ -1,11 +1,8 @@
-//! Runs, explores, verifies, shrinks and blames plans: the harness's functions, bound to the simulator's engines.
-
-use std::ops::ControlFlow;
+//! Runs, verifies, shrinks and blames plans: the harness's functions, bound to the simulator's engines.
 
 use dacapo_core::underway;
 use dacapo_harness::{
     blame::{Blame, BlameError, BlameOptions},
-    campaign::{Campaign, Progress, Report},
     hangs, logs,
     recorder::Keep,
     run::{Outcome, RunOptions, Runner},
@@ -67,16 +64,6 @@ fn run_once(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Resul
     };
     let wall = options.clock.as_ref().zip(started).map(|(clock, started)| clock.now().monotonic.since(started));
     Outcome { wall, ..Outcome::judged(plan, execution, options) }.unless_mistaken()
-}
-
-/// Explores seeds. `progress` is called for each as it is done, in whatever order; it may stop the campaign.
-pub fn explore(
-    scenario: &dyn Scenario,
-    seeds: &[u64],
-    campaign: &Campaign,
-    progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
-) -> Result<Report, PlanError> {
-    dacapo_harness::explore(&Simulator(scenario), seeds, campaign, progress)
 }
 
 /// Runs the plan twice and compares the runs.

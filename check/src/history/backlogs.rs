@@ -71,9 +71,7 @@ impl BoundedReader<'_> {
 impl Reader for BoundedReader<'_> {
     fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
         match read {
-            Read::Undone { service, after, types, limit }
-                if !types.is_empty() && self.end.0.saturating_sub(after.0) > NEAR_END_MAX =>
-            {
+            Read::Undone { service, after, types, limit } if self.end.0.saturating_sub(after.0) > NEAR_END_MAX => {
                 self.open_events(service, *after, types, *limit)
             }
             _ => self.store.read(read),

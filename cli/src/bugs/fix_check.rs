@@ -14,8 +14,6 @@ use dacapo_core::{digest::digest_of, readable::readable};
 use dacapo_harness::{
     Engine, Engines, Outcome, Plan, Runner,
     bugbase::inputs::Inputs,
-    campaign::properties,
-    engine::phases::{self, BEYOND_LIMITS},
     finding::Identity,
     neighbours::{Nearby, neighbours, passes_in_other_revision},
 };
@@ -34,8 +32,7 @@ use crate::{
 const QUICK_TIMINGS_MAX: usize = 6;
 
 /// What to do about a bug that only a new revision of the simulator may have hidden.
-pub(crate) const UNCHANGED_CODE: &str =
-    "its code is unchanged, so look for it with `dacapo sim`, and delete its file if that finds nothing";
+pub(crate) const UNCHANGED_CODE: &str = "its code is not known to have changed, so look for it with `dacapo sim`, and delete its file if that finds nothing";
 
 /// The verdict of a command that only shows a bug, and saves none. For programs it tries only a few timings.
 pub(crate) fn quick_verdict(
@@ -149,17 +146,6 @@ pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
     }
 }
 
-/// Says why a run that found nothing shows no fix, if nothing in it has judged the `property` that its plan once violated.
-pub(crate) fn removed_check(subject: &Subject, property: &str, plan: &Plan, outcome: &Outcome) -> Option<String> {
-    if outcome.violation.as_ref().is_some_and(|violation| violation.property != BEYOND_LIMITS) {
-        return None;
-    }
-    // Programs may declare an assertion only when they reach it, so a fix can make its name disappear.
-    let declares_all = !subject.is_programs() || subject.is_programs_on_bus();
-    let is_gone = declares_all && outcome.passed() && !property.is_empty() && !properties::is_judged(property, outcome);
-    plan.details.removed_check.as_deref().or(is_gone.then_some(property)).map(phases::removed_check)
-}
-
 /// A warning if a passing plan no longer reaches its fault. A plan that was not shrunk may have faults that never began.
 pub(crate) fn missed_fault(outcome: &Outcome, is_shrunk: bool) -> Option<String> {
     let missed = outcome.faults.iter().find(|fault| fault.begun == 0)?;
@@ -177,6 +163,7 @@ pub(crate) fn version(subject: &Subject) -> String {
 }
 
 /// What has changed since a bug was found.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Changes {
     /// A short description of the changes.
     pub(crate) summary: &'static str,
@@ -187,6 +174,8 @@ pub(crate) struct Changes {
     pub(crate) is_same_code: bool,
     /// Whether something has changed that may be a fix.
     pub(super) may_fix: bool,
+    /// Whether the bug was saved without digests of its code.
+    is_code_unknown: bool,
     /// Whether its plans are [of another revision](Plan::is_of_other_revision).
     pub(super) is_other_revision: bool,
     /// Describes a service that runs a substitute for the image that it asks for, if that differs from when the bug was found.
@@ -225,12 +214,14 @@ impl Changes {
         // The code of a built-in scenario is a part of Dacapo.
         let is_same_code = is_same_subject && (is_same_dacapo || !matches!(subject, Subject::BuiltIn(_)));
         let is_other_revision = subject.scenario().is_ok_and(|scenario| bug.plan.is_of_other_revision(&*scenario));
-        Self { summary, inputs, saved: saved.unwrap_or_default(), is_same_code, may_fix, is_other_revision, substitute }
+        let is_code_unknown = !code_then.contains('+') && !matches!(subject, Subject::BuiltIn(_));
+        let saved = saved.unwrap_or_default();
+        Self { summary, inputs, saved, is_same_code, may_fix, is_code_unknown, is_other_revision, substitute }
     }
 
     /// Whether only the simulator's revision is known to have changed. A pass then decides nothing.
     pub(crate) const fn only_revision_differs(&self) -> bool {
-        self.is_other_revision && self.is_same_code
+        self.is_other_revision && (self.is_same_code || self.is_code_unknown)
     }
 
     /// The verdict on a bug of another revision. `tried` says which plans have passed.

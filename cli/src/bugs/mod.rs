@@ -11,6 +11,7 @@ mod rerun;
 mod rerun_report;
 pub(crate) mod retrial;
 pub(crate) mod save;
+pub(crate) mod saved_check;
 mod show;
 pub(crate) mod state;
 mod table;

@@ -20,6 +20,7 @@ use dacapo_sim::{
 use super::{
     PromoteArguments, find_bug, fix_check,
     recheck::{Recheck, Rechecker},
+    saved_check::SavedCheck,
 };
 use crate::{
     exit::{Exit, Usage},
@@ -45,7 +46,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
     let plan = bug.smallest();
     let (outcome, violation) =
         Occurrence::in_run(&*runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
-    if let Some(why) = fix_check::removed_check(&subject, &bug.property, plan, &outcome) {
+    if let Some(why) = SavedCheck::of_bug(&bug).why_gone(plan, &outcome) {
         terminal.aside(format_args!("{}: {why}", bad("undecided")));
         return Ok(Exit::Inconclusive);
     }
@@ -73,10 +74,15 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.note(FIX_FIRST);
         return Ok(Exit::Violated);
     }
-    if let nearby @ Nearby::Fails { .. } = fix_check::try_all_timings(terminal, &*runner, &bug, plan, &changes) {
+    let nearby = fix_check::try_all_timings(terminal, &*runner, &bug, plan, &changes);
+    if let Nearby::Fails { .. } = nearby {
         terminal.aside(fix_check::verdict(&subject, &nearby, &bug, &changes)?);
         terminal.note(FIX_FIRST);
         return Ok(Exit::Violated);
+    }
+    if changes.only_revision_differs() && !plan.has_trial() {
+        terminal.aside(fix_check::verdict(&subject, &nearby, &bug, &changes)?);
+        return Ok(Exit::Inconclusive);
     }
     if plan.has_trial() && is_found_again(terminal, base, &bug)? {
         terminal.note(FIX_FIRST);

@@ -20,6 +20,7 @@ use super::{
     recheck::{Recheck, Rechecker},
     rerun_report::{NewFindings, RerunReport},
     save,
+    saved_check::SavedCheck,
 };
 use crate::{
     exit::{Exit, Usage},
@@ -202,7 +203,7 @@ fn rerun_bug(
     let (runner, is_trial) = (subject.runner()?, bug.plan.has_trial());
     let changes = fix_check::Changes::detect(&subject, bug, &base.path(bug));
     let saved = base.occurrence(bug);
-    let rerun = |plan| rerun_plan(&subject, &*runner, bug, &saved, plan);
+    let rerun = |plan| rerun_plan(&*runner, bug, &saved, plan);
     // `found` is the result of the original plan, and `small` that of the shrunk one, whose warning takes precedence.
     let (mut found, found_warning) = rerun(&bug.plan)?;
     let (mut small, small_warning) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
@@ -354,7 +355,6 @@ fn find_acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> an
 
 /// Runs one plan of a bug. Also returns a warning if the plan passes without reaching its fault.
 fn rerun_plan(
-    subject: &Subject,
     runner: &dyn Runner,
     bug: &KnownBug,
     saved: &Occurrence,
@@ -364,7 +364,7 @@ fn rerun_plan(
     let (outcome, now) =
         Occurrence::in_run(runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     let warning = fix_check::missed_fault(&outcome, bug.small.is_some()).filter(|_| outcome.passed());
-    if let Some(message) = fix_check::removed_check(subject, &bug.property, plan, &outcome) {
+    if let Some(message) = SavedCheck::of_bug(bug).why_gone(plan, &outcome) {
         return Ok((RerunResult::Unjudged { message }, None));
     }
     let result = match now {

@@ -66,8 +66,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
     let (subject, named) = arguments.plan.find(terminal)?;
     let (engine, known) = (arguments.plan.engine(&subject, &named), named.known.clone());
     // Use the same plan as `replay`, so that the step numbers match those that it prints.
-    let plan = &if arguments.as_found { named.plan } else { named.smallest() };
+    let saved = if arguments.as_found { named.plan } else { named.smallest() };
     let runner = subject.runner()?;
+    let plan = &super::old_plan::choose(terminal, &*runner, saved, known.as_ref(), engine).plan;
     let time = Arc::new(SearchClock::begin()?);
     if is_undecided(terminal, &*runner, plan, engine)? {
         return Ok(Exit::Inconclusive);

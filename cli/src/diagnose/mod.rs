@@ -5,6 +5,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod blame;
+pub(crate) mod old_plan;
 pub(crate) mod plan_argument;
 pub(crate) mod plan_text;
 pub(crate) mod shrink;

@@ -27,6 +27,8 @@ pub(crate) struct NamedPlan {
     pub(crate) plan: Plan,
     /// The saved bug that it belongs to.
     pub(crate) known: Option<KnownBug>,
+    /// The property that it has violated, if it is of a regression.
+    pub(crate) fixed_property: Option<String>,
     /// The engine on which the failure was found, if the file names one.
     found_on: Option<Engine>,
 }
@@ -66,7 +68,7 @@ impl PlanArguments {
             CampaignConfig::new(&subject, &self.run.profile_of(&subject)?, None, false)?.strict_if(self.strict);
         let scenario = subject.scenario()?;
         let plan = config.plan(&*scenario, seed)?;
-        let mut named = NamedPlan { plan, known: None, found_on: None };
+        let mut named = NamedPlan { plan, known: None, fixed_property: None, found_on: None };
         let run = SeedRun {
             seed: seed.0,
             subject: &subject,
@@ -141,7 +143,7 @@ fn recorded_run(path: &Path) -> Option<Run> {
 }
 
 fn from_bug(bug: KnownBug) -> NamedPlan {
-    NamedPlan { plan: bug.plan.clone(), found_on: Some(bug.engine), known: Some(bug) }
+    NamedPlan { plan: bug.plan.clone(), found_on: Some(bug.engine), known: Some(bug), fixed_property: None }
 }
 
 /// Reads the plan in the file of a plan, a saved bug or a regression.
@@ -153,7 +155,14 @@ fn from_file(path: &Path) -> anyhow::Result<NamedPlan> {
     }
     let malformed = |error: PlanError| Usage::error(format!("{}: {error}", path.display()));
     Ok(match bugbase::Regression::from_json(&text).map_err(malformed)? {
-        Some(regression) => NamedPlan { plan: regression.plan, known: None, found_on: Some(regression.engine) },
-        None => NamedPlan { plan: Plan::from_json(&text).map_err(malformed)?, known: None, found_on: None },
+        Some(bugbase::Regression { plan, property, engine, .. }) => {
+            NamedPlan { plan, known: None, fixed_property: Some(property), found_on: Some(engine) }
+        }
+        None => NamedPlan {
+            plan: Plan::from_json(&text).map_err(malformed)?,
+            known: None,
+            fixed_property: None,
+            found_on: None,
+        },
     })
 }

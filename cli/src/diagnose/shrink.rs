@@ -55,8 +55,8 @@ struct ShrinkLine<'a> {
 pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::Result<Exit> {
     let (subject, named) = arguments.plan.find(terminal)?;
     let engine = arguments.plan.engine(&subject, &named);
-    let full = &named.plan;
     let runner = subject.runner()?;
+    let full = &super::old_plan::choose(terminal, &*runner, named.plan.clone(), named.known.as_ref(), engine).plan;
     let time = Arc::new(SearchClock::begin()?);
     // The saved bug keeps the result only if this is its very plan and engine.
     let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *full);

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    fs,
     path::{Path, PathBuf},
 };
 
@@ -12,12 +13,8 @@ pub(super) struct IgnoreFile(Gitignore);
 
 impl IgnoreFile {
     pub(super) fn parse(text: &str) -> Self {
-        let mut patterns = GitignoreBuilder::new(".");
-        for line in text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.starts_with('#')) {
-            // A line that is no valid pattern matches nothing, as in a `.gitignore`.
-            let _ = patterns.add_line(None, &as_gitignore(line));
-        }
-        Self(patterns.build().unwrap_or_else(|_| Gitignore::empty()))
+        let lines = lines_of(text).map(str::trim).filter(|line| !line.starts_with('#'));
+        Self(patterns(Path::new("."), lines.map(as_gitignore)))
     }
 
     /// Whether the last pattern that matches `path` excludes it. The path is relative to the ignore file's folder.
@@ -36,10 +33,27 @@ impl GitIgnoreFiles {
         let path = std::path::absolute(path).unwrap_or_default();
         let is_folder = path.is_dir();
         path.ancestors().skip(1).any(|folder| {
-            let file = self.0.entry(folder.to_owned()).or_insert_with(|| Gitignore::new(folder.join(".gitignore")).0);
+            let file = self.0.entry(folder.to_owned()).or_insert_with(|| {
+                let bytes = fs::read(folder.join(".gitignore")).unwrap_or_default();
+                patterns(folder, lines_of(&String::from_utf8_lossy(&bytes)).map(str::to_owned))
+            });
             file.matched(&path, is_folder).is_ignore()
         })
     }
+}
+
+fn lines_of(text: &str) -> std::str::Lines<'_> {
+    text.trim_start_matches('\u{feff}').lines()
+}
+
+/// Compiles the lines of a `.gitignore` in this folder. One that is no valid pattern matches nothing.
+fn patterns(folder: &Path, lines: impl Iterator<Item = String>) -> Gitignore {
+    let mut builder = GitignoreBuilder::new(folder);
+    for line in lines {
+        // The crate reads braces as alternatives, while git and Docker take them literally.
+        let _ = builder.add_line(None, &line.replace('{', r"\{").replace('}', r"\}"));
+    }
+    builder.build().unwrap_or_else(|_| Gitignore::empty())
 }
 
 /// Translates a pattern of Docker. It always starts at its file's folder, a slash at its end means nothing, and `**.key`
@@ -58,8 +72,6 @@ fn as_gitignore(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use dacapo_testkit::Scratch;
 
     use super::*;
@@ -78,9 +90,9 @@ mod tests {
     #[test]
     fn patterns_of_git_hold_in_all_folders_below() {
         let project = Scratch::new("gitignore");
-        fs::write(project.join(".gitignore"), "\u{feff}local.*\r\n/top.py\r\n!local.js\r\n").unwrap();
+        fs::write(project.join(".gitignore"), "\u{feff}local.*\r\n/top.py\r\n!local.js\r\n{x}.py\r\n").unwrap();
         let mut files = GitIgnoreFiles::default();
-        let paths = ["local.py", "app/local.py", "top.py", "app/top.py", "app/local.js"];
-        assert_eq!(paths.map(|path| files.has(&project.join(path))), [true, true, true, false, false]);
+        let paths = ["local.py", "app/local.py", "top.py", "app/top.py", "app/local.js", "{x}.py", "x.py"];
+        assert_eq!(paths.map(|path| files.has(&project.join(path))), [true, true, true, false, false, true, false]);
     }
 }

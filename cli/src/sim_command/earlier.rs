@@ -15,6 +15,7 @@ use dacapo_harness::{
     BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
     bugbase::{KnownBug, Regression, standing::Standing},
     campaign::{examination::Examination, policy::Needs, result::SeedResult},
+    engine::phases::removed_check,
     finding::{Identity, Occurrence, State},
     neighbours::{fallbacks, neighbours, passes_in_other_revision},
     recorder::Keep,
@@ -28,6 +29,7 @@ use crate::{
     bugs::{
         REGRESSIONS, fix_check,
         retrial::{FreshTrials, Retrial},
+        saved_check::SavedCheck,
     },
     files,
     programs::{self, Suite},
@@ -35,6 +37,9 @@ use crate::{
     subject::Subject,
     terminal::{Terminal, bad},
 };
+
+/// The fallbacks of old plans end at this share of the time of a campaign, so that its seeds get the rest.
+const FALLBACKS_SHARE: f64 = 0.25;
 
 /// A saved or promoted bug, and the result of its plan in this campaign. It is stored in the journal of a partition.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -68,7 +73,7 @@ pub(super) enum Replay {
     Unfit(String),
     /// The run decides nothing, for this reason.
     Undecided(String),
-    /// Dacapo no longer has the check that the plan has violated, as this text says.
+    /// The check that the plan has violated is gone, as this text says. That makes the campaign inconclusive.
     Unjudged(String),
     /// The run passes. The text, if any, says why that shows little.
     Passes(Option<String>),
@@ -117,29 +122,36 @@ pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Ea
     Ok(all)
 }
 
-/// Replays the plans of the bugs, until `is_over` says that the campaign has ended.
+/// Replays the plans of the bugs, and then the fallbacks of the old ones among them. `has_used` says whether the campaign was
+/// interrupted, or has used this share of its time.
 pub(super) fn replay(
     terminal: &Terminal,
     all: &mut [Earlier],
     config: &CampaignConfig,
     suite: Option<&Suite>,
-    is_over: &dyn Fn() -> bool,
+    has_used: &dyn Fn(f64) -> bool,
 ) -> anyhow::Result<()> {
     if all.is_empty() {
         return Ok(());
     }
     let (runner, accepted) = (config.subject.runner()?, accepted::read_all(&config.subject)?);
-    let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted, is_over };
-    for earlier in all {
+    let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
+    for earlier in all.iter_mut() {
         let Some((plan, engine)) = &earlier.plan else { continue };
-        let replay =
-            if is_over() { Err(anyhow!("the campaign ended early")) } else { replayer.replay(earlier, plan, *engine) };
-        earlier.replay = replay.unwrap_or_else(|why| Replay::Unfit(why.to_string()));
-        if let Replay::Fails { is_same: true, .. } = earlier.replay {
-            terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));
-        }
-        if earlier.story_delay() == Some(Duration::ZERO) {
-            earlier.print_failure(terminal);
+        let replay = if has_used(1.0) {
+            Err(anyhow!("the campaign ended early"))
+        } else {
+            replayer.replay(earlier, plan, *engine)
+        };
+        let replay = replay.unwrap_or_else(|why| match &plan.details.removed_check {
+            Some(check) => Replay::Unjudged(removed_check(check)),
+            None => Replay::Unfit(why.to_string()),
+        });
+        earlier.record(terminal, replay);
+    }
+    for earlier in all {
+        if let Some(replay) = replayer.try_fallbacks(earlier, &|| has_used(FALLBACKS_SHARE)) {
+            earlier.record(terminal, replay);
         }
     }
     Ok(())
@@ -194,6 +206,17 @@ impl Earlier {
         }
     }
 
+    /// Keeps the result of its plan, and tells a failure at once.
+    fn record(&mut self, terminal: &Terminal, replay: Replay) {
+        self.replay = replay;
+        if let Replay::Fails { is_same: true, .. } = self.replay {
+            terminal.note(format_args!("{} {}: {}", bad("still fails"), self.name(), self.identity));
+        }
+        if self.story_delay() == Some(Duration::ZERO) {
+            self.print_failure(terminal);
+        }
+    }
+
     /// Whether it is a saved bug that new trials decide, or that `bugs rerun` has found to be fixed.
     fn is_decided_elsewhere(&self, plan: &Plan) -> bool {
         let is_fixed = || Standing::saved_in(&self.file).is_some_and(|standing| standing.state == State::Fixed);
@@ -221,8 +244,6 @@ struct Replayer<'a> {
     suite: Option<&'a Suite>,
     runner: &'a dyn Runner,
     accepted: &'a [Acceptance],
-    /// Whether the campaign has ended.
-    is_over: &'a dyn Fn() -> bool,
 }
 
 impl Replayer<'_> {
@@ -231,12 +252,6 @@ impl Replayer<'_> {
         let engine = self.config.subject.engine(engine);
         let plan = self.fit_plan(saved, engine)?;
         let replay = self.run(earlier, &plan, engine)?;
-        if let Replay::Passes(missed) = &replay
-            && plan.is_of_other_revision(self.runner.scenario())
-            && !earlier.is_decided_elsewhere(&plan)
-        {
-            return self.try_fallbacks(earlier, saved, engine, missed.as_deref());
-        }
         // If the test has dropped the trial's route, no new trial covers it. An edit may have moved its step, so neighbours are tried.
         let trial = self.suite.zip(plan.trial());
         let is_dropped = trial.is_some_and(|(suite, trial)| !suite.routes().contains_key(trial.route.as_str()));
@@ -247,28 +262,27 @@ impl Replayer<'_> {
         Ok(replay)
     }
 
-    /// Tries the original and the neighbours of a plan of another revision, which has passed. `missed` is what it did not reach.
-    fn try_fallbacks(
-        &self,
-        earlier: &Earlier,
-        saved: &Plan,
-        engine: Engine,
-        missed: Option<&str>,
-    ) -> anyhow::Result<Replay> {
+    /// Tries the original and the neighbours of a plan of another revision that has passed, until `is_over`.
+    /// Returns `None` for any other plan.
+    fn try_fallbacks(&self, earlier: &Earlier, is_over: &dyn Fn() -> bool) -> Option<Replay> {
+        let (Some((saved, engine)), Replay::Passes(missed)) = (&earlier.plan, &earlier.replay) else { return None };
+        if !saved.is_of_other_revision(self.runner.scenario()) || earlier.is_decided_elsewhere(saved) {
+            return None;
+        }
+        let engine = self.config.subject.engine(*engine);
         let original = earlier.bug.as_ref().and_then(|(bug, _)| bug.original_of(saved));
         let original = original.and_then(|original| self.fit_plan(original, engine).ok());
         let mut tried = 0;
-        for other in fallbacks(&self.fit_plan(saved, engine)?, original.as_ref()) {
-            ensure!(!(self.is_over)(), "the campaign ended early");
+        for other in fallbacks(&self.fit_plan(saved, engine).ok()?, original.as_ref()).take_while(|_| !is_over()) {
             match self.run(earlier, &other, engine) {
-                Ok(failure @ Replay::Fails { .. }) => return Ok(failure),
+                Ok(failure @ Replay::Fails { .. }) => return Some(failure),
                 Ok(_) => tried += 1,
                 // A neighbour that cannot be run proves nothing.
                 Err(_) => {}
             }
         }
-        let missed = missed.map(|missed| format!("; {missed}")).unwrap_or_default();
-        Ok(Replay::Passes(Some(passes_in_other_revision(tried, original.is_some()) + &missed)))
+        let missed = missed.as_ref().map(|missed| format!("; {missed}")).unwrap_or_default();
+        Some(Replay::Passes(Some(passes_in_other_revision(tried, original.is_some() && tried > 0) + &missed)))
     }
 
     /// Adapts a saved plan to the campaign. An error says why it does not fit.
@@ -327,14 +341,14 @@ impl Replayer<'_> {
         let options = tester.watching(RunOptions { engine, keep, ..RunOptions::default() });
         let examination = Examination { telling, accepted: self.accepted, ..Examination::PLAIN };
         let run = examination.run(self.runner, plan, &options)?;
-        let removed = fix_check::removed_check(&self.config.subject, &earlier.identity.property, plan, &run.outcome);
-        if let Some(why) = removed {
-            // The plan still guards if its property has only been renamed, but not if Dacapo has removed the check.
-            return Ok(if plan.details.removed_check.is_some() {
-                Replay::Unjudged(why)
-            } else {
-                Replay::Undecided(why)
-            });
+        let check = match &earlier.bug {
+            Some((bug, _)) => SavedCheck::of_bug(bug),
+            None => SavedCheck::of_regression(&earlier.identity.property, &self.config.subject),
+        };
+        if let Some(why) = check.why_gone(plan, &run.outcome) {
+            // Removing an invariant is a way to settle its saved bug. A regression was meant to guard for good.
+            let is_gap = earlier.id.is_none() || plan.details.removed_check.is_some();
+            return Ok(if is_gap { Replay::Unjudged(why) } else { Replay::Undecided(why) });
         }
         if let Some(why) = run.result.undecided() {
             return Ok(Replay::Undecided(why.lines().next().unwrap_or_default().to_owned()));

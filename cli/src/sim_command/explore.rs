@@ -253,8 +253,9 @@ fn run_campaign(
     if suite.is_none() {
         announce(terminal, arguments, &config, first, seeds);
     }
-    let is_over = || interrupt.is_set() || arguments.time.is_some_and(|time| watch.elapsed() >= time);
-    let earlier = replay_earlier_bugs(terminal, arguments, &config, suite, &is_over)?;
+    let has_used =
+        |share| interrupt.is_set() || arguments.time.is_some_and(|time| watch.elapsed() >= time.mul_f64(share));
+    let earlier = replay_earlier_bugs(terminal, arguments, &config, suite, &has_used)?;
     let jobs = arguments.jobs.count();
     let jobs = jobs.min(seeds_here.map_or(jobs, |seeds| seeds.max(1) as usize));
     let shrinking = Shrinking::of(arguments.no_shrink, arguments.shrink_all);
@@ -310,7 +311,7 @@ fn replay_earlier_bugs(
     arguments: &SimArguments,
     config: &CampaignConfig,
     suite: Option<&Suite>,
-    is_over: &dyn Fn() -> bool,
+    has_used: &dyn Fn(f64) -> bool,
 ) -> anyhow::Result<Vec<Earlier>> {
     let is_one_seed = arguments.seeds.is_none() && seed_count(arguments, suite.is_some()) == Some(1);
     if is_one_seed || config.bug.is_some() {
@@ -318,7 +319,7 @@ fn replay_earlier_bugs(
     }
     let mut all = earlier::read(&arguments.bugs, &config.subject)?;
     if arguments.share.partition.is_none_or(Partition::is_first) {
-        earlier::replay(terminal, &mut all, config, suite, is_over)?;
+        earlier::replay(terminal, &mut all, config, suite, has_used)?;
     }
     Ok(all)
 }

@@ -18,7 +18,6 @@ pub(crate) mod host_logs;
 mod info;
 pub(crate) mod learned;
 mod missed_faults;
-mod old_plan;
 pub(crate) mod partition;
 mod picture;
 mod pool;

@@ -36,14 +36,14 @@ use super::{
     commands::{program, quote, run_flags},
     conclusion::{Outputs, report},
     explore::RunStart,
-    old_plan::{self, Choice},
     picture,
     repeat::PortedPlan,
     review::Review,
     saved_run::SavedRun,
 };
 use crate::{
-    bugs::{self, fix_check},
+    bugs::{self, fix_check, saved_check::SavedCheck},
+    diagnose::old_plan::{self, Choice},
     exit::{Exit, Usage},
     programs::Attended,
     provenance::Provenance,
@@ -66,10 +66,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let (subject, named) = arguments.plan.find(terminal)?;
     let engine = arguments.plan.engine(&subject, &named);
     // `known` is the saved bug, if the argument names one.
-    let known = named.known.clone();
+    let (known, fixed_property) = (named.known.clone(), named.fixed_property.clone());
     let runner = subject.runner()?;
     let saved = if arguments.as_found { named.plan } else { named.smallest() };
-    let Choice { plan, tried_in_vain } = old_plan::choose(terminal, &*runner, saved, known.as_ref(), engine);
+    let Choice { plan, has_tried_others } = old_plan::choose(terminal, &*runner, saved, known.as_ref(), engine);
     let plan = cut_plan(arguments, plan)?;
     plan.check(runner.scenario()).map_err(|error| Usage::error(error.to_string()))?;
     if arguments.hold.is_some() && !subject.is_programs() {
@@ -159,10 +159,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     }
     let mut tally = Tally::default();
     tally.add(ran.result);
-    if let Some((changes, bug)) = known.as_ref().filter(|_| is_uncut && ran.outcome.end == End::Passed) {
-        let hidden = tried_in_vain.as_ref().filter(|_| changes.only_revision_differs());
-        let hidden = hidden.map(|tried| format!("{tried}; {}", fix_check::UNCHANGED_CODE));
-        tally.gaps.extend(fix_check::removed_check(&subject, &bug.property, &plan, &ran.outcome).or(hidden));
+    if is_uncut && ran.outcome.end == End::Passed {
+        let check = known.as_ref().map(|(_, bug)| SavedCheck::of_bug(bug));
+        let check = check.or(fixed_property.as_deref().map(|property| SavedCheck::of_regression(property, &subject)));
+        let is_hidden = known.as_ref().is_some_and(|(changes, _)| changes.only_revision_differs());
+        let hidden = is_hidden.then(|| format!("its old plans pass, but {}", fix_check::UNCHANGED_CODE));
+        tally.gaps.extend(check.and_then(|check| check.why_gone(&plan, &ran.outcome)).or(hidden));
     }
     let as_drawn = is_uncut && arguments.plan.what.parse::<Seed>().is_ok();
     // A single plan is not judged by its coverage.
@@ -197,9 +199,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         terminal.sentence(format_args!("{}: {other_run}", strong("warning")));
     }
     let has_passed = is_uncut && exit == Exit::Passed && !ran_partly && !attended.was_entered();
-    if let Some(tried) = tried_in_vain.filter(|_| has_passed) {
-        terminal.aside(format_args!("note: {tried}"));
-    } else if let Some((changes, bug)) = known.filter(|_| has_passed && !terminal.is_json()) {
+    if let Some((changes, bug)) = known.filter(|_| has_passed && !has_tried_others && !terminal.is_json()) {
         if let Some(missed) = fix_check::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
             terminal.sentence(format_args!("{}: {missed}", strong("warning")));
         }
@@ -214,11 +214,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         record::record(&path, picture::of_seed(&plan, engine, &info, command, Vec::new())?)?;
         view::show_run(terminal, &path)?;
     }
-    // Without a saved fingerprint, the run keeps its exit code.
     let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
     let fails_for_gaps = Policy::strict_if(is_strict).fails(Needs::GAP);
-    let is_other_run = other_run.is_some_and(|it| it.saved_fingerprint.is_some());
-    let is_refused = fails_for_gaps && is_other_run && exit == Exit::Passed;
+    let is_refused = fails_for_gaps && other_run.is_some() && exit == Exit::Passed;
     Ok(if is_refused { Exit::Inconclusive } else { exit })
 }
 

@@ -50,9 +50,10 @@ impl SavedRun {
     /// Returns the saved run of a plan in a report, or `None` if `file` is in no report or the code has changed.
     pub(super) fn in_report(file: &Path, subject: &Subject, plan: &Plan) -> Option<Self> {
         let inputs = repeat::inputs_beside(file)?;
-        // A plan without a fingerprint has been edited, or was converted from an earlier version.
-        let fingerprint = Some(inputs.fingerprint_of(plan)?.to_owned());
-        Differences::since(&inputs, subject).is_empty().then_some(Self { fingerprint })
+        let fingerprint = inputs.fingerprint_of(plan).map(str::to_owned);
+        // Fingerprints are found by the text of their plans. So a plan without one has been edited, or converted at loading.
+        let is_edited = fingerprint.is_none() && !has_earlier_version(file);
+        (!is_edited && Differences::since(&inputs, subject).is_empty()).then_some(Self { fingerprint })
     }
 
     /// Returns the difference, or `None` if the replay has repeated the saved run, as far as is known.
@@ -63,11 +64,16 @@ impl SavedRun {
     }
 }
 
+fn has_earlier_version(file: &Path) -> bool {
+    let text = crate::files::read(file, "a plan").unwrap_or_default();
+    serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|plan| plan["version"] != dacapo_harness::plan::VERSION)
+}
+
 /// A replay that has not repeated the saved run.
 #[derive(Serialize)]
 pub(super) struct OtherRun {
     fingerprint: String,
-    pub(super) saved_fingerprint: Option<String>,
+    saved_fingerprint: Option<String>,
     #[serde(skip)]
     has_passed: bool,
 }

@@ -183,10 +183,10 @@ fn a_file_of_another_version_is_refused_with_a_sentence_and_the_others_are_liste
     let bug = fixed_bug(scratch.path(), 3);
     let base = scratch.path().join(".dacapo/bugs");
     let text = fs::read_to_string(base.join(format!("lane_order-{}.json", bug.id))).expect("is there");
-    fs::write(base.join("newer.json"), text.replacen("\"version\": 6", "\"version\": 7", 1)).expect("can be written");
+    fs::write(base.join("newer.json"), text.replacen("\"version\": 7", "\"version\": 8", 1)).expect("can be written");
     let list = run(scratch.path(), &["bugs", "list"]);
     assert_eq!(code(&list), 0, "{list:?}");
-    assert!(stdout(&list).contains(&bug.id) && stderr(&list).contains("has version 7"), "{list:?}");
+    assert!(stdout(&list).contains(&bug.id) && stderr(&list).contains("has version 8"), "{list:?}");
     let replay = run(scratch.path(), &["replay", ".dacapo/bugs/newer.json"]);
     assert_eq!(code(&replay), 2, "{replay:?}");
     assert!(stderr(&replay).contains("use the program that wrote it"), "{replay:?}");

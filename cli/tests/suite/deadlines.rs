@@ -116,7 +116,11 @@ bus:add_event_listener("Due", function(_, key, _, data)
   if data.step == LAST or key ~= "order-1" then return bus:send("Ended", key, false, nil, {}) end
   bus:schedule("Due", key, { step = data.step + 1 }, { after = 3600 })
 end)"#;
-    let ends = "bus:workflow('sagas_end', { begins = 'Placed', ends = 'Ended' })";
+    let ends = "bus:at_the_end('sagas_end', function(events)
+      local open = 0
+      for _, event in ipairs(events) do open = open + (({ Placed = 1, Ended = -1 })[event.type] or 0) end
+      assert(open == 0, 'a saga is open')
+    end)";
     assert_prints(&simulated(&service.replace("LAST", "5"), ends, &CALM), 0, &["passed"]);
     let endless = simulated(&service.replace("LAST", "0"), ends, &CALM);
     assert_prints(&endless, 1, &["VIOLATED sagas_end", "1 timer still waits: Due of order-1"]);

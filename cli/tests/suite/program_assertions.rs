@@ -88,3 +88,19 @@ fn a_script_writes_the_lines_itself_and_may_empty_their_file() {
         printed(&trial, &["sim", "--stats", "--no-shrink", "--program", "p=/bin/sh script", "--client", "c=/bin/true"]);
     assert_prints(&failed, 1, &["VIOLATED the_cellar", "p-0: the `unreachable` was reached", "never 1"]);
 }
+
+#[test]
+fn a_bug_is_fixed_when_its_unreachable_is_no_longer_reached() {
+    let Some(python) = python_with(&["antithesis"]) else { return };
+    let trial = Trial::of("asserts-mended");
+    let write = |is_reached: &str| {
+        let body = format!("if {is_reached}: unreachable('It is lost', {{}})");
+        trial.write("lost.py", &format!("from antithesis.assertions import unreachable\n{body}\n"));
+    };
+    write("True");
+    let client = format!("c={python} lost.py");
+    let found = printed(&trial, &["sim", "-n", "1", "--profile", "calm", "--no-shrink", "--client", &client]);
+    assert_prints(&found, 1, &["VIOLATED it_is_lost"]);
+    write("False");
+    assert_prints(&printed(&trial, &["bugs", "rerun"]), 0, &["fixed"]);
+}

@@ -186,7 +186,7 @@ fn a_saved_plan_of_version_2_keeps_the_time_of_the_run() {
     trial.sim("warming", &format!("{CALM} --report out"), 1, &[]);
     let plan = trial.read("out/plan-1.json").replace("warming", "late");
     for version in [2, 3] {
-        trial.write(&format!("{version}.json"), &plan.replace("\"version\": 6", &format!("\"version\": {version}")));
+        trial.write(&format!("{version}.json"), &plan.replace("\"version\": 7", &format!("\"version\": {version}")));
     }
     trial.says("replay ./3.json", 0, &[]);
     trial.says("replay ./2.json", 1, &["VIOLATED all_succeed"]);

@@ -8,6 +8,7 @@ mod keys;
 mod patched;
 mod paused;
 mod programs;
+mod revisions;
 mod timers;
 mod trials;
 mod workflows;

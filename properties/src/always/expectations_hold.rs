@@ -388,7 +388,6 @@ impl Batch {
                 ));
             }
         }
-        // A frame's `guards` can also carry its `Only`, which is left out here.
         for guard in self.guards() {
             let head = log.head_at(&guard.key, before);
             if head != guard.version

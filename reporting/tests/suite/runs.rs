@@ -177,12 +177,12 @@ fn a_run_of_another_version_does_not_hide_the_others() {
     let (good, newer) = (recorded(&scratch, "good", 3), recorded(&scratch, "newer", 3));
     let manifest = newer.path.join(run::MANIFEST);
     let text = std::fs::read_to_string(&manifest).expect("is there");
-    std::fs::write(&manifest, text.replacen("\"version\": 6", "\"version\": 7", 1)).expect("can be written");
+    std::fs::write(&manifest, text.replacen("\"version\": 7", "\"version\": 8", 1)).expect("can be written");
     let listed = run::list(&scratch.path("")).expect("can be read");
     assert_eq!(listed, [("good".to_owned(), good.manifest)]);
     let shown = Shown { runs: Some(scratch.path("")), declared: Some(declared()), ..Shown::default() };
     let runs = page(&mut Site::open(Arc::new(shown)).expect("opens"), "/runs");
-    assert!(runs.contains("/run/good") && runs.contains("it is of version 7"), "{runs}");
+    assert!(runs.contains("/run/good") && runs.contains("it is of version 8"), "{runs}");
 }
 
 #[test]

@@ -106,7 +106,6 @@ pub mod workflows;
 
 pub use blame::{Blame, BlameError, BlameOptions, Share, blame};
 pub use bugbase::BugBase;
-pub use campaign::{Campaign, Progress, Report, explore};
 pub use dacapo_core::narrate;
 pub use deadline::Budget;
 pub use engine::{Branch, Carried, Engine};

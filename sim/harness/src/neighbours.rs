@@ -56,9 +56,13 @@ pub fn fallbacks<'a>(plan: &'a Plan, original: Option<&Plan>) -> impl Iterator<I
 
 /// Says that a plan of another revision has passed, and so have `tried` of its [`fallbacks`].
 pub fn passes_in_other_revision(tried: usize, has_original: bool) -> String {
-    let timings = count(tried.saturating_sub(usize::from(has_original)) as u64, "other timing", "other timings");
-    let original = if has_original { "its original plan and " } else { "" };
-    format!("{OTHER_REVISION}; it passes, and {original}{timings} showed nothing either")
+    let timings = tried.saturating_sub(usize::from(has_original)) as u64;
+    let timings = (timings > 0).then(|| count(timings, "other timing", "other timings"));
+    let others: Vec<String> = has_original.then(|| "its original plan".to_owned()).into_iter().chain(timings).collect();
+    if others.is_empty() {
+        return format!("{OTHER_REVISION}; it passes, and no other timing was tried");
+    }
+    format!("{OTHER_REVISION}; it passes, and {} showed nothing either", others.join(" and "))
 }
 
 /// The neighbours of a trial: a race with each schedule, or a crash at each of the three calls before and after its own.
@@ -110,20 +114,11 @@ impl Nearby {
     /// Runs the neighbours of a plan until one violates this property; without a name, any property.
     pub fn of(runner: &dyn Runner, plan: &Plan, engine_of: &dyn Fn(&Plan) -> Engine, property: Option<&str>) -> Self {
         // Lines of the code may have moved, so any violation of the property counts.
-        Self::matching(runner, plan, engine_of, &|now| property.is_none_or(|property| property == now.property))
+        let counts = |now: &Identity| property.is_none_or(|property| property == now.property);
+        Self::among(runner, neighbours(plan), engine_of, &counts)
     }
 
-    /// Runs the neighbours of a plan until one has a violation for which `counts` returns true.
-    pub fn matching(
-        runner: &dyn Runner,
-        plan: &Plan,
-        engine_of: &dyn Fn(&Plan) -> Engine,
-        counts: &dyn Fn(&Identity) -> bool,
-    ) -> Self {
-        Self::among(runner, neighbours(plan), engine_of, counts)
-    }
-
-    /// Like [`matching`](Self::matching), for some of the neighbours.
+    /// Runs these plans until one has a violation for which `counts` returns true.
     pub fn among(
         runner: &dyn Runner,
         neighbours: impl Iterator<Item = Plan>,

@@ -12,7 +12,7 @@ pub(crate) mod engine {
     use crate::{
         error::ForkServerError,
         run_request::Listener,
-        script::{Plan, Receipt, Script, ScriptRun},
+        script::{Receipt, Script, ScriptRun},
         system::{HostSpec, SystemSpec},
     };
 

@@ -129,13 +129,13 @@ fn a_file_of_another_version_or_none_at_all_is_refused_with_a_sentence_and_spoil
     let added = base.add(finding(plan(1), None)).expect("can be written");
     let text = fs::read_to_string(&added.path).expect("can be read");
     let newer = added.path.with_file_name("newer.json");
-    fs::write(&newer, text.replacen("\"version\": 6", "\"version\": 7", 1)).expect("can be written");
+    fs::write(&newer, text.replacen("\"version\": 7", "\"version\": 8", 1)).expect("can be written");
     fs::write(added.path.with_file_name("plan.json"), plan(1).to_json()).expect("can be written");
     fs::write(added.path.with_file_name("notes.txt"), "not of the base").expect("can be written");
     let contents = base.contents().expect("can be read");
     assert_eq!(contents.bugs, [added.bug]);
     let [version, malformed] = &contents.unreadable[..] else { panic!("two are none: {:?}", contents.unreadable) };
-    assert!(matches!(version, BugBaseError::Version { found: 7, .. }), "{version}");
+    assert!(matches!(version, BugBaseError::Version { found: 8, .. }), "{version}");
     assert!(version.to_string().contains("use the program that wrote it"), "{version}");
     assert!(matches!(malformed, BugBaseError::Malformed { .. }), "{malformed}");
 }

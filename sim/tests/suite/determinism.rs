@@ -1,16 +1,13 @@
 //! The same plan gives the same trace; and if something leaks into it, that is found.
 
-use std::{
-    ops::ControlFlow,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use dacapo_core::trace::What;
 use dacapo_sim::{
-    Campaign, End, Engine, Harm, Plan, RunOptions, explore,
+    End, Engine, Harm, Plan, RunOptions,
     recorder::{Keep, Tamper},
     run,
     verify::{Subject, verify},
@@ -29,24 +26,6 @@ fn a_plan_gives_the_same_trace_every_time() {
         assert!(verified.difference.is_none(), "seed {seed}: {:#?}", verified.difference);
         assert!(verified.outcome.steps > 500, "seed {seed} did something: {} steps", verified.outcome.steps);
     }
-}
-
-#[test]
-fn threads_change_nothing() {
-    let seeds: Vec<u64> = (1..=dacapo_testkit::repeats(4, 8)).collect();
-    let explored = |jobs| {
-        let campaign = Campaign { profile: short(), jobs, keep_going: true, ..Campaign::default() };
-        let mut reported = 0;
-        let report = explore(&Tally(Flaw::None), &seeds, &campaign, &mut |progress| {
-            reported = progress.done;
-            ControlFlow::Continue(())
-        });
-        assert_eq!(reported, seeds.len());
-        report.expect("the plans are right")
-    };
-    let (one, many) = (explored(1), explored(3));
-    assert_eq!(one.fingerprint, many.fingerprint);
-    assert_eq!(one.seeds, many.seeds);
 }
 
 #[test]

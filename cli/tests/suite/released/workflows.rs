@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use super::{SINCE_0_5, ends, json, put, put_text};
+use super::{SINCE_0_5, ends, put, put_text};
 use crate::support::Scratch;
 
 /// A folder with the billing that `released/make` has tested.
-fn invoices() -> Scratch {
+pub(super) fn invoices() -> Scratch {
     let scratch = Scratch::new("released-invoices");
     fs::create_dir(scratch.join("services")).expect("can be made");
     put_text("invoices/services/billing.lua", &scratch.join("services/billing.lua"));
@@ -24,12 +24,9 @@ fn a_plan_whose_check_is_gone_is_undecided() {
 }
 
 #[test]
-fn a_strict_plan_of_0_5_does_not_judge_own_keys() {
-    let (scratch, mut plan) = (invoices(), json(SINCE_0_5[0], "workflows/restore.json"));
-    fs::write(scratch.join("plan.json"), plan.to_string()).expect("is written");
-    ends(0, &scratch, "replay plan.json --json");
-    plan["details"]["strict_own_keys"] = true.into();
-    fs::write(scratch.join("plan.json"), plan.to_string()).expect("is written");
+fn a_strict_plan_of_0_5_is_judged_like_one_of_today() {
+    let scratch = invoices();
+    put(SINCE_0_5[0], "workflows/restore.json", &scratch.join("plan.json"));
     assert!(ends(1, &scratch, "replay plan.json").contains("VIOLATED one_key_per_intent"));
 }
 

@@ -149,26 +149,7 @@ impl FailureSaver {
         &self.base.directory
     }
 
-    /// Saves the violation of a plan on an engine, and then shrinks it. `origin` says where a new bug comes from; `note`
-    /// gets progress messages. This method remains for programs written for 0.3.0; the command calls its steps separately.
-    pub fn keep(
-        &mut self,
-        runner: &dyn Runner,
-        plan: Plan,
-        engine: Engine,
-        violated: &Violated,
-        origin: &dyn Fn() -> Provenance,
-        note: &(dyn Fn(String) + Sync),
-    ) -> Result<Kept, BugBaseError> {
-        let added = self.save(runner, plan, engine, (violated, None), origin)?;
-        if !self.is_due(&added.bug) {
-            return Ok(Kept { added, otherwise: None });
-        }
-        let run = DetailedRun::of(runner, &added.bug.plan, added.bug.engine, Depth::OneRun)?;
-        self.shrink(runner, added, &run, origin, note)
-    }
-
-    /// Saves a violation, as a new bug or as one more of a known one.
+    /// Saves a violation, as a new bug or as one more of a known one. `origin` says where a new bug comes from.
     pub fn save(
         &mut self,
         runner: &dyn Runner,

@@ -206,8 +206,8 @@ pub const BEYOND_LIMITS: &str = "beyond_limits";
 /// Why the run of a saved plan decides nothing, if the check that it has violated no longer exists.
 pub fn removed_check(check: &str) -> String {
     format!(
-        "its check {check} is gone, so a pass shows no fix; declare what must hold as a workflow or an invariant, run \
-         `dacapo sim`, and delete the plan's file"
+        "its check {check} is gone, so a pass shows no fix. If an invariant has replaced it, give that this name; otherwise \
+         look for the bug with `dacapo sim`, and delete this file"
     )
 }
 

@@ -210,10 +210,10 @@ pub(crate) fn demanded_of_services(plan: &Plan, mut properties: Vec<Box<dyn Prop
 
 /// Adds `one_key_per_intent`, as far as the marks of a plan demand it.
 pub fn judging_keys(judge: Judge, details: &PlanDetails) -> Judge {
-    if details.strict_own_keys {
+    if details.strict_keys {
         return judge.judging_all_keys();
     }
-    if details.strict_keys || details.brings_back.is_some() { judge.judging_keys() } else { judge }
+    if details.brings_back.is_some() { judge.judging_keys() } else { judge }
 }
 
 #[cfg(test)]

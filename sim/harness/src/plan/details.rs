@@ -72,14 +72,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub precompiled: BTreeSet<ServiceName>,
-    /// The promise `one_key_per_intent` is demanded.
+    /// The promise `one_key_per_intent` is demanded, also of the idempotency keys that services set themselves.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_keys: bool,
-    /// `one_key_per_intent` also covers the idempotency keys that services set themselves.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub strict_own_keys: bool,
     /// `update_parks_no_key` is demanded of services in Lua and Rust.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -166,8 +162,7 @@ impl Plan {
 
     /// This plan, whose calls are judged as in a strict campaign, or as in any other.
     pub(crate) fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
-        let strict_keys = is_strict && self.restores() > 0 && !scenario.calls().is_empty();
-        (self.details.strict_keys, self.details.strict_own_keys) = (strict_keys, strict_keys);
+        self.details.strict_keys = is_strict && self.restores() > 0 && !scenario.calls().is_empty();
         self
     }
 
@@ -275,13 +270,13 @@ mod tests {
     use super::*;
     use crate::{Settings, simulation::at};
 
-    fn plan(version: u32) -> Plan {
-        Plan { version, profile: "calm".to_owned(), ..Plan::empty("programs", 1, Settings::plain()) }
+    fn plan() -> Plan {
+        Plan { profile: "calm".to_owned(), ..Plan::empty("programs", 1, Settings::plain()) }
     }
 
     #[test]
     fn details_are_a_member_in_a_file_and_come_back() {
-        let mut plan = plan(3);
+        let mut plan = plan();
         assert!(!plan.to_json().contains("details"));
         plan.details.patience_us = Some(5_000);
         let written: serde_json::Value = serde_json::from_str(&plan.to_json()).unwrap();
@@ -291,7 +286,7 @@ mod tests {
 
     #[test]
     fn sectors_are_whole_only_where_the_file_says_so() {
-        let mut plan = plan(3);
+        let mut plan = plan();
         assert!(!Plan::from_json(&plan.to_json()).unwrap().details.whole_sectors);
         plan.details.whole_sectors = true;
         assert!(Plan::from_json(&plan.to_json()).unwrap().details.whole_sectors);
@@ -299,8 +294,8 @@ mod tests {
 
     #[test]
     fn planned_faults_keep_the_time_of_the_run() {
-        assert_eq!(plan(3).ready_within(), READY_WITHIN);
-        let mut planning = plan(3);
+        assert_eq!(plan().ready_within(), READY_WITHIN);
+        let mut planning = plan();
         planned::add(&mut planning, &[at(Duration::ZERO).crash("shop-0")]);
         assert_eq!(planning.ready_within(), Duration::ZERO);
         planning.details.ready_within_us = Some(7);

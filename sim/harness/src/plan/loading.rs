@@ -15,7 +15,7 @@ use super::{BUS_REVISION, Plan, PlanDetails, PlanError, REVISION, Settings, Tria
 use crate::fault::{Family, Fault, Harm};
 
 /// Members of `details` that versions up to 6 may have, and that mean nothing any more.
-const DROPPED_DETAILS: [&str; 4] = ["couriers_doubt", "one_clock", "states_together", "final_reads"];
+const DROPPED_DETAILS: [&str; 5] = ["couriers_doubt", "one_clock", "states_together", "strict_own_keys", "final_reads"];
 
 /// The member of `details` with which a plan asked for a check, and the name of that check.
 const REMOVED_CHECK: (&str, &str) = ("ending", "ends_as_in_baseline");
@@ -46,6 +46,10 @@ impl TryFrom<StoredPlan> for Plan {
             load_details(details.unwrap_or_default(), version).map_err(|error| format!("{error}, in `details`"))?;
         // Up to version 3, each power cut may lose any name whose folder was not synced.
         details.unordered_names |= version <= 3 && faults.iter().any(|it| matches!(it.what, Harm::PowerCut { .. }));
+        // Version 2 has no details, so only the scenario's name tells a plan of programs.
+        if version == 2 && scenario.starts_with("programs ") {
+            details.linux.get_or_insert_default();
+        }
         let operations = operations.into_iter().map(load_operation).collect();
         Ok(Self { version: VERSION, seed, scenario, profile, settings, details, mask, operations, faults, bug })
     }
@@ -61,14 +65,22 @@ impl Plan {
 
     /// Whether it was drawn for a simulator or a bus that behaved otherwise. A pass then does not show that its bug is fixed.
     pub fn is_of_other_revision(&self, scenario: &dyn Scenario) -> bool {
-        let PlanDetails { revision, bus_revision, trial, .. } = &self.details;
-        let revisions = match trial {
-            Some(trial) => vec![(*revision, REVISION), (trial.revision, Trial::REVISION)],
-            None if !has_bus(scenario) => vec![(*revision, REVISION)],
-            None if scenario.has_programs_on_bus() => vec![(*revision, REVISION), (*bus_revision, BUS_REVISION)],
-            None => vec![(*bus_revision, BUS_REVISION)],
-        };
-        revisions.into_iter().any(|(own, today)| own != today)
+        self.clone().with_todays_revision(scenario) != *self
+    }
+
+    /// This plan with the labels of one that is drawn today. That is true of a plan that has just been seen to fail.
+    #[must_use]
+    pub fn with_todays_revision(mut self, scenario: &dyn Scenario) -> Self {
+        let PlanDetails { revision, bus_revision, trial, .. } = &mut self.details;
+        if !has_bus(scenario) || scenario.has_programs_on_bus() {
+            *revision = REVISION;
+        }
+        match trial {
+            Some(trial) => trial.revision = Trial::REVISION,
+            None if has_bus(scenario) => *bus_revision = BUS_REVISION,
+            None => {}
+        }
+        self
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use dacapo_core::ServiceName;
+use dacapo_core::details::RequestDetails;
 use dacapo_properties::{
     Operation,
     scenario::{Draw, DrawnWorkload},
@@ -141,7 +142,12 @@ impl Definition {
 
     /// The requests at the end of a run, for [`Scenario::inspections`](dacapo_properties::Scenario::inspections).
     pub fn inspect(&self, operations: &[Operation]) -> Vec<Operation> {
-        let mut asked = self.inspections.as_ref().map(|inspect| inspect(operations)).unwrap_or_default();
+        // A read that is made from a request must not inherit its headers, or what it waits for.
+        let plain = |it: &Operation| {
+            Operation { details: RequestDetails::default(), ..it.clone() }.with_method(&it.method_name())
+        };
+        let inspect = |inspect: &Inspections| inspect(&operations.iter().map(plain).collect::<Vec<_>>());
+        let mut asked = self.inspections.as_ref().map(inspect).unwrap_or_default();
         asked.extend(final_reads(&self.demands.declarations, operations, || self.actions.clone()));
         (INSPECTIONS_FROM..).zip(asked).map(|(id, operation)| Operation { id, ..operation }).collect()
     }

@@ -4,13 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{NodeName, ServiceName, Timestamp, trace::What};
 use dacapo_harness::{
-    Campaign, Carried, Engine, Family, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkOptions,
-    Trigger, cast,
+    Carried, Engine, Family, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkOptions, Trigger, cast,
     engine::{
         pending_operations::{Next, PendingOperations},
         phases::simulator,
     },
-    explore,
     recorder::Recorder,
     shrink,
     simulation::{Check, Demands, Environment, Faults, Seen, Shape, promise, seeds, situation},
@@ -132,15 +130,14 @@ pub(crate) fn profile(faults: Faults) -> Profile {
 }
 
 #[test]
-fn a_campaign_finds_what_a_crash_breaks_and_the_plan_is_shrunk_to_it() {
+fn a_seed_finds_what_a_crash_breaks_and_the_plan_is_shrunk_to_it() {
     let counters = counters();
-    let campaign = Campaign { profile: profile(Faults::only([Family::CrashInstance])), ..Campaign::default() };
-    let report = explore(&counters, &[1, 2, 3], &campaign, &mut |_| std::ops::ControlFlow::Continue(()));
-    let report = report.expect("the plans can be carried out");
-    let failed = report.failed.first().expect("a crash makes a counter forget");
+    let profile = profile(Faults::only([Family::CrashInstance]));
+    let run = |seed| counters.run(&Plan::draw(&counters, seed, &profile), &RunOptions::default()).expect("can be run");
+    let failed = (1..=3).map(run).find(|outcome| !outcome.passed()).expect("a crash makes a counter forget");
     let judged: Vec<&str> = failed.judged.iter().map(|judged| judged.name).collect();
     assert_eq!(judged, ["counts_grow", "a count of three"], "nothing is said of a bus");
-    let plan = Plan::draw(&counters, failed.seed, &campaign.profile);
+    let plan = Plan::draw(&counters, failed.seed, &profile);
     let shrunk = shrink(&counters, &plan, &ShrinkOptions::default()).expect("it fails");
     assert_eq!((shrunk.plan.faults.len(), shrunk.plan.operations.len()), (1, 2), "{:?}", shrunk.plan);
 }

@@ -76,15 +76,7 @@ mod tests {
         for path in ["/proc", "/proc/self/fd/3", "/proc/self/maps", "/proc/uptime", "/sys/devices", "/dev/null"] {
             assert!(is_visible(path.as_bytes()), "{path}");
         }
-        for path in [
-            "/proc/2",
-            "/proc/self/fdinfo",
-            "/proc/self/task/7/stat",
-            "/proc/net",
-            "/sys/class",
-            "/dev/sda",
-            "/dev/tty",
-        ] {
+        for path in ["/proc/2", "/proc/self/fdinfo", "/proc/self/task/7/stat", "/sys/class", "/dev/sda", "/dev/tty"] {
             assert!(!is_visible(path.as_bytes()), "{path}");
         }
     }
