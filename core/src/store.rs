@@ -316,7 +316,7 @@ pub enum Read {
         /// The most heads to return.
         limit: usize,
     },
-    /// The timers that are due next. Answered by [`NextTimers::page`] or [`NextTimers::unsupported`].
+    /// The timers that are due next. Answered by [`NextTimers::page`] or [`Page::NoTimers`].
     NextTimers(NextTimers),
 }
 
@@ -390,6 +390,8 @@ pub enum Page {
         /// The limit was reached: there may be more.
         more: bool,
     },
+    /// Of [`Read::NextTimers`], from a store that keeps no timers.
+    NoTimers,
 }
 
 /// A query from outside the bus (HTTP, terminal, viewer). Every given condition must hold.

@@ -232,11 +232,6 @@ impl NextTimers {
         Page::Log { events, through: end, more: false }
     }
 
-    /// Builds the answer of a store that keeps no timers.
-    pub fn unsupported(end: Position) -> Page {
-        Page::Undone { events: Vec::new(), through: end, more: false }
-    }
-
     /// Returns the events of an answer, or `None` if it is from a store that keeps no timers.
     pub fn answered_by(page: Page) -> Option<Vec<Arc<Event>>> {
         if let Page::Log { events, .. } = page { Some(events) } else { None }

@@ -88,7 +88,7 @@ impl Log {
             let is_supported = self.may_make_timers(sight).await?;
             let lines = self.ask(sight, Purpose::Page, &reads::LEAD, &[]).await?;
             if !is_supported {
-                return Ok(lines.with(NextTimers::unsupported(lines.end)));
+                return Ok(lines.with(Page::NoTimers));
             }
             lines
         };

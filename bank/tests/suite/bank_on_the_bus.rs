@@ -101,7 +101,7 @@ impl ToyStore {
     fn read(&self, read: &Read) -> Page {
         let through = self.end();
         match read {
-            Read::NextTimers(_) => dacapo_core::timer::NextTimers::unsupported(through),
+            Read::NextTimers(_) => Page::NoTimers,
             Read::Undone { service, after, types, .. } => {
                 let later = self.events.iter().filter(|event| event.position > *after);
                 let events = later.filter_map(|event| self.undone(service, types, event)).collect();

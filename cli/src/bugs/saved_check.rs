@@ -25,7 +25,7 @@ impl<'a> SavedCheck<'a> {
     }
 
     /// A regression does not keep the message of its violation.
-    pub(crate) const fn of_regression(property: &'a str, subject: &Subject) -> Self {
+    pub(crate) fn of_regression(property: &'a str, subject: &Subject) -> Self {
         Self { property, may_be_assertion: subject.is_programs() }
     }
 

@@ -143,20 +143,6 @@ impl Verdict {
         }
     }
 
-    /// Whether it is the property of a circumstance.
-    pub const fn is_of_circumstance(self) -> bool {
-        matches!(
-            self,
-            Self::AgainAsOnce
-                | Self::ReadsAreFresh
-                | Self::RecoversFromBurst
-                | Self::RestartIsHarmless
-                | Self::RecoversFromOutage
-                | Self::WorksHoursLater
-                | Self::ReplicasAgree
-        )
-    }
-
     /// Whether it means that the trial could not observe what it was meant to test.
     pub const fn is_blind(self) -> bool {
         matches!(self, Self::StepIsMissed | Self::RowsUnread)

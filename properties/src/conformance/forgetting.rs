@@ -137,7 +137,7 @@ pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose:
                 Page::Undone { events, through, more } => {
                     (events.into_iter().map(|it| it.event).collect(), through, more)
                 }
-                page @ Page::Keys { .. } => panic!("events were asked for: {page:?}"),
+                page @ (Page::Keys { .. } | Page::NoTimers) => panic!("events were asked for: {page:?}"),
             };
             found.extend(events);
             // A frontier would advance to `through`, so every event up to there must have been found.

@@ -8,7 +8,6 @@ use dacapo_core::{
         Commit, Completion, Found, KeyHead, LaneChange, LaneRecord, LookUp, Page, Query, QueryPage, Read, Recovered,
         ServiceRecord, Taken, UnhandledEvent, service_key,
     },
-    timer::NextTimers,
     wire::Produced,
 };
 
@@ -115,7 +114,7 @@ impl Model {
 
     pub(super) fn read(&self, read: &Read) -> Page {
         match read {
-            Read::NextTimers(_) => NextTimers::unsupported(self.end()),
+            Read::NextTimers(_) => Page::NoTimers,
             Read::Undone { service, after, types, limit } => {
                 let asked_for = |event: &Event| event.position > *after;
                 self.undone(service, types, asked_for, self.end(), *limit)

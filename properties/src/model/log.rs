@@ -86,11 +86,6 @@ impl Log {
         self.ended.get(service)?.get(&position)
     }
 
-    /// How often anything was ended.
-    pub fn ended_count(&self) -> usize {
-        self.ended.values().map(BTreeMap::len).sum()
-    }
-
     /// Whether a service takes an event.
     pub fn takes(&self, service: &ServiceName, event: &Event) -> bool {
         self.services.get(service).is_some_and(|record| takes(&record.types, event))

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
-    Key, Limits, Position, ServiceName, Term, Timestamp,
+    Limits, Position, ServiceName, Term, Timestamp,
     bus::{AdminAnswer, ConnId, Input, Output},
     store::{Commit, Read, Recovered},
     trace::What,
@@ -343,10 +343,5 @@ impl Model {
     /// The events that must still be handled: those that are taken, not ended, and not in a parked lane.
     pub fn owed(&self) -> Vec<(ServiceName, Position)> {
         audit::outstanding(&self.log)
-    }
-
-    /// Whether a lane is parked, durably.
-    pub fn is_parked(&self, service: &ServiceName, key: &Key) -> bool {
-        self.log.lane(service, key).is_some_and(|lane| lane.parked.is_some())
     }
 }

@@ -13,7 +13,7 @@ use dacapo_sim::{
     verify::{Subject, verify},
 };
 
-use crate::support::{Flaw, Tally, plan, short};
+use crate::support::{Flaw, Tally, plan};
 
 fn keeping() -> RunOptions {
     RunOptions { keep: Keep::All, ..RunOptions::default() }

@@ -29,8 +29,8 @@ fn a_shrunk_power_cut_is_shown_by_its_original_or_by_a_neighbour() {
     fs::create_dir(scratch.join("regressions")).expect("can be made");
     fs::write(scratch.join("regressions/cut.json"), saved["small"]["plan"].to_string()).expect("is written");
     says(1, &scratch, "replay regressions/cut.json --bugs renewed", "it passes, but another timing fails");
-    let renewed = fs::read_dir(scratch.join("renewed")).expect("is made").flatten().map(|file| file.path());
-    let renewed = renewed.filter_map(|file| dacapo_harness::bugbase::read(&file).ok()).next().expect("is saved");
+    let mut renewed = fs::read_dir(scratch.join("renewed")).expect("is made").flatten().map(|file| file.path());
+    let renewed = renewed.find_map(|file| dacapo_harness::bugbase::read(&file).ok()).expect("is saved");
     assert_eq!(renewed.plan.details.revision, dacapo_harness::plan::REVISION);
 
     let flags = saved["scenario"].as_str().and_then(|name| name.strip_prefix("programs ")).expect("names its flags");

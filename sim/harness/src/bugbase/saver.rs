@@ -11,7 +11,7 @@ use dacapo_properties::Scenario;
 use super::{Added, BugBase, BugBaseError, Finding, KnownBug, Provenance, Small, inputs::Inputs};
 use crate::{
     acceptance::Acceptance,
-    campaign::detailed::{Depth, DetailedRun},
+    campaign::detailed::DetailedRun,
     engine::Engine,
     finding::Occurrence,
     plan::{Plan, PlanError},
