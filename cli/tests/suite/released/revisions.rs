@@ -61,7 +61,7 @@ fn a_regression_whose_invariant_is_gone_is_undecided() {
     fs::write(scratch.join("invariants.lua"), "bus:invariant('other', function() return true end)")
         .expect("is written");
     says(3, &scratch, "replay regressions/expired.json", GONE);
-    says(3, &scratch, "sim -j1 --seeds 2", GONE);
+    says(3, &scratch, "sim -j1 --seeds 2 --strict", GONE);
 }
 
 #[test]
