@@ -95,11 +95,17 @@ fn a_bug_is_fixed_when_its_unreachable_is_no_longer_reached() {
     let trial = Trial::of("asserts-mended");
     let write = |is_reached: &str| {
         let body = format!("if {is_reached}: unreachable('It is lost', {{}})");
-        trial.write("lost.py", &format!("from antithesis.assertions import unreachable\nimport time\n{body}\ntime.sleep(9999)\n"));
+        trial.write(
+            "lost.py",
+            &format!("from antithesis.assertions import unreachable\nimport time\n{body}\ntime.sleep(9999)\n"),
+        );
     };
     write("True");
     let program = format!("p={python} lost.py");
-    let found = printed(&trial, &["sim", "-n", "1", "--profile", "calm", "--no-shrink", "--program", &program, "--client", "c=/bin/true"]);
+    let found = printed(
+        &trial,
+        &["sim", "-n", "1", "--profile", "calm", "--no-shrink", "--program", &program, "--client", "c=/bin/true"],
+    );
     assert_prints(&found, 1, &["VIOLATED it_is_lost"]);
     write("False");
     assert_prints(&printed(&trial, &["bugs", "rerun"]), 0, &["fixed"]);
