@@ -49,7 +49,7 @@ fn rfc3339(written: &str) -> Result<String, String> {
             Ok(calendar::rfc3339_micros(parsed.time))
         }
         _ => Err(format!(
-            "`time` cannot be {written:?}; write it with a zone, as in 2021-03-01T12:00:00Z or 2021-03-01T13:00:00+01:00, or as microseconds since 1970"
+            "`time` cannot be {written:?}; write it with its zone, as in 2021-03-01T12:00:00Z or 2021-03-01T13:00:00+01:00, or as microseconds since 1970"
         )),
     }
 }
