@@ -67,7 +67,9 @@ pub(super) fn play_if_asked() {
     };
     let Err(error) = runtime.block_on(runner(&settings, &bus).instance(instance).run()) else { process::exit(0) };
     tracing::error!("{error}");
-    process::exit(if error.refusal().is_some() { 77 } else { 1 });
+    let is_too_old =
+        matches!(error, dacapo_service::RunError::Driver(dacapo_service::driver::DriverError::BusTooOld(_)));
+    process::exit(if error.refusal().is_some() || is_too_old { 77 } else { 1 });
 }
 
 fn runner(settings: &Settings, bus: &str) -> ServiceRunner {
