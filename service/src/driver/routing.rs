@@ -25,6 +25,7 @@ enum RouteMatch {
 pub struct Unrouted {
     pub response: Response,
     /// The routes of the path that have other methods.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only the server sends the header"))]
     pub(super) allowed: Vec<Route>,
 }
 
