@@ -31,5 +31,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: { persist-credentials: false }
-      - run: cargo run --features as-tested -- sim --seeds 10
+      - run: cargo run --features as-tested -- sim bank --seeds 10
       - run: tools/test

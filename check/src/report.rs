@@ -62,9 +62,9 @@ pub struct Report {
     mistakes: Vec<String>,
     #[serde(skip)]
     acceptances: Vec<String>,
-    /// If the report is from a monitor's cache, the number of events that the monitor has not judged yet.
+    /// Why a violation may have gone unseen.
     #[serde(skip)]
-    behind: u64,
+    blind_spot: Option<String>,
 }
 
 /// An entry in one of the report's complete lists of ids.
@@ -91,7 +91,8 @@ pub enum Verdict {
     Violated,
     /// A function of an invariant has failed.
     Mistake,
-    /// A workflow or an invariant has judged no id, or keeps a value outside its state. Or a monitor in Rust is behind the log.
+    /// A workflow or an invariant has judged no id, reads a field that no event has had, or keeps a value outside its state.
+    /// Or a monitor in Rust is behind the log.
     Inconclusive,
     /// All hold.
     Passed,
@@ -143,13 +144,6 @@ pub struct RuleRow {
 impl RuleRow {
     pub(crate) fn new((rule, tally): (&Rule, &RuleTally)) -> Self {
         Self { name: rule.name.clone(), judged: tally.judged, skipped: tally.skipped_count() }
-    }
-}
-
-impl Row {
-    /// A fold that has only rules has no ids.
-    fn has_judged(&self) -> bool {
-        self.ids > 0 || self.rules.iter().any(|rule| rule.judged > 0)
     }
 }
 
@@ -239,13 +233,14 @@ impl Report {
             stuck.extend(snapshot.list_ids(declaration, State::Stuck)?);
             not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
         }
-        let keeps_variable = !snapshot.lost_variables().is_empty();
+        let blind_spot =
+            if behind > 0 { Some("the monitor is behind the log".to_owned()) } else { snapshot.blind_spot() };
         // An id with a `reason` may be accused wrongly, so it proves nothing.
         let verdict = if violated.iter().chain(&stuck).any(|it| it.reason.is_none()) {
             Verdict::Violated
         } else if !mistakes.is_empty() {
             Verdict::Mistake
-        } else if behind > 0 || keeps_variable || rows.is_empty() || !rows.iter().all(Row::has_judged) {
+        } else if blind_spot.is_some() {
             Verdict::Inconclusive
         } else {
             Verdict::Passed
@@ -278,7 +273,7 @@ impl Report {
             causes,
             mistakes,
             acceptances: snapshot.acceptances()?.1,
-            behind,
+            blind_spot,
         })
     }
 
@@ -391,11 +386,9 @@ impl fmt::Display for Report {
                 write!(f, "NOT JUDGED: an invariant has a mistake, which may be why {accused} violated or stuck")?;
             }
             Verdict::Mistake => f.write_str("NOT JUDGED: an invariant has a mistake")?,
-            Verdict::Inconclusive if self.behind > 0 => f.write_str("INCONCLUSIVE: the monitor is behind the log")?,
-            Verdict::Inconclusive if !self.rows.is_empty() && self.rows.iter().all(Row::has_judged) => {
-                f.write_str("INCONCLUSIVE: an invariant keeps a value outside its state")?;
+            Verdict::Inconclusive => {
+                write!(f, "INCONCLUSIVE: {}", one_line(self.blind_spot.as_deref().unwrap_or_default()))?;
             }
-            Verdict::Inconclusive => f.write_str("INCONCLUSIVE: an invariant has judged no id")?,
             Verdict::Passed => f.write_str("passed: no id is violated or stuck")?,
         }
         if !self.not_judged.is_empty() {

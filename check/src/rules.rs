@@ -23,7 +23,7 @@ pub struct Rules {
     pub digest: u64,
     /// The invariants that only a simulation can judge.
     pub not_run: Vec<String>,
-    /// The paths of fields that are absent on purpose. A trailing `*` matches any suffix.
+    /// The invariants that need not judge, and the paths of fields that are absent on purpose. A trailing `*` matches any suffix.
     pub untested: Vec<String>,
     accepted: Vec<Acceptance>,
     /// The source lines of the acceptances.

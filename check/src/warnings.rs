@@ -1,4 +1,4 @@
-//! Warns of declarations that judge less than they seem to. Only the warnings of lost variables change the exit code.
+//! Warns of declarations that judge less than they seem to. A *blind spot* also makes a check inconclusive.
 //!
 //! A monitor prints a sentence again whenever it changes, so no warning contains a count.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{EventType, calendar::rfc3339_millis, details::is_safe};
 use dacapo_picture::words::span;
-use dacapo_service::invariants::{Declaration, Reading, RuleTally, Skip};
+use dacapo_service::invariants::{Declaration, Reading, Rule, RuleTally, Skip};
 
 use crate::{Snapshot, cache::Tally, shapes::LostField};
 
@@ -35,7 +35,7 @@ impl Snapshot<'_> {
         }
         for (declaration, tally) in self.declarations().filter(|(_, tally)| !tally.is_stopped() && !logged.is_empty()) {
             let name = &declaration.name;
-            if tally.ids == 0 && tally.rules.iter().all(|rule| rule.judged == 0) {
+            if self.is_idle(declaration, tally) {
                 sentences.push(format!("`{name}` has judged no id"));
             }
             for missing in declaration.types.difference(&tally.types) {
@@ -48,14 +48,49 @@ impl Snapshot<'_> {
             sentences.extend(self.rules_without_verdicts(declaration, tally));
         }
         sentences.extend(self.slow_warnings());
-        let mut reading = self.head.reading.clone();
-        reading.excuse(|path| self.rules.is_untested(path));
-        sentences.extend(reading.slips());
+        sentences.extend(self.reading().slips());
         sentences.extend(self.lost_variables());
-        for name in &self.rules.not_run {
+        for name in self.not_run() {
             sentences.push(format!("`{name}` is judged only in simulations; write it as a workflow, or with a table"));
         }
         sentences
+    }
+
+    /// Says why the log may have a violation that the check cannot see, unless the rules name that as untested.
+    pub(crate) fn blind_spot(&self) -> Option<String> {
+        let excuse = |name: &str| format!("if that is meant, add bus:untested({name:?})");
+        if let Some((idle, _)) = self.declarations().find(|(declaration, tally)| self.is_idle(declaration, tally)) {
+            return Some(format!("an invariant has judged no id: `{}`", idle.name));
+        }
+        if !self.declarations().any(|(_, tally)| tally.has_judged()) {
+            return Some("no invariant has judged an id".to_owned());
+        }
+        if !self.lost_variables().is_empty() {
+            return Some("an invariant keeps a value outside its state".to_owned());
+        }
+        if let Some(name) = self.not_run().next() {
+            return Some(format!("`{name}` is judged only in simulations; {}", excuse(name)));
+        }
+        let reading = self.reading();
+        let (name, path) = reading.never_there().find(|(_, path)| path.starts_with("event."))?;
+        Some(format!("`{name}` reads {path}, which no event has had; {}", excuse(path)))
+    }
+
+    /// Whether a declaration has judged nothing, although a log can have something for it. No read is recorded.
+    fn is_idle(&self, declaration: &Declaration, tally: &Tally) -> bool {
+        let is_of_reads = declaration.types.is_empty() && declaration.rules.iter().all(is_of_read);
+        !tally.has_judged() && !is_of_reads && !self.rules.is_untested(&declaration.name)
+    }
+
+    fn not_run(&self) -> impl Iterator<Item = &String> {
+        self.rules.not_run.iter().filter(|name| !self.rules.is_untested(name))
+    }
+
+    /// What the functions have read, without the fields that are absent on purpose.
+    fn reading(&self) -> Reading {
+        let mut reading = self.head.reading.clone();
+        reading.excuse(|path| self.rules.is_untested(path));
+        reading
     }
 
     /// Names the variables that declarations change. The cache does not have them, so no verdict can be trusted.
@@ -88,7 +123,7 @@ impl Snapshot<'_> {
             }
             // The name of a rule for a route is its method and its path.
             let path = name.split_once(' ').map_or(name, |(_, path)| path);
-            if rule.route().is_some_and(|route| is_safe(route.method())) {
+            if is_of_read(rule) {
                 reads.push(name);
             } else if !self.rules.is_untested(path) {
                 idle.push(name);
@@ -139,4 +174,15 @@ impl Snapshot<'_> {
         }
         sentences
     }
+}
+
+impl Tally {
+    /// A fold that has only rules has no ids.
+    fn has_judged(&self) -> bool {
+        self.ids > 0 || self.rules.iter().any(|rule| rule.judged > 0)
+    }
+}
+
+fn is_of_read(rule: &Rule) -> bool {
+    rule.route().is_some_and(|route| is_safe(route.method()))
 }

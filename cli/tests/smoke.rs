@@ -28,7 +28,7 @@ fn said(directory: &Path, command: &str, exit_code: i32, kind: &str) -> Value {
 fn the_bank_passes_a_campaign_on_each_engine() {
     let scratch = Scratch::new("smoke-bank");
     for (engine, seeds) in [("event", 6), ("stack", 1), ("turmoil", 1)] {
-        let summary = said(&scratch, &format!("sim --engine {engine} --seeds {seeds} --no-shrink"), 0, "summary");
+        let summary = said(&scratch, &format!("sim bank --engine {engine} --seeds {seeds} --no-shrink"), 0, "summary");
         assert_eq!((&summary["passed"], &summary["engines"]), (&json!(true), &json!({ engine: seeds })));
     }
 }
@@ -43,8 +43,10 @@ fn a_planted_bug_is_found_and_its_seed_repeats_it() {
     assert_eq!(found["violation"]["property"], "no_overdraft");
     let replay = format!("replay {}", found["seed"]);
     let again = said(&scratch, &format!("{replay} --bug overdraft-unguarded"), 1, "violation");
-    assert_eq!(again["violation"], found["violation"]);
-    assert_eq!(said(&scratch, &replay, 0, "summary")["passed"], true);
+    for member in ["property", "message", "step", "at_us"] {
+        assert_eq!(again["violation"][member], found["violation"][member]);
+    }
+    assert_eq!(said(&scratch, &format!("{replay} --scenario bank"), 0, "summary")["passed"], true);
 }
 
 #[test]

@@ -6,5 +6,3 @@ bus:actions({
   "POST /orders/{id}/pay",
   "GET /orders/{id}",
 })
-
-require("invariants")

@@ -32,7 +32,7 @@ jobs:
       - timeout-minutes: 60
         run: |
           chmod +x target/dacapo
-          target/dacapo sim --strict --seeds 16000 --seed "$GITHUB_SHA" --no-shrink --report reports \
+          target/dacapo sim bank --strict --seeds 16000 --seed "$GITHUB_SHA" --no-shrink --report reports \
             --partition ${{ matrix.partition }}/${{ strategy.job-total }}
       - if: always()
         uses: actions/upload-artifact@v4

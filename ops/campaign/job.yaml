@@ -39,7 +39,7 @@ spec:
             - -ec
             # Indexes count from 0, partitions from 1.
             - |
-              exec dacapo sim --strict --seeds 100000 --jobs 1 --no-shrink --report /campaign/reports \
+              exec dacapo sim bank --strict --seeds 100000 --jobs 1 --no-shrink --report /campaign/reports \
                 --partition "$((JOB_COMPLETION_INDEX + 1))/100"
           resources:
             requests: { cpu: "1", memory: 512Mi }

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::{
     always, cluster, eventually,
+    handlers_succeed::HandlersSucceed,
     kinds::Kinds,
     known::Known,
     observer::{Observer, bus_observers},
@@ -118,28 +119,26 @@ impl Judge {
         Self { renewal: Renewal::with(spares), ..self }
     }
 
-    /// Also demands [one key for each intent](crate::one_key_per_intent).
-    #[doc(hidden)]
+    /// Also judges [the handlers of services in Lua and Rust](crate::handlers_succeed).
     #[must_use]
-    pub fn judging_keys(mut self) -> Self {
-        self.observers.push(Box::<OneKeyPerIntent>::default());
+    pub fn judging_handlers(mut self) -> Self {
+        // It comes first, since it names the cause of an event that is not done.
+        self.observers.insert(0, Box::new(HandlersSucceed::in_process()));
         Self { subscribers: Subscribers::by_kind(&self.observers, &self.properties), ..self }
     }
 
-    /// Also demands [one key for each intent](crate::one_key_per_intent), of default keys and of those that services set.
+    /// Also demands [one key for each intent](crate::one_key_per_intent), if services make calls.
     #[doc(hidden)]
     #[must_use]
-    pub fn judging_all_keys(mut self) -> Self {
-        self.observers.push(Box::new(OneKeyPerIntent::with_own_keys()));
-        Self { subscribers: Subscribers::by_kind(&self.observers, &self.properties), ..self }
+    pub fn judging_keys(self, has_calls: bool) -> Self {
+        self.with_observer_if::<OneKeyPerIntent>(has_calls)
     }
 
-    /// Also judges [a following backup](crate::follower_holds_a_commit).
+    /// Also judges [a following backup](crate::follower_holds_a_commit), if the run has one.
     #[doc(hidden)]
     #[must_use]
-    pub fn judging_follower(mut self) -> Self {
-        self.observers.push(Box::<crate::follower_holds_a_commit::FollowerHoldsACommit>::default());
-        Self { subscribers: Subscribers::by_kind(&self.observers, &self.properties), ..self }
+    pub fn judging_follower(self, has_follower: bool) -> Self {
+        self.with_observer_if::<crate::follower_holds_a_commit::FollowerHoldsACommit>(has_follower)
     }
 
     /// Also judges [the pauses of services](crate::pause_is_obeyed), if the run has any.

@@ -22,6 +22,7 @@ pub mod follower_holds_a_commit;
 #[doc(hidden)]
 pub mod forgetting_is_obeyed;
 pub mod handlers;
+pub mod handlers_succeed;
 pub mod judge;
 pub mod kinds;
 pub mod known;

@@ -20,7 +20,7 @@ use dacapo_core::{
     bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
     call::{CallRequest, Called},
     digest::{StableHasher, digest_of},
-    store::ServiceRecord,
+    store::{Commit, ServiceRecord},
     streams::{has_version, without_version},
     trace::{Record, What},
 };
@@ -130,44 +130,30 @@ pub struct OneKeyPerIntent {
     /// Each service, with the digest of each type of which it also takes another version.
     taken_with_others: BTreeSet<(String, u64)>,
     risks: Vec<(EventType, Risk)>,
-    /// None if only default keys are judged.
-    own_keys: Option<OwnKeys>,
+    own_keys: OwnKeys,
     checks: u64,
 }
 
 impl OneKeyPerIntent {
-    /// Judges the keys that services set, as well as the default ones.
-    pub fn with_own_keys() -> Self {
-        Self { own_keys: Some(OwnKeys::default()), ..Self::default() }
-    }
-
-    /// Looks at the next record.
-    pub fn follow(&mut self, record: &Record) -> Verdict {
+    fn follow(&mut self, record: &Record) -> Verdict {
         match &record.what {
-            What::CommitDurable { commit } => {
-                for service in &commit.services {
-                    self.record_versions(service);
-                }
-                self.assign_lineages(&commit.events);
-            }
+            What::CommitDurable { commit } => _ = self.risks_in(commit),
             What::Called { called } => {
                 self.check_call(record, called)?;
-                if let Some(own_keys) = &mut self.own_keys {
-                    own_keys.judge(record, called)?;
-                }
+                self.own_keys.judge(record, called)?;
             }
-            What::LogReplaced { .. } => {
-                if let Some(own_keys) = &mut self.own_keys {
-                    own_keys.record_restore();
-                }
-            }
+            What::LogReplaced { .. } => self.own_keys.record_restore(),
             _ => {}
         }
         Ok(())
     }
 
-    /// Takes the types of the new calls that have a risk.
-    pub fn take_risks(&mut self) -> Vec<(EventType, Risk)> {
+    /// Reads the next commit, and returns the types of its calls that have a risk.
+    pub fn risks_in(&mut self, commit: &Commit) -> Vec<(EventType, Risk)> {
+        for service in &commit.services {
+            self.record_versions(service);
+        }
+        self.assign_lineages(&commit.events);
         std::mem::take(&mut self.risks)
     }
 
@@ -200,8 +186,8 @@ impl OneKeyPerIntent {
                 let intent = digest_of(1, &counted(digest_of(kind, &call.target)));
                 self.record_risks(event, cause);
                 self.intents.insert(call, (intent, cause.version));
-            } else if let Some(own_keys) = &mut self.own_keys {
-                own_keys.record_event(event, kind);
+            } else {
+                self.own_keys.record_event(event, kind);
             }
         }
     }
@@ -290,7 +276,7 @@ impl Observer for OneKeyPerIntent {
     }
 
     fn checks(&self) -> u64 {
-        self.checks + self.own_keys.as_ref().map_or(0, |own_keys| own_keys.checks)
+        self.checks + self.own_keys.checks
     }
 }
 

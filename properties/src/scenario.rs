@@ -169,7 +169,7 @@ pub trait Scenario: Send + Sync {
         false
     }
 
-    /// Personal fields that its services do not declare. With some, the swarm has the fault `person-forgotten`.
+    /// Personal fields that its services do not declare. The administrator does, in a run with a forgetting.
     #[doc(hidden)]
     fn personal_fields(&self) -> Vec<dacapo_core::personal::Rule> {
         Vec::new()

@@ -23,9 +23,9 @@ use crate::{
     terminal::{Activity, Terminal},
 };
 
-/// Caches one recording and its trials per scenario, profile and strictness. An `Err` says why the recording failed.
+/// Caches one recording and its trials per scenario and profile. An `Err` says why the recording failed.
 #[derive(Default)]
-pub(super) struct Rechecker(BTreeMap<(String, String, bool), Result<TrialResults, String>>);
+pub(super) struct Rechecker(BTreeMap<(String, String), Result<TrialResults, String>>);
 
 struct TrialResults {
     fresh: FreshTrials,
@@ -52,11 +52,10 @@ impl Rechecker {
         bug: &KnownBug,
         identity: &Identity,
     ) -> anyhow::Result<Recheck> {
-        let is_strict = bug.plan.trial().is_some_and(|trial| trial.is_strict);
-        let key = (bug.scenario.clone(), bug.plan.profile.clone(), is_strict);
+        let key = (bug.scenario.clone(), bug.plan.profile.clone());
         let trials = self.0.entry(key).or_insert_with(|| {
             terminal.note("recording the test, to derive its trials anew");
-            TrialResults::record(terminal, bug, is_strict).map_err(|error| error.to_string())
+            TrialResults::record(terminal, bug).map_err(|error| error.to_string())
         });
         match trials {
             Ok(trials) => trials.check(terminal, bug, identity),
@@ -69,10 +68,10 @@ impl Rechecker {
 }
 
 impl TrialResults {
-    fn record(terminal: &Terminal, bug: &KnownBug, is_strict: bool) -> anyhow::Result<Self> {
+    fn record(terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<Self> {
         let subject = Subject::parse(&bug.scenario)?;
         let usual = CampaignConfig::new(&subject, &bug.plan.profile, None, false)?;
-        let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, is_strict, ..usual };
+        let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, ..usual };
         let Subject::Programs(named) = &config.subject else { bail!("no test is named") };
         let progress = || Some(format!("learning: {}", programs::learning_progress(named)?));
         let fresh = Activity::show(terminal, &progress, |_| FreshTrials::derive(&config, suite_of(&config)?))?;

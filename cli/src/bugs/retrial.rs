@@ -107,9 +107,6 @@ impl FreshTrials {
         let obstacle = match [route].into_iter().chain(trial.rival()).find(is_gone) {
             Some(gone) => Some(format!("the test no longer sends {gone}; send it, or delete the bug's file")),
             None if seeds.is_empty() => Some(format!("{route} is untested now; let it succeed, and read its effect")),
-            None if trial.is_strict && !self.config.is_strict && !is_trial_property(&identity.property) => {
-                Some("a strict campaign has found it; add --strict".to_owned())
-            }
             None => None,
         };
         let unseen = if obstacle.is_none() { self.find_unseen(&seeds, identity)? } else { None };

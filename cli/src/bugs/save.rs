@@ -12,8 +12,9 @@ use dacapo_harness::{
         Added, BugBase, KnownBug, Provenance as Origin,
         saver::{FailureSaver, Kept},
     },
-    campaign::{detailed::Depth, result::SeedResult},
+    campaign::result::SeedResult,
     finding::Occurrence,
+    report::Telling,
     report::{Violated, early},
 };
 
@@ -44,7 +45,7 @@ pub(crate) fn save_failure(
     let kept = if saver.is_due(&added.bug) {
         // If shrinking takes long, a first story of the failure is printed meanwhile. How long a run takes sets the patience.
         let story = || early::print_glimpse(&terminal.on_stderr(), result);
-        let first_run = |bug: &KnownBug| info.detailed.of(&*runner, &bug.plan, bug.engine, Depth::OneRun);
+        let first_run = |bug: &KnownBug| info.detailed.of(&*runner, &bug.plan, bug.engine, Telling::OneRun);
         // For programs, the early story is printed without waiting for the first detailed run.
         let took = if subject.is_programs() { Duration::MAX } else { first_run(&added.bug)?.took };
         early::unless_done(early::patience(&plan, took), &story, || {

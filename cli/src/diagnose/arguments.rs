@@ -28,9 +28,7 @@ pub(crate) struct PlanArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
-    /// Run the seed or trial as `sim --strict` does
-    ///
-    /// `replay` then exits with 3 if a saved failure passes in a run that differs from the saved one.
+    /// Let `replay` exit with 3 if a saved failure passes in a run that differs from the saved one
     #[arg(long)]
     pub(crate) strict: bool,
     /// The directory in which failures are saved
@@ -52,7 +50,7 @@ impl PlanArguments {
 /// `shrink`
 #[derive(Debug, Args)]
 pub(crate) struct ShrinkArguments {
-    /// How long to try, such as 90s, 15m or 2h [default: the time of 1000 runs, between 20s and 15m]
+    /// How long the command may take, such as 90s, 15m or 2h [default: the time of 1000 runs, between 20s and 15m]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) time: Option<Duration>,
     /// Write the smallest plan to this file; a saved bug keeps it in any case
@@ -71,7 +69,7 @@ pub(crate) struct BlameArguments {
     /// Examine the original plan of a bug, not the smallest one
     #[arg(long)]
     pub(crate) as_found: bool,
-    /// How long to try, such as 90s, 15m or 2h
+    /// How long the command may take, such as 90s, 15m or 2h
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "60s")]
     pub(crate) time: Duration,
     /// How many random continuations to run from each step

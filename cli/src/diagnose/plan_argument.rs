@@ -63,9 +63,8 @@ impl PlanArguments {
     }
 
     fn draw_seed(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<(Subject, NamedPlan)> {
-        let subject = self.run.subject(terminal, self.scenario.as_deref())?;
-        let config =
-            CampaignConfig::new(&subject, &self.run.profile_of(&subject)?, None, false)?.strict_if(self.strict);
+        let subject = self.run.subject(terminal, self.scenario.as_deref(), self.bug.is_some())?;
+        let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject)?, None, false)?;
         let scenario = subject.scenario()?;
         let plan = config.plan(&*scenario, seed)?;
         let mut named = NamedPlan { plan, known: None, fixed_property: None, found_on: None };
@@ -74,12 +73,10 @@ impl PlanArguments {
             subject: &subject,
             profile: &named.plan.profile,
             engine: self.engine(&subject, &named),
-            is_strict: config.is_strict,
             bug: self.bug.as_deref(),
         };
         // This says so if the seed has failed here with other flags.
-        let is_example_by_default = self.scenario.is_none() && self.bug.is_none() && subject.is_example();
-        run.check(terminal, is_example_by_default)?;
+        run.check(terminal);
         let engine = run.engine;
         let is_on_bus = !subject.is_programs() || (!subject.has_test() && scenario.has_programs_on_bus());
         // A campaign may judge a seed of the user's services by a later plan than the drawn one. That is the plan to use.

@@ -9,10 +9,8 @@ use std::{
 use anyhow::Context as _;
 use dacapo_harness::{
     Engine, PlanError, Runner,
-    campaign::{
-        detailed::{Depth, DetailedRun},
-        result::explained,
-    },
+    campaign::detailed::DetailedRun,
+    report::Telling,
     shrink::{Kinds, Watch, budget_for, shrink_run},
 };
 use dacapo_sim::{
@@ -32,6 +30,11 @@ use crate::{
     subject::Subject,
     terminal::{Terminal, count, good, span, strong},
 };
+
+/// Shrinking takes at least this many runs: of one candidate, of the result, and for its story.
+const RUNS_MIN: u32 = 3;
+/// A story takes at most this many.
+const STORY_RUNS_MAX: u32 = 5;
 
 /// The result, for `--json`.
 #[derive(Serialize)]
@@ -53,6 +56,7 @@ struct ShrinkLine<'a> {
 
 /// Shrinks a plan, and prints it.
 pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::Result<Exit> {
+    let since_start = Stopwatch::start();
     let (subject, named) = arguments.plan.find(terminal)?;
     let engine = arguments.plan.engine(&subject, &named);
     let runner = subject.runner()?;
@@ -65,7 +69,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         print_undecided(terminal, full, why);
         return Ok(Exit::Inconclusive);
     }
-    let budget = arguments.time.unwrap_or_else(|| budget_for(first.took));
+    let time_left = || arguments.time.map(|time| time.saturating_sub(since_start.elapsed()));
+    let has_time_for = |runs| time_left().is_none_or(|left| left > first.took * runs);
+    if !has_time_for(RUNS_MIN) && first.result.violated().is_some() {
+        print_violation(terminal, &first.result, &first.plan);
+        let needed = span((since_start.elapsed() + first.took * RUNS_MIN).as_secs_f64());
+        let size = plan_text::size(&first.plan);
+        terminal.status("not shrunk", format_args!("{size}; --time is too short, allow more than {needed}"));
+        return Ok(Exit::Violated);
+    }
+    let budget = time_left().unwrap_or_else(|| budget_for(first.took));
     terminal.note(format_args!(
         "{} {} {}, {}: {}, for up to {}",
         strong("shrink"),
@@ -100,9 +113,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     };
     let wall_s = watch.elapsed().as_secs_f64();
     let file = save(arguments, &subject, known, &shrunk)?;
-    let result = explained(&*runner, &shrunk.plan, engine).map_err(|error| Usage::error(error.to_string()))?;
+    let telling = if has_time_for(STORY_RUNS_MAX) { Telling::Story } else { Telling::OneRun };
+    let result = DetailedRun::of(&*runner, &shrunk.plan, engine, telling)
+        .map_err(|error| Usage::error(error.to_string()))?
+        .result;
     print_violation(terminal, &result, &shrunk.plan);
-    let advice = accepted::advice(&subject, &result, &shrunk.plan, true);
+    let advice = accepted::advice(&subject, &first.result, Some(&result), has_time_for(1)).unwrap_or_default();
     print_report(terminal, full, &shrunk, other.as_ref(), wall_s);
     let replay_args = match (&file, known) {
         (Some(file), _) => {
@@ -147,12 +163,12 @@ fn first_run(
     // `Kinds` tells whether two violations are the same kind of failure.
     let kinds = Kinds::in_plans(runner.scenario(), &[full]);
     if let Some(bug @ KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), .. }) = known
-        && let Ok(run) = DetailedRun::of(runner, plan, engine, Depth::OneRun)
+        && let Ok(run) = DetailedRun::of(runner, plan, engine, Telling::OneRun)
         && run.outcome.violation.as_deref().is_some_and(|now| kinds.is(&kinds.of(&bug.property, &bug.message), now))
     {
         return Ok(run);
     }
-    DetailedRun::of(runner, full, engine, Depth::OneRun)
+    DetailedRun::of(runner, full, engine, Telling::OneRun)
 }
 
 /// Saves the plan in the file of `--out`, and with the bug if it is a saved one; without either, in `.dacapo/`.

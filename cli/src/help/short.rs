@@ -57,7 +57,6 @@ const FILTER: Flag = ("filter", "Conditions, such as key:acc-7, type:Transfer* o
 const PLAN: Flag = ("what", "A seed, a trial's number, a bug's id, or a plan's file");
 const TEST: Flag = ("test", "The test, as given to `sim`");
 const COMPOSE: Flag = ("compose", "The compose file, as given to `sim`");
-const STRICT: Flag = ("strict", "Run it as `sim --strict` does");
 const BUS_NAME: Flag = ("bus_name", "The name of this bus in all its bridges");
 const BROKERS: Flag = ("brokers", "Kafka's brokers [default: 127.0.0.1:9092]");
 const KAFKA_CONFIG: Flag = ("kafka_config", "Settings of librdkafka, such as TLS and SASL");
@@ -86,7 +85,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
             ("seeds", "How many runs [default: 100, or all trials]"),
             ("seed", "The first seed or trial; alone, only that one"),
             ("time", "Run for this long, such as 90s or 15m"),
-            ("strict", r#"Also fail for gaps and "if strict" findings"#),
+            ("strict", "End as inconclusive if something was not tested"),
             ("report", "Write a page, plans and recordings there"),
             ("verbose", "Print the details too"),
         ],
@@ -103,7 +102,6 @@ pub(super) const SUMMARIES: &[Summary] = &[
             ("without_fault", "Leave out this fault of the plan"),
             TEST,
             COMPOSE,
-            STRICT,
             ("action", "With --hold: exec HOST COMMAND, copy HOST DIR or gdb HOST"),
         ],
         example: r#"dacapo replay 17 --test "pytest e2e" --view"#,
@@ -116,7 +114,6 @@ pub(super) const SUMMARIES: &[Summary] = &[
             ("out", "Write the smallest plan to this file"),
             TEST,
             COMPOSE,
-            STRICT,
         ],
         example: "dacapo shrink 17 --out plan.json",
     },
@@ -176,7 +173,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
         flags: &[
             ("report", "Write the whole campaign's report there"),
             ("junit", "Write the result as JUnit XML"),
-            ("strict", "Also fail for what was not tested"),
+            ("strict", "End as inconclusive if something was not tested"),
             ("verbose", "Print the details too"),
         ],
         example: "dacapo bugs merge reports --report merged",

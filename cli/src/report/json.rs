@@ -115,7 +115,7 @@ pub(crate) fn summary(report: &Report) -> Summary<'_> {
         let is_finding = match first.level {
             Level::Violation => report.campaign.has_test(),
             Level::Settled => true,
-            Level::Error | Level::Undecided | Level::IfStrict | Level::Warning | Level::NotTested | Level::Gap => false,
+            Level::Error | Level::Undecided | Level::Warning | Level::NotTested | Level::Gap => false,
         };
         if is_finding {
             findings.extend(finding_line(first, None));

@@ -114,7 +114,7 @@ pub(super) fn xml(report: &Report) -> String {
             Level::Error | Level::Undecided => {
                 add_to_case(&mut cases, CAMPAIGN_CASE, Flaw::new("error", &*entry.summary, text));
             }
-            Level::IfStrict | Level::Warning | Level::Gap => add_skipped(&mut cases, "warning", entry, text),
+            Level::Warning | Level::Gap => add_skipped(&mut cases, "warning", entry, text),
             Level::NotTested => add_skipped(&mut cases, "not tested", entry, text),
             Level::Settled => {
                 let element = if entry.state == Some(State::Fixed) { NOTE } else { "skipped" };

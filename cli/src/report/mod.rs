@@ -64,8 +64,6 @@ enum Level {
     Error,
     /// A run has hit a limit of the simulator.
     Undecided,
-    /// A warning that is a violation in a strict campaign.
-    IfStrict,
     Warning,
     /// A finding that does not fail: it is accepted, fixed or undecided.
     Settled,
@@ -151,7 +149,7 @@ impl Level {
     /// Whether the last line counts it as a warning.
     const fn is_warning(self) -> bool {
         match self {
-            Self::IfStrict | Self::Warning | Self::Gap => true,
+            Self::Warning | Self::Gap => true,
             Self::Violation | Self::Error | Self::Undecided | Self::Settled | Self::NotTested => false,
         }
     }

@@ -32,7 +32,7 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
         }
         match entry.level {
             Level::Violation | Level::Error | Level::Undecided => failures.push(entry),
-            Level::IfStrict | Level::Warning => warnings.push(entry),
+            Level::Warning => warnings.push(entry),
             Level::Settled | Level::NotTested | Level::Gap => remarks.push(entry),
         }
     }
@@ -67,7 +67,7 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
         entry.write(out, form);
     }
     if report.outcome.exit == Exit::Passed && remarks.iter().any(|entry| entry.level == Level::Gap) {
-        out.print(Layout::Status(""), "With --strict, the campaign fails instead.");
+        out.print(Layout::Status(""), "With --strict, the campaign is inconclusive instead.");
     }
     report.campaign.counts.write(out);
     for (label, line) in below_counts {

@@ -4,16 +4,8 @@ use dacapo_harness::report::Plain;
 
 use super::*;
 
-const LEVELS: [Level; 8] = [
-    Level::Violation,
-    Level::Error,
-    Level::Undecided,
-    Level::IfStrict,
-    Level::Warning,
-    Level::Settled,
-    Level::NotTested,
-    Level::Gap,
-];
+const LEVELS: [Level; 7] =
+    [Level::Violation, Level::Error, Level::Undecided, Level::Warning, Level::Settled, Level::NotTested, Level::Gap];
 
 impl Entry {
     pub(super) fn saying(level: Level, text: &str) -> Self {
@@ -72,7 +64,7 @@ fn findings_stand_before_what_was_not_tested() {
 
 #[test]
 fn a_warning_fails_no_test_case() {
-    let mut report = report_of(&[Level::IfStrict, Level::Warning, Level::NotTested, Level::Gap]);
+    let mut report = report_of(&[Level::Warning, Level::NotTested, Level::Gap]);
     report.outcome.exit = Exit::Passed;
     assert!(junit::xml(&report).contains(r#"failures="0" errors="0""#));
 }

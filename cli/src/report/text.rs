@@ -39,14 +39,12 @@ impl Entry {
         }
         let (sentence, kind) = (self.sentence(), self.property.replace('_', " "));
         let (first, further) = match self.level {
-            Level::Violation | Level::Error | Level::Undecided | Level::IfStrict | Level::Warning => {
-                (Layout::Sentence, Layout::Item)
-            }
+            Level::Violation | Level::Error | Level::Undecided | Level::Warning => (Layout::Sentence, Layout::Item),
             Level::Settled => (Layout::Status(self.state_word()), Layout::Status("")),
             Level::NotTested => (Layout::Status(&kind), Layout::Status("")),
             Level::Gap => (Layout::Status("WARNING"), Layout::Status("")),
         };
-        if matches!(self.level, Level::IfStrict | Level::Warning) {
+        if self.level == Level::Warning {
             out.print(first, &format!("{} {sentence}", out.styled(Style::Strong, &"WARNING")));
         } else {
             out.print(first, &sentence);

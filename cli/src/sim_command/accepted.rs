@@ -21,25 +21,30 @@ pub(crate) fn read_all(subject: &Subject) -> anyhow::Result<Vec<Acceptance>> {
     Ok(all)
 }
 
-/// Returns the lines of a report that say how to accept a violation, as `(label, text)`.
+/// Returns the lines of a report that say how to accept a violation, as `(label, text)`. If it is `shrunk` and a further
+/// run is allowed, that finds out whether the acceptance can name a fault.
 pub(crate) fn advice(
     subject: &Subject,
-    result: &SeedResult,
-    plan: &Plan,
-    is_shrunk: bool,
-) -> Vec<(&'static str, String)> {
-    let Some((violated, occurrence)) = result.violated().zip(result.occurrence()) else { return Vec::new() };
-    let of_trials = Acceptance::of_finding(&occurrence.identity);
-    let Some(finding) = of_trials.or_else(|| Acceptance::suggested(violated, plan, is_shrunk)) else {
-        return Vec::new();
-    };
-    let mut lines = lines(subject, &finding);
-    // `after` is the fault that the finding needs.
-    let is_fault_guessed = finding.after.is_some() && !is_shrunk && violated.faults.len() > 1;
-    if is_fault_guessed && !lines.is_empty() {
-        lines.push(("", "its fault is a guess; `shrink` finds the one that is needed".to_owned()));
+    found: &SeedResult,
+    shrunk: Option<&SeedResult>,
+    may_run: bool,
+) -> Option<Vec<(&'static str, String)>> {
+    let (violated, smallest) = (found.violated()?, shrunk.unwrap_or(found).violated()?);
+    let (plan, small) = (Plan::from_json(&violated.plan).ok()?, Plan::from_json(&smallest.plan).ok()?);
+    if let Some(of_trials) = Acceptance::of_finding(&shrunk.unwrap_or(found).occurrence()?.identity) {
+        return Some(lines(subject, &of_trials));
     }
-    lines
+    let runner = subject.runner().ok()?;
+    let (as_found, as_shrunk) = ((violated.message.as_str(), &plan), (smallest.message.as_str(), &small));
+    let mut acceptance = Acceptance::suggested(runner.scenario(), &violated.property, as_found, as_shrunk)?;
+    if shrunk.is_some() && may_run {
+        acceptance = acceptance.after_needed_fault(&*runner, found.engine, &plan, &small);
+    }
+    let mut lines = lines(subject, &acceptance);
+    if shrunk.is_none() && !violated.faults.is_empty() && !lines.is_empty() {
+        lines.push(("", "that holds under all faults; `shrink` names the one that is needed".to_owned()));
+    }
+    Some(lines)
 }
 
 /// Returns the lines that say into which file this acceptance goes, and how it is written there.

@@ -132,8 +132,9 @@ impl RunArguments {
         self.recorded.applied_to(terminal, subject.with_flags(&self.programs)?)
     }
 
-    /// Chooses the subject of a seed: the first of the flags' own, the one that is `named`, the current folder's, the example.
-    pub(crate) fn subject(&self, terminal: &Terminal, named: Option<&str>) -> anyhow::Result<Subject> {
+    /// Chooses the subject of a seed: the first of the flags' own, the one that is `named`, the current folder's.
+    /// Only a planted bug falls back to the example.
+    pub(crate) fn subject(&self, terminal: &Terminal, named: Option<&str>, has_bug: bool) -> anyhow::Result<Subject> {
         const NO_SERVICES: &str = "--test needs services to ask, and no compose file is in this directory or above it; \
                                    add --compose FILE or --program NAME=COMMAND";
         let subject = match (self.own_subject()?, named) {
@@ -142,11 +143,10 @@ impl RunArguments {
             (None, None) if self.programs.test.is_some() => {
                 project::of_compose_files(&self.programs.env_file)?.ok_or_else(|| Usage::error(NO_SERVICES))?
             }
-            (None, None) => project::detect(&self.programs.env_file)?.unwrap_or_else(|| {
-                terminal
-                    .aside("this is the example, a bank; for your own code see `dacapo new`, --services and --program");
-                Subject::example()
-            }),
+            (None, None) => {
+                let project = project::detect(&self.programs.env_file)?;
+                project.or_else(|| has_bug.then(Subject::example)).ok_or_else(project::missing)?
+            }
         };
         let mut flags = self.programs.clone();
         if !subject.is_programs() {
@@ -206,16 +206,11 @@ pub(crate) struct SimArguments {
     /// Continue after the first failure. The trials of a test always do
     #[arg(long)]
     pub(super) keep_going: bool,
-    /// Also fail for what could not be tested, and for findings whose warnings say so.
+    /// End as inconclusive (exit code 3) for a gap: something that should have been tested, and was not.
     ///
-    /// With a test, those findings become violations (exit code 1). Examples are a 500 that only a race causes, a call
-    /// without a time-out, and a scheduled job that does its work twice. The campaign is inconclusive (exit code 3) if
-    /// a route is untested or could not be raced, or if --seeds or --time left out a route, all races or all crashes.
-    ///
-    /// Without a test, the campaign is inconclusive if, for example, a handler or a route is never called, no two
-    /// requests overlap, or a program is not ready in time. A directory that a program misses is not created for it. On
-    /// the bus, `one_key_per_intent` and `update_parks_no_key` must hold, and a violation that needs a new kind of
-    /// fault fails. The line `-- sim: --strict` in a workload sets this flag.
+    /// With a test, that is a route that is untested or could not be raced, a finding that is in doubt, or what --seeds
+    /// or --time left out. Without one, it is for example a handler or a route that is never called, or a program that
+    /// is not ready in time. The line `-- sim: --strict` in a workload sets this flag.
     #[arg(long)]
     pub(super) strict: bool,
     /// Print the details too: each finding in full, faults by kind, checks by property, coverage marks

@@ -22,7 +22,7 @@ pub(crate) fn properties() -> Vec<Item> {
     let of_programs = programs::warnings();
     for row in properties::all() {
         let sentence = of_programs.iter().find(|(name, _)| *name == row.name).map_or(row.sentence, |&(_, own)| own);
-        items.push(Item { scope: row.scope, fails: row.needs.word(), ..Item::new(row.name, reworded(sentence)) });
+        items.push(Item { scope: row.scope, fails: row.enforcement.word(), ..Item::new(row.name, reworded(sentence)) });
     }
     for own in dacapo_bank::bank().properties() {
         items.push(Item { scope: "bank", fails: "always", ..Item::new(own.name(), own.sentence()) });
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn every_warning_about_programs_fails_with_check() {
         for (name, _) in programs::warnings() {
-            assert_eq!(properties::named(name).map(|row| row.needs.word()), Some("--check"), "{name}");
+            assert_eq!(properties::named(name).map(|row| row.enforcement.word()), Some("--check"), "{name}");
         }
     }
 }

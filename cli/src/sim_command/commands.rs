@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use dacapo_harness::{Engine, campaign::result::SeedResult};
 
-use super::{CampaignInfo, failed_seeds::SeedRun, project};
+use super::{CampaignInfo, failed_seeds::SeedRun};
 use crate::subject::Subject;
 
 /// Returns a flag such as ` --engine stack`, or nothing if `engine` runs this scenario by default.
@@ -18,11 +18,9 @@ pub(crate) fn replay_of_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> St
     format!("replay {}{}{left_out}", result.seed, SeedRun::of(result, info).flags().concat())
 }
 
-/// Returns the flags that select this scenario and this profile, each with a space before it, or empty for the default.
+/// Returns the flags that select this scenario and this profile, each with a space before it. The default profile needs none.
 pub(super) fn run_flags(subject: &Subject, profile: &str) -> [String; 2] {
-    let is_default = subject.is_example() && project::is_absent();
-    let scenario = if is_default { String::new() } else { subject.scenario_flag() };
-    [scenario, if profile == "swarm" { String::new() } else { format!(" --profile {}", quote(profile)) }]
+    [subject.scenario_flag(), if profile == "swarm" { String::new() } else { format!(" --profile {}", quote(profile)) }]
 }
 
 /// Returns the name by which this binary was called, so that printed commands can be copied.

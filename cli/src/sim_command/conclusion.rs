@@ -10,12 +10,12 @@ use dacapo_harness::{
         standing::Standing,
     },
     campaign::{
-        detailed::Depth,
         end::CampaignEnd,
         result::{SeedFailure, SeedResult},
         tally::Tally,
     },
     finding::Identity,
+    report::Telling,
     report::Violated,
 };
 
@@ -221,7 +221,7 @@ fn examine(
     let Kept { added, otherwise: other_bug } = kept;
     let bug = &added.bug;
     let bugs_flag = bugs::bugs_flag(saver.directory());
-    let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Depth::Needs)?.result.clone());
+    let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Telling::Story)?.result.clone());
     let small = if bug.small.is_some() && saver.shrinks() { ok_or_print(terminal, run_smallest()) } else { None };
     let small = small.filter(|small| small.violated().is_some());
     // A picture takes another run, for which an interrupted campaign of programs has no time.

@@ -1,6 +1,6 @@
 //! Replays the project's saved and promoted bugs before a campaign runs its seeds.
 //!
-//! A plan runs on the campaign's code, images and variables, and is judged as strictly as the seeds. It does not *fit* if it is
+//! A plan runs on the campaign's code, images and variables. It does not *fit* if it is
 //! for other programs, has a fault that the campaign leaves out, or cannot be executed. That only causes a warning. These runs
 //! count neither as seeds nor in the fingerprint.
 
@@ -14,7 +14,7 @@ use anyhow::{anyhow, bail, ensure};
 use dacapo_harness::{
     BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
     bugbase::{KnownBug, Regression, standing::Standing},
-    campaign::{examination::Examination, policy::Needs, result::SeedResult},
+    campaign::{examination::Examination, result::SeedResult},
     engine::phases::removed_check,
     finding::{Identity, Occurrence, State},
     neighbours::{fallbacks, neighbours, passes_in_other_revision},
@@ -250,7 +250,7 @@ impl Replayer<'_> {
     /// Replays a saved plan. An error says why the plan does not fit the campaign.
     fn replay(&self, earlier: &Earlier, saved: &Plan, engine: Engine) -> anyhow::Result<Replay> {
         let engine = self.config.subject.engine(engine);
-        let plan = self.fit_plan(saved, engine)?;
+        let plan = self.fit_plan(saved)?;
         let replay = self.run(earlier, &plan, engine)?;
         // If the test has dropped the trial's route, no new trial covers it. An edit may have moved its step, so neighbours are tried.
         let trial = self.suite.zip(plan.trial());
@@ -271,9 +271,9 @@ impl Replayer<'_> {
         }
         let engine = self.config.subject.engine(*engine);
         let original = earlier.bug.as_ref().and_then(|(bug, _)| bug.original_of(saved));
-        let original = original.and_then(|original| self.fit_plan(original, engine).ok());
+        let original = original.and_then(|original| self.fit_plan(original).ok());
         let mut tried = 0;
-        for other in fallbacks(&self.fit_plan(saved, engine).ok()?, original.as_ref()).take_while(|_| !is_over()) {
+        for other in fallbacks(&self.fit_plan(saved).ok()?, original.as_ref()).take_while(|_| !is_over()) {
             match self.run(earlier, &other, engine) {
                 Ok(failure @ Replay::Fails { .. }) => return Some(failure),
                 Ok(_) => tried += 1,
@@ -286,9 +286,9 @@ impl Replayer<'_> {
     }
 
     /// Adapts a saved plan to the campaign. An error says why it does not fit.
-    fn fit_plan(&self, saved: &Plan, engine: Engine) -> anyhow::Result<Plan> {
+    fn fit_plan(&self, saved: &Plan) -> anyhow::Result<Plan> {
         let subject = &self.config.subject;
-        let profile = self.config.effective_profile(self.runner.scenario())?;
+        let profile = super::profile::parse(&self.config.profile)?;
         let is_trial = saved.has_trial();
         // `left_out` is a kind of fault that the plan has, and the campaign lacks.
         let left_out = match (subject, Subject::parse(&saved.scenario)?) {
@@ -311,33 +311,23 @@ impl Replayer<'_> {
         if let Some(kind) = left_out {
             bail!("it needs --faults {kind}");
         }
-        // Each opt-in fault of the plan must be one that the campaign draws, and for which it fails.
-        let policy = self.config.policy();
-        let is_drawn = |kind: Family| profile.families.contains_key(&kind) && policy.fails(Needs::new_fault(kind));
-        if let Some(fault) = saved.new_faults().find(|fault| !is_drawn(fault.family)) {
-            bail!("it needs --strict for its {}", fault.family);
-        }
         for fault in saved.faults.iter().filter(|fault| planned::is_planned(fault) && !is_trial) {
             let current = self.config.plan(self.runner.scenario(), Seed(saved.seed))?.faults;
             let is_planned = current.iter().any(|other| planned::is_planned(other) && other.family == fault.family);
             ensure!(is_planned, "the workload no longer plans its {}", fault.family);
         }
-        let plan = policy.mark_saved(subject.adopt(saved.clone())?, self.runner.scenario(), subject.is_programs());
+        let plan = subject.adopt(saved.clone())?;
         plan.check(self.runner.scenario())?;
-        // A campaign that is not strict leaves out a plan that fails only for its strict end.
-        if plan.has_strict_end() && !policy.fails(Needs::STRICT) {
-            let options = RunOptions { engine, ..RunOptions::default() };
-            let needs_rest = self.runner.run(&plan.clone().with_rest(None), &options)?.passed()
-                && !self.runner.run(&plan, &options)?.passed();
-            ensure!(!needs_rest, "it needs --strict");
-        }
         Ok(plan)
     }
 
     fn run(&self, earlier: &Earlier, plan: &Plan, engine: Engine) -> anyhow::Result<Replay> {
         let (scenario, tester) = (self.runner.scenario(), Tester::of(self.runner.scenario()));
         // A trial's story comes from the campaign's own trial, which runs soon. Any other story comes from this run.
-        let (telling, keep) = if plan.has_trial() { (Telling::Brief, Keep::None) } else { (Telling::Story, Keep::All) };
+        // Further runs for it are made only of a small plan.
+        let is_shrunk = earlier.bug.as_ref().is_none_or(|(bug, _)| bug.small.is_some());
+        let story = if is_shrunk { Telling::Story } else { Telling::OneRun };
+        let (telling, keep) = if plan.has_trial() { (Telling::Brief, Keep::None) } else { (story, Keep::All) };
         let options = tester.watching(RunOptions { engine, keep, ..RunOptions::default() });
         let examination = Examination { telling, accepted: self.accepted, ..Examination::PLAIN };
         let run = examination.run(self.runner, plan, &options)?;

@@ -5,19 +5,19 @@ use std::time::Duration;
 use dacapo_core::planted::{BUILT_IN, Bug};
 use dacapo_harness::{
     Runner, Tester,
-    campaign::{examination::Examination, mix::Mix, policy::Policy, pulse::Pulse, result::SeedResult, seed::SeedRuns},
+    campaign::{examination::Examination, mix::Mix, pulse::Pulse, result::SeedResult, seed::SeedRunner},
     cluster,
     report::Telling,
     simulation::Acceptance,
 };
 use dacapo_properties::Scenario;
 use dacapo_sim::{
-    Engine, Engines, Plan, PlanError, Profile, RunOptions,
+    Engine, Engines, Plan, Profile, RunOptions,
     marks::{Mark, Needs, Reach, Reached},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, commands::program, failed_seeds::SeedRun, profile, trials};
+use super::{Answer, profile, trials};
 use crate::{exit::Usage, programs::Pins, seed::Seed, subject::Subject};
 
 /// How often a run reports its progress.
@@ -39,6 +39,7 @@ pub(crate) struct CampaignConfig {
     pub(crate) verify: bool,
     /// How much effort goes into explaining a failure.
     pub(crate) telling: Telling,
+    /// Whether a gap makes the campaign inconclusive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_strict: bool,
     /// The images that the campaign has obtained. Its workers use the same ones, and build none.
@@ -95,27 +96,11 @@ impl CampaignConfig {
         Ok(situations.chain(Reached::default().missed(&reach)).collect())
     }
 
-    pub(super) fn policy(&self) -> Policy {
-        let mut policy = Policy::new(self.is_strict, &self.profile);
-        // Trials have no opt-in faults. The planted bugs below need them.
-        policy.draws_new_faults &= !self.subject.has_test();
-        policy.draws_new_faults |= matches!(
-            self.bug,
-            Some(Bug::ConflictIsFinal | Bug::CallOutlivesKey | Bug::PauseLostAtStart | Bug::UntriedRecordOutlivesTerm)
-        );
-        policy
-    }
-
-    /// Returns the profile from which plans are drawn, after the policy has been applied.
-    pub(super) fn effective_profile(&self, scenario: &dyn Scenario) -> anyhow::Result<Profile> {
-        Ok(self.policy().profile(&profile::parse(&self.profile)?, scenario))
-    }
-
     /// Draws the plan of a seed. `scenario` must be that of this configuration's subject.
-    pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        let policy = self.policy();
-        let drawn = self.draw(scenario, seed.0, &self.effective_profile(scenario)?)?;
-        Ok(policy.mark_drawn(drawn, scenario))
+    pub(crate) fn plan(&self, scenario: &dyn Scenario, Seed(seed): Seed) -> anyhow::Result<Plan> {
+        let draw = |profile: &Profile| self.subject.draw(scenario, seed, profile);
+        let plan = self.mix().draw(scenario, seed, &profile::parse(&self.profile)?, draw)?;
+        Ok(Plan { bug: self.bug, ..plan })
     }
 
     /// Returns the plan by which a campaign judges the seed whose first plan is `plan`. This runs the seed.
@@ -123,42 +108,27 @@ impl CampaignConfig {
         let (runner, accepted) = (self.subject.runner()?, super::accepted::read_all(&self.subject)?);
         let tester = Tester::of(runner.scenario());
         let examination = Examination { accepted: &accepted, ..Examination::PLAIN };
-        let result = self.run((&*runner, &tester), (plan, engine), examination, None)?;
+        let result = run_plan(&*runner, &tester, plan, engine, examination);
         Ok(result.judged_plan(plan).clone())
     }
 
     pub(super) fn mix(&self) -> Mix {
         profile::mix(&self.subject, &self.profile)
     }
+}
 
-    fn draw(&self, scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {
-        let plan = self.mix().draw(scenario, seed, profile, |profile| self.subject.draw(scenario, seed, profile))?;
-        Ok(Plan { bug: self.bug, ..plan })
-    }
-
-    /// Runs and examines a plan. `repeat_strictly` gives the command that replays its seed with `--strict`.
-    fn run(
-        &self,
-        (runner, tester): (&dyn Runner, &Tester),
-        (plan, engine): (&Plan, Engine),
-        examination: Examination<'_>,
-        repeat_strictly: Option<&dyn Fn() -> String>,
-    ) -> anyhow::Result<SeedResult> {
-        let scenario = runner.scenario();
-        let runs = SeedRuns {
-            runner,
-            policy: &self.policy(),
-            profile: &profile::parse(&self.profile)?,
-            draw: &|seed, from| self.draw(scenario, seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
-            tester,
-            examination,
-            explains: &trials::is_first_of_finding,
-            repeat_strictly,
-        };
-        Ok(match runs.run(plan, &RunOptions { engine, ..RunOptions::default() }) {
-            Ok(run) => run.result,
-            Err(error) => SeedResult::unusable(plan.seed, engine, error.to_string()).watched_by(tester),
-        })
+/// Runs and examines the plan of a seed.
+fn run_plan(
+    runner: &dyn Runner,
+    tester: &Tester,
+    plan: &Plan,
+    engine: Engine,
+    examination: Examination<'_>,
+) -> SeedResult {
+    let seed_runner = SeedRunner { runner, tester, examination, explains: &trials::is_first_of_finding };
+    match seed_runner.run(plan, &RunOptions { engine, ..RunOptions::default() }) {
+        Ok(run) => run.result,
+        Err(error) => SeedResult::unusable(plan.seed, engine, error.to_string()).watched_by(tester),
     }
 }
 
@@ -189,15 +159,12 @@ pub(crate) fn run_seed(
     accepted: &[Acceptance],
     send: &(dyn Fn(Answer) + Sync),
 ) -> SeedResult {
-    let CampaignConfig { subject, profile, bug, .. } = config;
     let engine = config.engines.of(seed.0);
-    let strict = SeedRun { seed: seed.0, subject, profile, engine, is_strict: true, bug: bug.map(Bug::name) };
-    let repeat = || format!("{} replay {}{}", program(), seed.0, strict.flags().concat());
     let seen = &|result: &SeedResult| send(Answer::Seen(result.clone()));
     let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
     let run = |runner: &dyn Runner| {
         let plan = config.plan(runner.scenario(), seed)?;
-        config.run((runner, tester), (&plan, engine), examination, Some(&repeat))
+        anyhow::Ok(run_plan(runner, tester, &plan, engine, examination))
     };
     let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| send(Answer::Running(it))), run);
     result.unwrap_or_else(|error| {

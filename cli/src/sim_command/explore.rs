@@ -193,7 +193,7 @@ fn seeds_in_order<'a>(
 }
 
 fn build_config(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<CampaignConfig> {
-    let subject = arguments.run.subject(terminal, arguments.scenario.as_deref())?;
+    let subject = arguments.run.subject(terminal, arguments.scenario.as_deref(), arguments.bug.is_some())?;
     let subject = if arguments.share.partition.is_some() { subject.portable() } else { subject };
     let is_of_programs = subject.is_programs();
     CampaignConfig {
@@ -347,7 +347,7 @@ fn conclude(
     let detailed = DetailedRuns::default();
     // A story takes another run, for which an interrupted campaign of programs has no time.
     if !(ended == CampaignEnd::Interrupted && config.subject.is_programs()) {
-        stories::explain_all(&mut tally, config, saver.shrinks(), &detailed);
+        stories::explain_all(&mut tally, config, &detailed);
     }
     let mut review = Review::of(&earlier, &config.subject, &mut tally, &arguments.bugs, &detailed)?;
     if extent.is_complete(&tally, ended) {

@@ -9,12 +9,8 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignConfig, arguments::SimArguments, list_some, quote};
-use crate::{
-    programs::{Suite, compose_files},
-    seed::Seed,
-    terminal::count,
-};
+use super::{CampaignConfig, arguments::SimArguments, list_some};
+use crate::{programs::Suite, seed::Seed, terminal::count};
 
 /// The scope of a campaign. It is stored in the journal of a partition, since partitions are judged when they are merged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +21,6 @@ pub(super) struct Extent {
     trials: Option<u64>,
     /// Whether the test has `[races, crashes]` that `--seeds` or `--time` may have left out.
     at_risk: [bool; 2],
-    /// The compose file in the current folder, if the example was run instead of it.
-    unused_file: Option<String>,
     /// Sentences that say what ran in place of images that could not be fetched.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     substitutes: BTreeSet<String>,
@@ -50,10 +44,7 @@ impl Extent {
     ) -> anyhow::Result<Self> {
         let substitutes = config.subject.substitutes().iter().cloned().collect();
         let Some(suite) = suite else {
-            let is_fallback = arguments.scenario.is_none() && config.subject.is_example();
-            let unused_file =
-                compose_files(&[]).into_iter().next().filter(|file| is_fallback && !file.starts_with(".."));
-            return Ok(Self { unused_file, substitutes, ..Self::default() });
+            return Ok(Self { substitutes, ..Self::default() });
         };
         let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
         // Looking for a crash trial needs baseline runs, so it is done only if it can change the verdict.
@@ -71,7 +62,6 @@ impl Extent {
             has_test: true,
             trials: suite.count(),
             at_risk,
-            unused_file: None,
             substitutes,
             is_in_doubt,
             claims: Some(suite.claims()),
@@ -161,12 +151,6 @@ impl Extent {
 
     /// Adds what was left untried to the verdict. Routes without a trial are already in the table of routes.
     pub(super) fn amend(&self, mut verdict: Verdict, tally: &Tally, ended: CampaignEnd) -> Verdict {
-        if let Some(file) = &self.unused_file {
-            verdict.add_gap(format!(
-                "this was the example bank, and not {file}; test that with `dacapo sim --compose {} --test COMMAND`",
-                quote(file)
-            ));
-        }
         for sentence in &self.substitutes {
             verdict.add_gap(sentence.clone());
         }

@@ -1,17 +1,14 @@
 //! Prevents a failed seed from seeming to pass because its flags were forgotten.
 //!
 //! A seed names a run only together with the flags of its campaign. So a campaign records the flags of its failed seeds, and a
-//! command that takes a seed compares its own flags with them:
-//!
-//! * If the command would fall back to the example, and the seed has failed in another scenario, that is a usage error.
-//! * If the command lacks other flags, it runs as given, and warns.
+//! command that takes a seed compares its own flags with them. If it lacks some, it runs as given, and warns.
 //!
 //! The records outlast a fix, which is tried with the same flags. A campaign of another scenario replaces them.
 //! They are only advice, so a file that cannot be used counts as empty.
 
 use std::{collections::BTreeMap, fs};
 
-use dacapo_harness::{Engine, Engines, Plan, campaign::result::SeedResult};
+use dacapo_harness::{Engine, Engines, campaign::result::SeedResult};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -19,7 +16,6 @@ use super::{
     commands::{engine_flag, program, quote, run_flags},
 };
 use crate::{
-    exit::Usage,
     subject::Subject,
     terminal::{Terminal, strong},
 };
@@ -35,47 +31,30 @@ pub(crate) struct SeedRun<'a> {
     pub(crate) subject: &'a Subject,
     pub(crate) profile: &'a str,
     pub(crate) engine: Engine,
-    pub(crate) is_strict: bool,
     pub(crate) bug: Option<&'a str>,
 }
 
 impl<'a> SeedRun<'a> {
     pub(super) fn of(result: &SeedResult, info: &'a CampaignInfo<'_>) -> Self {
-        let plan = result.violated().and_then(|it| Plan::from_json(&it.plan).ok());
-        let is_strict = plan.is_some_and(|plan| plan.is_strict());
-        Self {
-            seed: result.seed,
-            subject: info.subject,
-            profile: info.profile,
-            engine: result.engine,
-            is_strict,
-            bug: info.bug,
-        }
+        Self { seed: result.seed, subject: info.subject, profile: info.profile, engine: result.engine, bug: info.bug }
     }
 
     /// The flags that are not the default, each with a space before it.
     pub(crate) fn flags(&self) -> Vec<String> {
         let mut flags = vec![engine_flag(self.subject, self.engine, Engines::Both.of(self.seed))];
         flags.extend(run_flags(self.subject, self.profile));
-        flags.extend(self.is_strict.then(|| " --strict".to_owned()));
         flags.extend(self.bug.map(|bug| format!(" --bug {}", quote(bug))));
         flags.retain(|flag| !flag.is_empty());
         flags
     }
 
-    /// Reports missing flags if this seed has failed here before. `is_fallback` means that the example was chosen by default.
-    pub(crate) fn check(&self, terminal: &Terminal, is_fallback: bool) -> anyhow::Result<()> {
+    /// Reports missing flags if this seed has failed here before.
+    pub(crate) fn check(&self, terminal: &Terminal) {
         let (failed, seed) = (FailedSeeds::read(), self.seed);
-        let Some(needed) = failed.flags.get(&seed) else { return Ok(()) };
+        let Some(needed) = failed.flags.get(&seed) else { return };
         let own = self.flags();
         let missing: String = needed.iter().filter(|flag| !own.contains(flag)).map(String::as_str).collect();
         let command = format!("{} replay {seed}{}", program(), needed.concat());
-        if is_fallback && failed.scenario != self.subject.to_string() {
-            return Err(Usage::error(format!(
-                "seed {seed} has failed here with flags that this command lacks, so it would run the example bank instead \
-                 (for that, add --scenario bank); to repeat the failure:\n  {command}"
-            )));
-        }
         if !missing.is_empty() {
             let run = self.subject.run_noun();
             terminal.aside(format_args!(
@@ -83,7 +62,6 @@ impl<'a> SeedRun<'a> {
                 strong("warning")
             ));
         }
-        Ok(())
     }
 }
 

@@ -4,11 +4,12 @@ use std::rc::Rc;
 
 use dacapo_harness::{
     campaign::{
-        detailed::{Depth, DetailedRun, DetailedRuns},
+        detailed::{DetailedRun, DetailedRuns},
         end::CampaignEnd,
         verdict::{Conclusion, Verdict},
     },
     marks::Mark,
+    report::Telling,
 };
 use dacapo_sim::{Engine, Engines, Plan};
 
@@ -57,8 +58,13 @@ pub(crate) struct CampaignInfo<'a> {
 
 impl CampaignInfo<'_> {
     /// Runs a plan in detail, or returns the cached run.
-    pub(crate) fn detailed_run(&self, plan: &Plan, engine: Engine, depth: Depth) -> anyhow::Result<Rc<DetailedRun>> {
-        Ok(self.detailed.of(&*self.subject.runner()?, plan, engine, depth)?)
+    pub(crate) fn detailed_run(
+        &self,
+        plan: &Plan,
+        engine: Engine,
+        telling: Telling,
+    ) -> anyhow::Result<Rc<DetailedRun>> {
+        Ok(self.detailed.of(&*self.subject.runner()?, plan, engine, telling)?)
     }
 }
 

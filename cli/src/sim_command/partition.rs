@@ -189,7 +189,7 @@ pub(crate) fn conclude(
     let extent = Extent::merged(ends.iter().map(|end| &end.extent));
     extent.fill_ledger(&mut tally);
     let detailed = DetailedRuns::default();
-    super::stories::explain_all(&mut tally, config, saver.shrinks(), &detailed);
+    super::stories::explain_all(&mut tally, config, &detailed);
     let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory(), &detailed)?;
     review.began = began;
     if extent.is_complete(&tally, ended) {

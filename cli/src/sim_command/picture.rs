@@ -5,10 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use dacapo_harness::{
-    campaign::{detailed::Depth, result::SeedResult},
-    report::Violated,
-};
+use dacapo_harness::{campaign::result::SeedResult, report::Telling, report::Violated};
 use dacapo_picture::run::Run;
 use dacapo_sim::{
     Engine, Minimality, Plan,
@@ -46,11 +43,7 @@ pub(super) fn of_bug(
         } else {
             format!("{}, original plan", bug.id)
         },
-        run: info.detailed_run(
-            &bug.plan,
-            bug.engine,
-            if bug.small.is_some() { Depth::OneRun } else { Depth::Needs },
-        )?,
+        run: info.detailed_run(&bug.plan, bug.engine, Telling::OneRun)?,
         subject: info.subject,
         provenance: info.provenance,
         replay: format!("{} --as-found", command("replay")),
@@ -65,7 +58,7 @@ pub(super) fn of_bug(
         path = runs.join(&small_id);
         let small = Recording {
             name: bug.id.clone(),
-            run: info.detailed_run(plan, bug.engine, Depth::Needs)?,
+            run: info.detailed_run(plan, bug.engine, Telling::Story)?,
             subject: info.subject,
             provenance: info.provenance,
             replay: command("replay"),
@@ -142,7 +135,7 @@ pub(super) fn of_seed<'a>(
 ) -> anyhow::Result<Recording<'a>> {
     Ok(Recording {
         name: format!("{} {}", info.subject.run_noun(), plan.seed),
-        run: info.detailed_run(plan, engine, Depth::Needs)?,
+        run: info.detailed_run(plan, engine, if info.is_replay { Telling::Story } else { Telling::OneRun })?,
         subject: info.subject,
         provenance: info.provenance,
         replay,

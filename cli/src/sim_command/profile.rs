@@ -83,8 +83,12 @@ pub(crate) fn parse(name: &str) -> anyhow::Result<Profile> {
             _ => return Err(invalid("use customers, operations, lasting, faults or without")),
         }
     }
-    // `cluster` says what is simulated, and is no fault. An opt-in kind stays out because the name still has its `without`.
-    profile.families.retain(|kind, _| *kind == Family::Cluster || !left_out.contains(kind));
+    // `cluster` says what is simulated, and is no fault.
+    let named = named_kinds(name);
+    let is_left_out = |kind: &Family| {
+        left_out.iter().any(|other| kind == other || (kind.is_form_of(*other) && !named.contains(kind)))
+    };
+    profile.families.retain(|kind, _| *kind == Family::Cluster || !is_left_out(kind));
     if !(1..=100).contains(&profile.customers)
         || !(1..1_000_000).contains(&profile.operations)
         || !LASTING_US.contains(&profile.duration_us)

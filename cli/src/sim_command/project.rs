@@ -1,6 +1,10 @@
 //! Detects the project in the current folder, as `dacapo new` lays it out. A bare `dacapo sim` tests that project.
 
-use std::{fs, io, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use crate::{
     exit::Usage,
@@ -123,7 +127,7 @@ fn detect_compose(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
         let arguments = ProgramArguments { compose: compose_files(env_files), ..ProgramArguments::default() };
         return Ok(Some(Programs::new(arguments, Some(WORKLOAD.into())).into()));
     }
-    // With `--env-file`, the user cannot mean the example. If there are no clients, the campaign says what is missing.
+    // With `--env-file`, the user means these files. If there are no clients, the campaign says what is missing.
     if !env_files.is_empty() || settings.has_dacapo_keys {
         return Ok(Some(subject));
     }
@@ -132,7 +136,7 @@ fn detect_compose(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let mut files = compose_files(env_files);
     files.extend(error.split(':').next().filter(|file| Path::new(file).is_file()).map(str::to_owned));
     if files.iter().any(|file| may_mention_dacapo(file)) {
-        return Err(Usage::error(format!("{error}\nTo run the example instead, name it: `dacapo sim bank`")));
+        return Err(Usage::error(error));
     }
     Ok(None)
 }
@@ -158,9 +162,22 @@ pub(super) fn of_compose_files(env_files: &[String]) -> anyhow::Result<Option<Su
     Ok(None)
 }
 
-/// Whether a command that names no scenario would run the example here.
-pub(super) fn is_absent() -> bool {
-    detect(&[]).is_ok_and(|project| project.is_none())
+/// The error for a folder without a project. It names the projects right below, and a compose file that needs flags.
+pub(super) fn missing() -> anyhow::Error {
+    let folders = fs::read_dir(".").into_iter().flatten().flatten().map(|entry| PathBuf::from(entry.file_name()));
+    let projects: BTreeSet<PathBuf> = folders.filter(|folder| folder.join(WORKLOAD).is_file()).collect();
+    let advice = if Path::new(WORKLOAD).is_file() {
+        format!("put the scripts beside {WORKLOAD} into {SERVICES}/, or name its programs in a line `{FLAGS_PREFIX} …`")
+    } else if !projects.is_empty() {
+        format!("change to {}", super::list_some(projects.iter().map(|folder| super::quote(folder.display()))))
+    } else if let Some(file) = compose_files(&[]).first() {
+        format!("to test {file}, add `--test COMMAND`")
+    } else {
+        "make one with `dacapo new`, or use --services or --program; `cargo test` tests services in Rust".to_owned()
+    };
+    Usage::error(format!(
+        "this folder has no project to test; {advice}\nTo run the example, name it: `dacapo sim bank`, or `--scenario bank` for a seed"
+    ))
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ use dacapo_harness::{
         detailed::DetailedRuns,
         end::CampaignEnd,
         examination::Examination,
-        policy::{Needs, Policy},
         pulse::Pulse,
         result::{FinishedRun, SeedFailure, SeedResult},
         tally::Tally,
@@ -215,8 +214,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         view::show_run(terminal, &path)?;
     }
     let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
-    let fails_for_gaps = Policy::strict_if(is_strict).fails(Needs::GAP);
-    let is_refused = fails_for_gaps && other_run.is_some() && exit == Exit::Passed;
+    let is_refused = is_strict && other_run.is_some() && exit == Exit::Passed;
     Ok(if is_refused { Exit::Inconclusive } else { exit })
 }
 

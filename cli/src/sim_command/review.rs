@@ -15,11 +15,7 @@ use dacapo_core::readable::readable;
 use dacapo_harness::{
     BugBase,
     bugbase::{Added, standing::Standing},
-    campaign::{
-        detailed::{Depth, DetailedRuns},
-        result::SeedResult,
-        tally::Tally,
-    },
+    campaign::{detailed::DetailedRuns, result::SeedResult, tally::Tally},
     finding::{Identity, State},
 };
 
@@ -58,7 +54,7 @@ impl Review {
         for result in all.iter().filter_map(Earlier::failure) {
             if position_of_same(subject, tally, result)?.is_none() {
                 let mut result = result.clone();
-                stories::explain(&mut result, subject, detailed, Depth::Needs);
+                stories::explain(&mut result, subject, detailed);
                 tally.add_saved(result);
             }
         }

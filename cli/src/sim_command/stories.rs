@@ -5,11 +5,7 @@
 
 use dacapo_harness::{
     Plan,
-    campaign::{
-        detailed::{Depth, DetailedRuns},
-        result::SeedResult,
-        tally::Tally,
-    },
+    campaign::{detailed::DetailedRuns, properties::is_of_bus, result::SeedResult, tally::Tally},
     report::Telling,
 };
 
@@ -19,27 +15,32 @@ use crate::subject::Subject;
 /// Decides how much the workers explain themselves.
 pub(super) fn for_workers(arguments: &SimArguments, subject: &Subject) -> Telling {
     let is_for_journal = arguments.share.partition.is_some() && subject.is_programs();
-    let is_left_to_workers = arguments.keep_going || subject.has_test() || is_for_journal;
-    if is_left_to_workers { Telling::Story } else { Telling::Brief }
+    if subject.has_test() {
+        Telling::Story
+    } else if arguments.keep_going || is_for_journal {
+        Telling::OneRun
+    } else {
+        Telling::Brief
+    }
 }
 
 /// Explains the violations that workers have left unexplained.
-pub(super) fn explain_all(tally: &mut Tally, config: &CampaignConfig, shrinks: bool, runs: &DetailedRuns) {
+pub(super) fn explain_all(tally: &mut Tally, config: &CampaignConfig, runs: &DetailedRuns) {
     if config.telling != Telling::Brief {
         return;
     }
-    let depth = if shrinks { Depth::OneRun } else { Depth::EachFault };
     for result in &mut tally.failed {
-        explain(result, &config.subject, runs, depth);
+        explain(result, &config.subject, runs);
     }
 }
 
-/// Adds a story to a violation that has none. If the run for it fails in another way, the result stays as it is.
-pub(super) fn explain(result: &mut SeedResult, subject: &Subject, runs: &DetailedRuns, depth: Depth) {
+/// Adds a story to a violation that has none. If the run for it fails in another way, the result stays as it is,
+/// unless that shows a bug of the bus, which the first run may have trusted.
+pub(super) fn explain(result: &mut SeedResult, subject: &Subject, runs: &DetailedRuns) {
     let Some(violated) = result.violated().filter(|violated| !violated.has_story()) else { return };
     let (Ok(plan), Ok(runner)) = (Plan::from_json(&violated.plan), subject.runner()) else { return };
-    if let Ok(run) = runs.of(&*runner, &plan, result.engine, depth)
-        && run.result.failed() == result.failed()
+    if let Ok(run) = runs.of(&*runner, &plan, result.engine, Telling::OneRun)
+        && (run.result.failed() == result.failed() || run.result.failed().is_some_and(is_of_bus))
     {
         result.take_violation(run.result.clone());
     }

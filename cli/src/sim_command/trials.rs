@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{finding::Verdict, readable::readable};
+use dacapo_core::readable::readable;
 use dacapo_harness::{
     Plan,
     campaign::{end::CampaignEnd, result::SeedResult, tally::Tally},
@@ -137,13 +137,6 @@ pub(crate) fn finding_label(result: &SeedResult) -> Option<String> {
 pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
     // Statics suffice, because the workers of trials are threads of the campaign's process.
     static EXPLAINED: Mutex<Vec<(u64, Identity)>> = Mutex::new(Vec::new());
-    static LENIENT: Mutex<Vec<(u64, (String, Verdict))>> = Mutex::new(Vec::new());
-    // A *lenient* finding is one that only warns, unless the campaign is strict.
-    if let Some(finding) = result.lenient_finding() {
-        let mut reported = LENIENT.lock().unwrap_or_else(PoisonError::into_inner);
-        reported.push((result.seed, finding.clone()));
-        return !reported.iter().any(|(seed, earlier)| *seed < result.seed && earlier == finding);
-    }
     // The properties of every program, such as `no_panic`, are grouped by their messages.
     let Some(identity) = result.occurrence().map(|it| it.identity).filter(|it| it.route.is_some()) else {
         return true;

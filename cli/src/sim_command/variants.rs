@@ -19,7 +19,7 @@ pub(super) fn save(
 ) -> anyhow::Result<()> {
     let CampaignInfo { subject, profile, bug, .. } = *info;
     let replay_seed = |it: &Origin| {
-        let run = SeedRun { seed: it.seed, subject, profile, engine: it.engine, is_strict: it.is_strict, bug };
+        let run = SeedRun { seed: it.seed, subject, profile, engine: it.engine, bug };
         format!("{} replay {}{}", program(), it.seed, masked_flags(&run.flags().concat()))
     };
     // A campaign that keeps its bugs elsewhere has no such directory.

@@ -1,4 +1,4 @@
-//! Whoever follows the advice of a pattern is rid of its cause. `recorded_lenient` tries that for a deadlock.
+//! Whoever follows the advice of a pattern is rid of its cause. `recorded_errors` tries that for a deadlock.
 
 #![cfg(target_os = "linux")]
 

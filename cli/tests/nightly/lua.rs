@@ -58,8 +58,8 @@ fn a_bug_is_reported_in_folders_with_spaces_and_where_nothing_can_be_saved() {
 }
 
 #[test]
-fn a_violation_that_needs_a_new_fault_is_a_warning_with_its_story_and_its_command() {
-    let scratch = Scratch::new("lua-calls-new-faults");
+fn a_violation_that_needs_a_stored_error_is_told_with_that_fault() {
+    let scratch = Scratch::new("lua-calls-stored-error");
     let in_doubt = r#"bus:send("LetterInDoubt", key, true, nil, {})"#;
     let sends_again = "bus:call('mail', key, { path = '/letters', json = { to = key }, answer = 'Other' })";
     let script = include_str!("../suite/lua/calls/services/welcome.lua").replace(in_doubt, sends_again);
@@ -68,16 +68,9 @@ fn a_violation_that_needs_a_new_fault_is_a_warning_with_its_story_and_its_comman
     let dacapo = |line: &str| run(scratch.path(), &line.split_whitespace().collect::<Vec<_>>());
     let campaign = "sim --services . --workload workload.lua --seed 17 --seeds 2 --engine event --no-shrink";
 
-    let warned = dacapo(campaign);
-    let text = stdout(&warned).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(code(&warned), 0, "{text}");
-    for words in ["a new kind of fault would fail", "gets a second letter", "the stored 500"] {
-        assert!(text.contains(words), "{words}: {text}");
-    }
-    let (_, replay) = text.split_once(" replay ").expect("it has a command");
-    let (replay, _) = replay.split_once("--strict").expect("that is strict");
-    assert_eq!(code(&dacapo(&format!("replay {replay} --strict"))), 1);
-
-    assert_eq!(code(&dacapo(&format!("{campaign} --strict"))), 1);
-    assert_eq!(code(&dacapo(campaign)), 0, "the saved bug fails no lenient campaign");
+    let failed = dacapo(campaign);
+    let text = stdout(&failed).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(code(&failed), 1, "{text}");
+    assert!(text.contains("gets a second letter") && text.contains("the stored 500"), "{text}");
+    assert_eq!(code(&dacapo(&format!("{campaign} --without outside-fails"))), 0);
 }

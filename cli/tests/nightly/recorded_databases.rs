@@ -45,10 +45,10 @@ fn over_tls_two_routes_race_for_their_table_and_an_update_alone_is_no_read() {
 }
 
 #[test]
-fn without_counters_a_table_that_may_be_read_fails_only_a_strict_campaign() {
-    for (flags, code) in [(&["-n", "1"][..], 0), (&["-n", "1", "--strict"], 1)] {
+fn without_counters_a_table_that_may_be_read_is_a_gap() {
+    for (flags, code) in [(&["-n", "1"][..], 0), (&["-n", "1", "--strict"], 3)] {
         let Some(found) = races("uncounted", WITHOUT_COUNTERS, "-X POST app/view", flags) else { return };
-        assert_prints(&found, code, &["no_row_differs", "only with --strict: `likes`", "has no counters"]);
+        assert_prints(&found, code, &["no_row_differs", "is only a gap: `likes`", "has no counters"]);
     }
 }
 
@@ -64,9 +64,5 @@ fn a_table_is_state_whatever_hides_its_read() {
     let requests = format!("-X POST 'app/{{{}}}'", routes.join(","));
     let Some(found) = races("hidden", "", &requests, &["-n", "1"]) else { return };
     assert_prints(&found, 1, &["6 writes", "VIOLATED as_if_in_turn", "`likes`: n is 11"]);
-    assert!(
-        !found.1.contains("a difference is only a warning") && !found.1.contains("only with --strict:"),
-        "{}",
-        found.1
-    );
+    assert!(!found.1.contains("a difference is only a warning") && !found.1.contains("is only a gap:"), "{}", found.1);
 }

@@ -38,9 +38,8 @@ fn a_second_comment_invitation_or_instalment_is_no_finding_and_a_second_mail_war
 }
 
 #[test]
-fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_as_any_finding() {
+fn a_stale_read_is_replayed_accepted_and_fixed_as_any_finding() {
     let Some(guild) = Guild::with_test("stale", "post comment; curl -s app/cached") else { return };
-    assert_prints(&guild.run("sim --no-shrink"), 0, &["reads_are_fresh"]);
     assert_prints(&guild.run("sim --strict --profile calm"), 0, &[]);
     let (found, expected) = (guild.strict(), ["VIOLATED reads_are_fresh", "GET /cached", "Pattern: stale cache"]);
     assert_prints(&found, 1, &expected);
@@ -67,7 +66,6 @@ fn a_read_may_count_use_something_up_or_be_stale_for_a_moment() {
 fn a_burst_may_be_shed_but_must_not_deadlock_drain_or_end_a_service() {
     let test = "post comment; curl -s app/notes app/pool/nested app/pool/fragile app/pool/missing";
     let Some(guild) = Guild::with_test("burst", test) else { return };
-    assert_prints(&guild.run("sim --no-shrink"), 0, &["recovers_from_burst"]);
     assert_prints(&guild.strict(), 1, &["Pattern: pool deadlock", "Pattern: leak", "ended by itself with code 7"]);
     guild.fix();
     assert_prints(&guild.strict(), 0, &[]);

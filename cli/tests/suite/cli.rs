@@ -45,7 +45,7 @@ fn what_cannot_be_understood_ends_with_two() {
         &["sim", "--seeds", "-1"],
         &["sim", "--time", "90"],
         &["sim", "nothing"],
-        &["sim", "--profile", "nothing"],
+        &["sim", "bank", "--profile", "nothing"],
         &["sim", "--engine", "tornado"],
         &["sim", "--until-covered", "soon"],
         &["bugs", "planted", "--campaigns", "0"],
@@ -71,7 +71,7 @@ fn what_cannot_be_understood_ends_with_two() {
 fn a_seed_is_decimal_hexadecimal_or_a_commit() {
     let scratch = Scratch::new("seeds");
     let fingerprint = |seed: &str| {
-        let output = run(scratch.path(), &["replay", seed, "--profile", "calm", "--json"]);
+        let output = run(scratch.path(), &["replay", seed, "--scenario", "bank", "--profile", "calm", "--json"]);
         assert_eq!(code(&output), 0, "{output:?}");
         last_line(&stdout(&output))["fingerprint"].clone()
     };
@@ -89,7 +89,7 @@ fn last_line(stdout: &str) -> serde_json::Value {
 #[test]
 fn json_lines_end_with_the_summary() {
     let scratch = Scratch::new("json");
-    let output = run(scratch.path(), &["sim", "--seeds", "2", "--profile", "calm", "--json"]);
+    let output = run(scratch.path(), &["sim", "bank", "--seeds", "2", "--profile", "calm", "--json"]);
     assert_eq!(code(&output), 0, "{output:?}");
     let text = stdout(&output);
     for line in text.lines() {
@@ -111,7 +111,7 @@ fn json_lines_end_with_the_summary() {
 fn a_campaign_says_the_same_however_many_workers_it_has() {
     let scratch = Scratch::new("jobs");
     let fingerprint = |jobs: &str| {
-        let output = run(scratch.path(), &["sim", "-n", "3", "--seed", "7", "-j", jobs, "--json"]);
+        let output = run(scratch.path(), &["sim", "bank", "-n", "3", "--seed", "7", "-j", jobs, "--json"]);
         assert_eq!(code(&output), 0, "{output:?}");
         last_line(&stdout(&output))["fingerprint"].clone()
     };
@@ -121,7 +121,7 @@ fn a_campaign_says_the_same_however_many_workers_it_has() {
 #[test]
 fn seeds_are_written_down_before_they_run() {
     let scratch = Scratch::new("written");
-    run(scratch.path(), &["sim", "-n", "2", "--seed", "5", "--profile", "calm"]);
+    run(scratch.path(), &["sim", "bank", "-n", "2", "--seed", "5", "--profile", "calm"]);
     let seeds = fs::read_to_string(scratch.path().join(".dacapo/seeds.jsonl")).expect("is written");
     let seeds: Vec<u64> = seeds
         .lines()
@@ -168,7 +168,7 @@ fn what_cannot_be_shown_or_written_is_refused_with_a_sentence() {
         (&["export", "nothing", "-o", "x.html"], "neither a file nor a recorded run"),
         (&["export", ".", "-o", "x.txt"], ".html, .svg, .dot or .jsonl"),
         (&["diff", "one", "other"], "neither a file nor a recorded run"),
-        (&["sim", "--report", "/dev/null/out"], "cannot write the report to /dev/null/out"),
+        (&["sim", "bank", "--report", "/dev/null/out"], "cannot write the report to /dev/null/out"),
         (&["new", "service", "my shop"], "use letters, digits, - and _"),
         (&["new", "service", "--", "-shop"], "no - at the beginning"),
         (&["new", "service", &"x".repeat(65)], "65 bytes, the limit is 64"),

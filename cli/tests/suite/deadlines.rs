@@ -101,11 +101,20 @@ end)";
 }
 
 #[test]
-fn a_violation_that_needs_the_longer_run_fails_only_if_strict() {
-    let warned = simulated(EXPIRES, "", &CALM);
-    assert_prints(&warned, 0, &["nothing_is_lost", "--strict"]);
-    assert!(!warned.1.contains("never called"), "the longer run has called the handler of Due: {}", warned.1);
-    assert_prints(&simulated(EXPIRES, "", &["--profile", "calm", "--strict"]), 1, &["VIOLATED nothing_is_lost"]);
+fn a_violation_behind_a_late_timer_fails_a_campaign() {
+    assert_prints(&simulated(EXPIRES, "", &CALM), 1, &["VIOLATED nothing_is_lost"]);
+}
+
+#[test]
+fn a_story_has_only_the_jumps_that_fire_a_timer_of_its_id() {
+    let service = r#"
+bus:add_event_listener("Placed", function(_, key) bus:schedule("Due", key, {}, { after = key == "order-1" and 86400 or 600 }) end)
+bus:add_event_listener("Due", function(_, key) bus:send("Expired", key, false, nil, {}) end)"#;
+    let invariant =
+        "bus:invariant('keeps_one', { on = { Expired = function(_, event) assert(event.key ~= 'order-1') end } })";
+    let found = simulated(service, invariant, &CALM);
+    assert_prints(&found, 1, &["VIOLATED keeps_one", "for the timer Due of order-1"]);
+    assert_eq!(found.1.matches("moves all clocks").count() + found.1.matches("other jump").count(), 1, "{}", found.1);
 }
 
 #[test]

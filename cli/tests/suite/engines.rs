@@ -65,7 +65,9 @@ fn all_engines_keep_the_promises_and_fire_every_fault_whose_time_comes() {
         for engine in [Engine::Stack, Engine::Turmoil, Engine::Event] {
             let outcome = carry_out(engine, &plan);
             assert!(outcome.passed(), "{engine:?}, seed {seed}: {:?} {:#?}", outcome.end, outcome.violation);
-            for fault in plan.faults.iter().filter(|fault| matches!(fault.trigger, Trigger::At { .. })) {
+            // A fault of deadlines begins only where a timer or a call waits, and the bank has neither.
+            let timed = plan.faults.iter().filter(|fault| matches!(fault.trigger, Trigger::At { .. }));
+            for fault in timed.filter(|fault| !fault.family.is_of_deadlines()) {
                 let begun = outcome.faults.iter().any(|outcome| outcome.id == fault.id && outcome.begun == 1);
                 assert!(begun, "{engine:?}, seed {seed}: {}", fault.describe());
             }
@@ -94,7 +96,7 @@ proptest! {
 fn the_event_engine_gives_one_fingerprint_in_two_processes() {
     let scratch = Scratch::new("engines");
     let explored = || {
-        let arguments = ["sim", "--engine", "event", "--seeds", "6", "--json"];
+        let arguments = ["sim", "bank", "--engine", "event", "--seeds", "6", "--json"];
         let output = support::run(scratch.path(), &arguments);
         assert_eq!(code(&output), 0, "{}", stdout(&output));
         let lines = stdout(&output);

@@ -78,6 +78,9 @@ fn a_timer_that_holds_no_id_up_beyond_within_is_no_warning() {
     let is_offered = "listeners.Placed = function(key) send('Offered', key) end";
     let beside_a_shorter = "placed = function(key) set('Due', key, 900) set('Soon', key, 300) end
         paid = function(key) bus:cancel(key, 'Due') bus:cancel(key, 'Soon') end";
+    // The order may be open only because this handler has not succeeded yet.
+    let is_behind = "bus:add_rebuild_handler('Paid', function(_, key) redis:set(key, 1) end)
+        listeners.Placed = function(key) if not redis:get(key) then bus:retry('it is not paid') end end";
     let waits = ORDER.replace("within", "waits_after = 'Offered', within");
     for (case, declaration, kind) in [
         (EXPIRES, ORDER.replace("600", "1200").as_str(), "unpaid"),
@@ -86,6 +89,7 @@ fn a_timer_that_holds_no_id_up_beyond_within_is_no_warning() {
         (beside_a_shorter, ORDER, "paid"),
         (&format!("{EXPIRES} {is_offered}"), &waits, "unpaid"),
         (&format!("{IS_CANCELLED} {is_offered}"), &waits, "paid"),
+        (&format!("{IS_CANCELLED} {is_behind}"), ORDER, "paid"),
     ] {
         let text = campaign(case, declaration, kind);
         assert!(!text.contains("`within`"), "{case} {declaration}: {text}");

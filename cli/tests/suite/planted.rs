@@ -207,7 +207,7 @@ fn the_bugs_of_a_cluster_are_found_in_seeds_that_pass_without_them() {
         let found = stdout(&dacapo(&["sim", "-j1", "--seeds", "60", "--bug", name, "--no-shrink"]));
         assert!(violation(&found).0.starts_with(promise), "{name}: {:?}", violation(&found));
         let seed = lines(&found, "summary").pop().expect("the last line")["failed"][0]["seed"].to_string();
-        assert_eq!(code(&dacapo(&["replay", &seed])), 0, "seed {seed} without {name}");
+        assert_eq!(code(&dacapo(&["replay", &seed, "--scenario", "bank"])), 0, "seed {seed} without {name}");
     }
 }
 
@@ -220,13 +220,13 @@ fn the_bug_of_a_follower_is_found_in_a_seed_that_passes_without_it() {
     let found = stdout(&dacapo(&["sim", "-j1", "--seeds", "20", "--bug", name, "--no-shrink"]));
     assert_eq!(violation(&found).0, "follower_holds_a_commit");
     let seed = lines(&found, "summary").pop().expect("the last line")["failed"][0]["seed"].to_string();
-    assert_eq!(code(&dacapo(&["replay", &seed])), 0, "seed {seed} without {name}");
+    assert_eq!(code(&dacapo(&["replay", &seed, "--scenario", "bank"])), 0, "seed {seed} without {name}");
 }
 
 #[test]
 fn without_a_bug_the_same_build_finds_nothing() {
     let scratch = Scratch::new("unplanted");
-    let output = run(scratch.path(), &["sim", "--seeds", "10", "--strict", "--json"]);
+    let output = run(scratch.path(), &["sim", "bank", "--seeds", "10", "--strict", "--json"]);
     assert_eq!(code(&output), 0, "{}", stdout(&output));
 }
 

@@ -10,7 +10,7 @@ const INVARIANT: &str =
     "local function once(order) assert(not order.has_ended, 'ends twice'); order.has_ended = true end
     bus:invariant('paid_or_expired', { on = { Paid = once, Expired = once } })\n";
 
-/// In this seed, a strict campaign finds the README's bug.
+/// This seed finds the README's bug.
 const SIM: &str = "sim --seed 10 --lasting 4s --no-shrink -j1";
 
 fn save(project: &Path, file: &str, text: &str) {
@@ -19,7 +19,7 @@ fn save(project: &Path, file: &str, text: &str) {
     fs::write(file, text).expect("is written");
 }
 
-/// The README's orders with requests at fixed times, not strict, and with this in the place of their invariant.
+/// The README's orders with requests at fixed times, and with this in the place of their invariant.
 fn expiry(name: &str, rule: &str) -> Scratch {
     let scratch = Scratch::new(name);
     save(&scratch, "services/orders.lua", include_str!("../../../examples/expiry/services/orders.lua"));
@@ -43,48 +43,76 @@ fn summary(project: &Path, line: &str, exit: i32) -> Value {
 }
 
 #[test]
-fn a_warning_fails_once_its_advice_is_followed_and_no_rule_changes_the_run() {
+fn a_violation_fails_a_campaign_whose_runs_are_the_same_whether_or_not_it_is_strict() {
     let bare = expiry("policy-bare", "");
-    let fingerprint = summary(&bare, SIM, 0)["fingerprint"].clone();
-    let project = expiry("policy-advice", INVARIANT);
-    let warned = summary(&project, SIM, 0);
-    assert_eq!(warned["fingerprint"], fingerprint);
-    assert_eq!(warned["entries"][0]["level"], "if_strict");
-    assert_eq!(warned["entries"][0]["advice"], "to fail for it, add --strict");
-    says(&project, &format!("{SIM} --faults timer-first --seeds 10"), 1);
-    says(&project, &format!("{SIM} --strict"), 1);
-    says(&project, "replay 10 --lasting 4s --strict", 1);
-}
-
-#[test]
-fn a_timer_that_comes_first_is_not_reported_as_a_broken_clock() {
-    let text = says(&expiry("policy-timer", INVARIANT), &format!("{SIM} --faults timer-first --seeds 10"), 1);
-    assert!(text.contains("needs time to pass") && !text.contains("jump of a clock"), "{text}");
-}
-
-#[test]
-fn a_strict_merge_does_not_pass_what_a_strict_campaign_fails_for() {
-    let project = expiry("policy-merge", INVARIANT);
-    says(&project, &format!("{SIM} --seeds 2 --partition 1/1 --report parts"), 0);
-    says(&project, "bugs merge parts --no-shrink", 0);
-    let merged = summary(&project, "bugs merge parts --no-shrink --strict", 3);
-    assert!(merged["untested"].to_string().contains("would fail a strict campaign"), "{merged}");
-}
-
-#[test]
-fn a_workload_makes_its_campaigns_and_replays_strict() {
-    let project = expiry("policy-workload", &format!("{INVARIANT}-- sim: --strict"));
-    for line in [SIM, "replay 10 --lasting 4s", &format!("{SIM} --services services --workload workload.lua")] {
+    let [plain, strict] = ["", "--strict"].map(|flag| summary(&bare, &format!("{SIM} {flag}"), 0));
+    assert_eq!(plain["fingerprint"], strict["fingerprint"]);
+    let project = expiry("policy-violation", INVARIANT);
+    for line in [SIM, "replay 10 --lasting 4s"] {
         assert!(says(&project, line, 1).contains("VIOLATED paid_or_expired"));
+    }
+    says(&project, &format!("{SIM} --without clock-step"), 0);
+}
+
+#[test]
+fn the_invariants_beside_a_workload_are_loaded_once() {
+    let counted = format!("loads = (loads or 0) + 1 assert(loads == 1) {INVARIANT}");
+    for (name, line) in [("policy-beside", ""), ("policy-required", "require('invariants')\n")] {
+        let project = expiry(name, line);
+        save(&project, "invariants.lua", &counted);
+        assert!(says(&project, SIM, 1).contains("VIOLATED paid_or_expired"));
     }
 }
 
 #[test]
-fn a_strict_seed_has_one_run_and_a_campaign_without_invariants_says_so() {
+fn only_shrinking_finds_out_which_faults_are_needed() {
+    let project = expiry("policy-cost", INVARIANT);
+    let text = says(&project, SIM, 1);
+    assert!(!text.contains("it passes without") && !text.contains("is left out"), "{text}");
+    let bug = &text[text.find("bug-").expect("it is saved")..][..12];
+    assert!(says(&project, &format!("shrink {bug} --time 1ms"), 1).contains("not shrunk"));
+    assert!(says(&project, &format!("shrink {bug}"), 1).contains("needs time to pass"));
+}
+
+#[test]
+fn an_offered_acceptance_matches_with_and_without_shrinking() {
+    for (name, line) in [("policy-accept", SIM.to_owned()), ("policy-accept-small", SIM.replace("--no-shrink", ""))] {
+        let project = expiry(name, INVARIANT);
+        let text = says(&project, &line, 1);
+        let offered = text.lines().find(|line| line.contains("-- accept:")).expect("offers one");
+        assert!(!(line == SIM && offered.contains("\"after\"")), "{offered}");
+        let workload = fs::read_to_string(project.join("workload.lua")).expect("is there");
+        save(&project, "workload.lua", &(workload + &offered.replace(r#""reason": """#, r#""reason": "known""#)));
+        says(&project, &format!("{line} --seeds 10"), 0);
+    }
+}
+
+#[test]
+fn a_timer_that_comes_first_is_not_reported_as_a_broken_clock() {
+    let text = says(
+        &expiry("policy-timer", INVARIANT),
+        &format!("{} --faults timer-first --seeds 10", SIM.replace("--no-shrink", "")),
+        1,
+    );
+    assert!(text.contains("needs time to pass") && !text.contains("jump of a clock"), "{text}");
+}
+
+#[test]
+fn a_workload_makes_its_campaigns_strict() {
+    let never = "bus:workflow('refund', { begins = 'Placed', ends = { 'Paid', 'Expired', 'Refunded' } })\n";
+    let line = "sim --profile calm --lasting 4s --seeds 2";
+    says(&expiry("policy-gap", never), line, 0);
+    let project = expiry("policy-workload", &format!("{never}-- sim: --strict\n"));
+    for flags in ["", "--services services --workload workload.lua"] {
+        assert!(says(&project, &format!("{line} {flags}"), 3).contains("Refunded"));
+    }
+}
+
+#[test]
+fn a_campaign_without_invariants_says_so() {
     let project = expiry("policy-runs", "bus:sometimes('an_event', function() return true end)");
-    assert!(says(&project, &format!("{SIM} --stats"), 0).contains(" as drawn 1 · as if strict 1\n"));
-    let text = says(&project, &format!("{SIM} --stats --strict"), 0);
-    assert!(text.contains(" as drawn 1\n") && text.ends_with("; you have declared no invariant\n"), "{text}");
+    let text = says(&project, SIM, 0);
+    assert!(text.ends_with("; you have declared no invariant\n"), "{text}");
 }
 
 #[test]
@@ -99,7 +127,7 @@ fn the_summary_of_a_new_project_is_short_and_begins_with_its_invariant() {
 }
 
 #[test]
-fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
+fn an_update_that_the_former_release_cannot_read_fails() {
     let scratch = Scratch::new("policy-update");
     says(&scratch, "new service shop", 0);
     let project = scratch.join("shop");
@@ -119,11 +147,10 @@ fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
     save(&project, "services/shop.lua", &former.replace("{ count = count }", "{ count = count, unit = 'kg' }"));
     let sim = "sim --seeds 4 --faults rolling-update --no-shrink -j1";
     save(&project, "services/former/shop.lua", &former);
-    says(&project, &format!("{sim} --strict"), 0);
+    says(&project, sim, 0);
 
     save(&project, "services/former/shop.lua", &former.replace("if not count_of(data) then", "if data.unit then"));
-    assert!(says(&project, sim, 0).contains("WARNING update_parks_no_key would fail a strict campaign"));
-    assert!(says(&project, &format!("{sim} --strict"), 1).contains("VIOLATED update_parks_no_key"));
+    assert!(says(&project, sim, 1).contains("VIOLATED update_parks_no_key"));
 
     // This former release cannot read some of its own events, and the update is the fix.
     let broken =
@@ -131,7 +158,7 @@ fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
     save(&project, "services/former/shop.lua", &broken);
     save(&project, "services/shop.lua", &former);
     fs::remove_dir_all(project.join(".dacapo")).expect("is there");
-    says(&project, &format!("{sim} --strict"), 0);
+    says(&project, sim, 0);
 }
 
 #[test]

@@ -106,7 +106,7 @@ for n in range(9): os.write(file, b'x'); os.fsync(file); os.rename(f'/a/{n}', f'
 }
 
 #[test]
-fn a_folder_that_nobody_has_made_appears_with_a_warning_and_not_if_strict() {
+fn a_folder_that_nobody_has_made_appears_and_is_a_gap() {
     const SCRIPT: &str = "
 import os, socket
 os.makedirs('/made/by/it'); open('/nobodys/file', 'w')
@@ -125,8 +125,7 @@ while True:
         "{warned:?}"
     );
     assert!(!words(&warned).contains("/made"), "{warned:?}");
-    assert!(code(&strict) == 3 && words(&strict).contains("p-0 was refused the directory /nobodys"), "{strict:?}");
-    assert!(words(&strict).contains("FileNotFoundError"), "{strict:?}");
+    assert!(code(&strict) == 3 && words(&strict).contains("p-0 uses the directory /nobodys"), "{strict:?}");
 }
 
 #[test]

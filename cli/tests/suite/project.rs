@@ -46,7 +46,7 @@ fn a_compose_file_that_mentions_dacapo_and_cannot_be_read_is_a_usage_error() {
     save("compose.yaml", "services: [");
     says(&scratch, "sim", 2);
     fs::remove_file(scratch.join("workload.lua")).expect("is there");
-    assert!(says(&scratch, &format!("replay 1 {SHORT}"), 0).contains("this is the example"));
+    assert!(says(&scratch, "sim", 2).contains("to test compose.yaml, add `--test COMMAND`"));
     save("compose.override.yaml", "x-dacapo: { test: ./test }");
     says(&scratch, "sim", 2);
 }
@@ -81,16 +81,21 @@ fn the_replay_of_a_failed_seed_names_the_flags_that_it_lacks() {
     let own = "--services own --workload asks.lua";
     says(&scratch, &format!("sim {own} {SHORT} --seeds 1 --no-shrink --bugs elsewhere"), 1);
 
-    let refused = says(&scratch, "replay 1", 2);
-    let offered = &refused[refused.rfind("replay 1").expect("offers a command")..];
-    for complete in [offered, &format!("replay 1 {own} {SHORT}")] {
-        let repeated = says(&scratch, complete, 1);
-        assert!(repeated.contains("VIOLATED never") && !repeated.contains("lacks"), "{repeated}");
-    }
+    let repeated = says(&scratch, &format!("replay 1 {own} {SHORT}"), 1);
+    assert!(repeated.contains("VIOLATED never") && !repeated.contains("lacks"), "{repeated}");
     assert!(says(&scratch, &format!("replay 1 {own} --profile calm"), 1).contains("it lacks --profile"));
 
-    // Other seeds are the example's, and so is this one once the example has had a campaign.
-    says(&scratch, &format!("replay 2 {SHORT}"), 0);
-    says(&scratch, &format!("sim --seeds 1 {SHORT}"), 0);
-    assert!(!says(&scratch, &format!("replay 1 {SHORT}"), 0).contains("lacks"));
+    // A campaign of another scenario replaces the records.
+    says(&scratch, &format!("sim bank --seeds 1 {SHORT}"), 0);
+    assert!(!says(&scratch, &format!("replay 1 --scenario bank {SHORT}"), 0).contains("lacks"));
+}
+
+#[test]
+fn one_folder_too_high_nothing_passes_and_the_project_is_named() {
+    let scratch = Scratch::new("project-above");
+    assert!(says(&scratch, "sim", 2).contains("`dacapo sim bank`"));
+    says(&scratch, "new service stock", 0);
+    for command in ["sim", "replay 1", "shrink 1"] {
+        assert!(says(&scratch, command, 2).contains("no project to test; change to stock"));
+    }
 }

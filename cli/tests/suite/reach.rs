@@ -257,13 +257,13 @@ fn a_longer_list_gets_more_operations_unless_the_user_says_otherwise_and_stats_h
 #[test]
 fn most_seeds_are_light_and_the_others_are_as_their_profile_says() {
     let scenario = scenario(&long_list("reach-mix", ""));
-    let strict = Profile::swarm().with_new_faults(&scenario).unwrap();
+    let swarm = Profile::swarm();
     let mut light = Vec::new();
     // The seeds 2 and 4 have all faults, but their jumps come late.
     for seed in (1..=100).filter(|seed| ![2, 4].contains(seed)) {
         let draw = |profile: &Profile| Plan::try_draw(&scenario, seed, profile);
-        let plan = Mix::SizedByUser.draw(&scenario, seed, &strict, draw).unwrap();
-        light.extend((plan != draw(&strict).unwrap()).then_some(plan));
+        let plan = Mix::SizedByUser.draw(&scenario, seed, &swarm, draw).unwrap();
+        light.extend((plan != draw(&swarm).unwrap()).then_some(plan));
     }
     assert_eq!((light.len(), light[6].seed), (83, 9));
     let mut with_early_jumps = BTreeSet::new();

@@ -48,7 +48,7 @@ use crate::{
     support::{self, Scratch, code, run, stderr, stdout},
 };
 
-const SUCCESS: &str = "dacapo sim";
+const SUCCESS: &str = "dacapo sim bank --seeds 10";
 const FAILURE: &str = "dacapo sim --bug overdraft-unguarded";
 /// How the report of a failure begins.
 const VIOLATED: &str = "VIOLATED ";
@@ -94,16 +94,15 @@ fn heads<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> Vec<String> {
 fn the_campaign_that_is_shown_prints_what_it_shows() {
     let (scratch, page) = (Scratch::new("readme"), Page::of("docs/reference/campaigns.md"));
     if std::env::var_os("DACAPO_UPDATE_README").is_some() {
-        page.update("success", SUCCESS, &stdout(&run_here(scratch.path(), &["sim"])));
+        page.update("success", SUCCESS, &stdout(&run_here(scratch.path(), &["sim", "bank", "--seeds", "10"])));
     }
     let shown = page.block("success");
     assert_eq!(shown[0], format!("$ {SUCCESS}"));
-    let output = run(scratch.path(), &["sim", "--seeds", "3"]);
+    let output = run(scratch.path(), &["sim", "bank", "--seeds", "10"]);
     assert_eq!(code(&output), 0, "{output:?}");
     let printed = stdout(&output);
     assert_eq!(heads(&shown[1..]), heads(printed.lines()), "{printed}");
-    let verdict = printed.lines().last().expect("it prints something").replace("3 seeds", "100 seeds");
-    assert_eq!(shown.last(), Some(&verdict));
+    assert_eq!(shown.last().map(String::as_str), printed.lines().last());
 }
 
 #[test]
@@ -238,7 +237,8 @@ fn only_unoptimised_builds_say_that_they_are() {
         let binary = target.join(profile).join("dacapo");
         fs::create_dir(target.join(profile)).expect("can be made");
         fs::hard_link(env!("CARGO_BIN_EXE_dacapo"), &binary).expect("can be linked");
-        let output = std::process::Command::new(binary).args(["sim", "--seeds", "1"]).current_dir(&*target).output();
+        let output =
+            std::process::Command::new(binary).args(["sim", "bank", "--seeds", "1"]).current_dir(&*target).output();
         stdout(&output.expect("starts")).contains("unoptimised, and slow; the fast one is `cargo run --release")
     });
     assert_eq!(says_so, [true, true, false]);

@@ -46,8 +46,8 @@ fn another_user_races_for_an_invitation_unless_it_is_personal() {
                 for it in ann bob; do curl -sH \"X-Guest: who=$it\" app/members; done";
     let expected = ["VIOLATED as_if_in_turn", "another user's POST /join", "ann bob"];
     // A personal invitation has the same race, but only its owner can use it twice.
-    let by_owner = ["was sent twice at once", "failed: POST /join (one_is_refused)"];
-    let modes = [("bug", 1, &expected[..]), ("twin", 0, &[]), ("personal", 1, &by_owner)];
+    let by_owner = ["was sent twice at once", "POST /join is in doubt: one_is_refused"];
+    let modes = [("bug", 1, &expected[..]), ("twin", 0, &[]), ("personal", 3, &by_owner)];
     assert_society("users", test, repeats(&modes[..1], &modes));
 }
 
@@ -93,10 +93,14 @@ fn a_route_with_only_a_copy_that_changes_nothing_is_not_raced() {
 }
 
 #[test]
-fn a_wrong_pin_that_is_not_counted_fails_only_a_strict_campaign() {
+fn a_wrong_pin_that_is_not_counted_is_a_lost_update() {
     let modes = ["plain", "locked"];
     for &mode in repeats(&modes[..1], &modes) {
         let Some((code, text)) = races_of_cards("pin", mode, "unlock/1?pin=1234,unlock/1?pin=4711") else { return };
-        assert_eq!((code, text.contains("would fail `sim --strict`")), (0, mode == "plain"), "{text}");
+        assert_eq!(
+            (code, text.contains("VIOLATED as_if_in_turn")),
+            (i32::from(mode == "plain"), mode == "plain"),
+            "{text}"
+        );
     }
 }

@@ -16,12 +16,11 @@ fn a_copy_must_heed_its_key_but_may_repeat_a_call_that_reads_make_too() {
 }
 
 #[test]
-fn a_stale_read_fails_a_strict_campaign_and_is_named_by_a_lenient_one_until_it_is_fixed() {
+fn a_stale_read_fails_a_campaign_until_it_is_fixed() {
     const TRIAL: &str = "sim --no-shrink --seed 4";
     let Some(guild) = Guild::with_test("stale-trial", "post comment; curl -s app/cached") else { return };
-    assert_prints(&guild.run(TRIAL), 0, &["Pattern: stale cache", "would fail `sim --strict`"]);
-    let found = guild.run(&format!("{TRIAL} --strict --bugs strict"));
-    assert_prints(&found, 1, &["VIOLATED reads_are_fresh", "GET /cached"]);
+    let found = guild.run(&format!("{TRIAL} --bugs found"));
+    assert_prints(&found, 1, &["VIOLATED reads_are_fresh", "GET /cached", "Pattern: stale cache"]);
     guild.fix();
     assert_prints(&guild.run(TRIAL), 0, &["1 circumstance", "every property held"]);
 }
@@ -30,6 +29,6 @@ fn a_stale_read_fails_a_strict_campaign_and_is_named_by_a_lenient_one_until_it_i
 fn a_burst_finds_the_deadlock_of_a_pool() {
     let test = "post comment; curl -s app/notes app/pool/nested app/pool/fragile app/pool/missing";
     let Some(guild) = Guild::with_test("burst-trial", test) else { return };
-    let found = guild.run("sim --no-shrink --strict --seed 11");
+    let found = guild.run("sim --no-shrink --seed 11");
     assert_prints(&found, 1, &["VIOLATED recovers_from_burst", "Pattern: pool deadlock"]);
 }

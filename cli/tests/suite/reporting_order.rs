@@ -65,20 +65,22 @@ fn programs_are_reported_first_and_shrunk_for_a_few_runs_from_which_shrink_goes_
     let (before_seeds, _) = progress.split_once(&format!("That is the run of {id}")).expect(&progress);
     assert!(before_seeds.contains("VIOLATED few") && !before_seeds.contains("failed seed"), "{progress}");
 
-    let (progress, _) = failing(&shop, &format!("shrink {id} --time 1ms"));
-    assert!(progress.contains("operations") && !progress.contains("24 operations"), "{progress}");
+    let (_, report) = failing(&shop, &format!("shrink {id} --time 1ms"));
+    assert!(report.contains("not shrunk") && report.contains("operations"), "{report}");
+    assert!(!report.contains("24 operations"), "{report}");
 }
 
 #[test]
-fn faults_are_left_out_one_by_one_only_without_shrinking() {
-    let tried_without_faults = |flags: &str| {
-        let line = format!("sim --seed 1 --faults slow-pair --lasting 1s --json{flags}");
+fn a_replay_leaves_faults_out_one_by_one_and_a_campaign_does_not() {
+    let tried_without_faults = |verb: &str| {
+        let line = format!("{verb} --faults slow-pair --lasting 1s --json");
         let (_, objects) = failing(&shop(Scratch::new("telling-faults")), &line);
         let violation = &lines(&objects, "violation")[0]["violation"];
         assert!(violation["story"].as_array().is_some_and(|story| !story.is_empty()), "{violation}");
         violation["without_faults"].as_bool()
     };
-    assert_eq!([" --no-shrink", ""].map(tried_without_faults), [Some(true), None]);
+    let verbs = ["replay 1", "sim --seed 1 --no-shrink", "sim --seed 1"];
+    assert_eq!(verbs.map(tried_without_faults), [Some(true), None, None]);
 }
 
 #[test]

@@ -318,13 +318,11 @@ fn a_write_is_called_lost_only_if_no_rebuild_makes_it() {
 }
 
 #[test]
-fn a_bare_campaign_tests_the_project_of_its_folder_and_elsewhere_says_that_it_is_the_example() {
+fn a_bare_campaign_tests_the_project_of_its_folder() {
     let project = Project::of("bare", PURSES, WORKLOAD);
     let bare = SIM.replace(" --services services --workload workload.lua", "");
     assert!(project.says(&format!("{bare} --no-shrink"), 1).contains("VIOLATED"));
     assert!(project.says("sim bank --seeds 1", 0).contains("no_overdraft"));
-    fs::remove_file(project.0.join("workload.lua")).expect("is there");
-    assert!(stderr(&project.run("sim --seeds 1")).starts_with("this is the example"));
 }
 
 #[test]

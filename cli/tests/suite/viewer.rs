@@ -79,7 +79,7 @@ async fn path(browser: &mut Browser) -> String {
 #[test]
 fn a_person_finds_their_way_with_mouse_and_keys() {
     in_browser("viewer-paths", async |scratch, browser| {
-        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--view"]);
+        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--scenario", "bank", "--view"]);
         let log = format!("{}/in/replay-{SEED}", viewer.url);
 
         // Why was a transfer rejected? The filter box, the event, its payload.
@@ -160,7 +160,7 @@ fn a_person_finds_their_way_with_mouse_and_keys() {
 #[test]
 fn a_run_is_stepped_through_and_its_pages_are_sound() {
     in_browser("viewer-run", async |scratch, browser| {
-        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--view"]);
+        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--scenario", "bank", "--view"]);
         let run = format!("{}/run/replay-{SEED}", viewer.url);
         browser.go(&format!("{run}?step=200")).await;
         let here = "Number(document.querySelector('.row.on, .row.here').dataset.step)";
@@ -200,7 +200,7 @@ fn a_run_is_stepped_through_and_its_pages_are_sound() {
 #[test]
 fn a_run_shows_what_writes_demanded_what_was_checked_and_every_way_of_its_money() {
     in_browser("viewer-demands", async |scratch, browser| {
-        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--view"]);
+        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--scenario", "bank", "--view"]);
         let (run, log) = (format!("{}/run/replay-{SEED}", viewer.url), format!("{}/in/replay-{SEED}", viewer.url));
         let trace = scratch.path().join(format!(".dacapo/runs/replay-{SEED}/trace.jsonl"));
         let trace = std::fs::read_to_string(trace).expect("is recorded");
@@ -296,7 +296,7 @@ fn a_page_that_stands_alone_needs_nobody() {
     in_browser("viewer-alone", async |scratch, browser| {
         {
             // Recorded by showing it.
-            let _viewer = Viewer::start(scratch.path(), &["replay", SEED, "--view"]);
+            let _viewer = Viewer::start(scratch.path(), &["replay", SEED, "--scenario", "bank", "--view"]);
         }
         let export = |name: &str| {
             let output = run(scratch.path(), &["export", &format!("replay-{SEED}"), "-o", name]);
@@ -483,7 +483,9 @@ fn pictures_of_the_manual_are_what_their_command_makes(scratch: &Scratch) {
 #[test]
 fn the_first_difference_of_two_runs_is_shown() {
     in_browser("viewer-compare", async |scratch, browser| {
-        for arguments in [vec!["replay", SEED, "--view"], vec!["replay", "5", "--view"]] {
+        for arguments in
+            [vec!["replay", SEED, "--scenario", "bank", "--view"], vec!["replay", "5", "--scenario", "bank", "--view"]]
+        {
             let _recorded = Viewer::start(scratch.path(), &arguments);
         }
         let viewer = Viewer::start(scratch.path(), &["view", ".dacapo/runs", "--listen", "127.0.0.1:0"]);

@@ -89,7 +89,7 @@ fn a_promise_in_rust_sees_the_events_of_the_bus() {
 }
 
 #[test]
-fn a_month_passes_for_programs_and_a_failing_tick_is_a_warning() {
+fn a_month_passes_for_programs_and_a_tick_that_always_fails_is_a_violation() {
     const SCRIPT: &str = r#"bus:register("later")
 bus:add_event_listener("Asked", function(_, key) bus:schedule("Due", key, {}, { after = 29 * 86400 }) end)
 bus:every(86400, "sweep", function() error("it fails") end)"#;
@@ -100,8 +100,15 @@ bus:sometimes("due", function(event) return event.type == "Due" end)"#;
     std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/later.lua", SCRIPT);
     let flags = ["--services", "services", "--profile", "calm", "--seeds", "1"];
+    let Some(failed) = simulated_with(&trial, &[WORKLOAD, MONTH].concat(), &flags) else { return };
+    assert_prints(
+        &failed,
+        1,
+        &["VIOLATED ticks_succeed", "had let 30 days pass", "a tick of the timer sweep of later failed in its handler"],
+    );
+    trial.write("services/later.lua", &SCRIPT.replace(r#"error("it fails")"#, ""));
     let Some(passed) = simulated_with(&trial, &[WORKLOAD, MONTH].concat(), &flags) else { return };
-    assert_prints(&passed, 0, &["WARNING", "a tick of the timer sweep of later failed in its handler"]);
+    assert_prints(&passed, 0, &["passed"]);
 }
 
 #[test]

@@ -60,6 +60,14 @@ bus:sometimes("a replaced log", function(it) return it.type == "said" and it.tex
 }
 
 #[test]
+fn the_second_seed_of_a_default_campaign_has_a_restore() {
+    const WORKLOAD: &str = r#"bus:outside("psp", function() return 201, {} end)"#;
+    let flags = ["--program", "shop=PYTHON shop.py", "--seed", "2"];
+    let Some(passed) = simulated(&Trial::of("bus-default-restore"), CHARGES, WORKLOAD, &flags) else { return };
+    assert_prints(&passed, 0, &["restore 1"]);
+}
+
+#[test]
 fn a_call_with_its_key_in_another_header_meets_the_faults_and_keeps_the_named_headers() {
     const WORKLOAD: &str = r#"
 bus:outside("psp", function(call)

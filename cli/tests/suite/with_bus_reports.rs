@@ -85,7 +85,7 @@ fn a_tick_that_always_fails_is_a_violation_in_python_and_one_that_recovers_is_no
 }
 
 #[test]
-fn an_emit_after_its_step_fails_a_strict_campaign() {
+fn an_emit_after_its_step_fails_a_campaign() {
     let Some(subject) = Subject::in_python("late") else { return };
     let late = "asyncio.get_running_loop().call_later(0.1, step.emit, 'Noted', event.key); step.emit";
     let failed = subject.with("counts.py", "step.emit", late);

@@ -25,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// A campaign that goes on for long.
 fn long_campaign(scratch: &Path, jobs: &str) -> Child {
     support::dacapo(scratch)
-        .args(["sim", "--seeds", "100000", "--jobs", jobs, "--json"])
+        .args(["sim", "bank", "--seeds", "100000", "--jobs", jobs, "--json"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -230,16 +230,16 @@ fn the_number_of_a_seed_says_which_engine_runs_it_and_replays_run_the_same() {
         assert_eq!(code(&output), 0, "{output:?}");
         stdout(&output).lines().map(|line| serde_json::from_str(line).expect("is an object")).collect()
     };
-    let both = lines(&["sim", "--seed", "9", "--seeds", "2", "--profile", "calm", "--json"]);
+    let both = lines(&["sim", "bank", "--seed", "9", "--seeds", "2", "--profile", "calm", "--json"]);
     let seeds: Vec<&Value> = both.iter().filter(|line| line["kind"] == "seed").collect();
     assert_eq!(seeds.iter().map(|line| line["engine"].as_str()).collect::<Vec<_>>(), [Some("event"), Some("stack")]);
     for line in seeds {
         let seed = line["seed"].to_string();
-        let replayed = lines(&["replay", &seed, "--profile", "calm", "--json"]);
+        let replayed = lines(&["replay", &seed, "--scenario", "bank", "--profile", "calm", "--json"]);
         assert_eq!(replayed.last().expect("there is one")["fingerprint"], line["fingerprint"], "seed {seed}");
     }
     let one = |engine: &str| {
-        let lines = lines(&["sim", "--seed", "10", "--profile", "calm", "--engine", engine, "--json"]);
+        let lines = lines(&["sim", "bank", "--seed", "10", "--profile", "calm", "--engine", engine, "--json"]);
         let summary = lines.last().expect("there is one").clone();
         assert_eq!(summary["seeds"], 1, "who names a seed means that one");
         summary["fingerprint"].clone()
@@ -252,8 +252,10 @@ fn the_number_of_a_seed_says_which_engine_runs_it_and_replays_run_the_same() {
 fn a_campaign_says_which_rule_ended_it() {
     let scratch = Scratch::new("ended");
     let ended = |arguments: &[&str]| {
-        let output =
-            run(scratch.path(), &[&["sim", "--profile", "calm", "--engine", "event", "--json"], arguments].concat());
+        let output = run(
+            scratch.path(),
+            &[&["sim", "bank", "--profile", "calm", "--engine", "event", "--json"], arguments].concat(),
+        );
         (code(&output), summary(&stdout(&output))["ended"].as_str().map(str::to_owned))
     };
     assert_eq!(ended(&["--seeds", "3"]), (0, Some("seeds_done".to_owned())));

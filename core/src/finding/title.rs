@@ -13,6 +13,7 @@ pub(super) fn for_finding(finding: &Finding) -> String {
         Verdict::NoErrorInRace => format!("Server error after a race in {route}"),
         Verdict::NoErrorInTurn if *kind != TrialKind::Swapped => format!("Server error without any fault in {route}"),
         Verdict::CallTimesOut => format!("Call without a timeout in {route}"),
+        Verdict::PaidOnce => format!("Payment repeated without an idempotency key {}", occasion(*kind, route)),
         Verdict::StartsAgain => format!("No start of {host} after a power cut in {route}"),
         Verdict::ConfirmedIsDone | Verdict::NoCallDropped => format!("{harm} although {route} was confirmed"),
         Verdict::AgainAsOnce => format!("{harm} when {route} is sent again"),

@@ -45,6 +45,7 @@ pub enum Verdict {
     RefusesWithError,
     JobRunsOnce,
     JobIsResumed,
+    PaidOnce,
 }
 
 /// What a verdict means for a campaign.
@@ -53,8 +54,9 @@ pub enum Verdict {
 #[non_exhaustive]
 pub enum Severity {
     Violation,
-    /// It would be a violation in a strict campaign.
-    IfStrict,
+    /// It states a doubt, which makes a strict campaign inconclusive.
+    #[serde(alias = "if_strict")]
+    Gap,
     Warning,
 }
 
@@ -84,6 +86,9 @@ impl Verdict {
             Self::OneIsRefused => ("one_is_refused", "of two requests that exclude each other, one is refused"),
             Self::CallTimesOut => ("call_times_out", "a call to a silent provider is given up within 2 minutes"),
             Self::NoCallDropped => ("no_call_dropped", "a call that fails is repeated, or its failure shows"),
+            Self::PaidOnce => {
+                ("paid_once", "a payment whose outcome is unknown is repeated only with its idempotency key")
+            }
             Self::StartsAgain => ("starts_again", "a program that was stopped can start again"),
             Self::AgainAsOnce => {
                 ("again_as_once", "a request that names its intent has its effect once, also if it is sent again")

@@ -1,4 +1,4 @@
-//! Finds a periodic job whose ticks always fail. That fails only a strict campaign; other campaigns warn of each failure.
+//! Finds a periodic job whose ticks always fail.
 //!
 //! A program may fail for a while because of what it calls. So a timer breaks the promise only if it has reported an error or
 //! a refusal that no fault excuses, and none of its ticks has taken effect. An instance records the first tick that succeeds
@@ -13,8 +13,8 @@ use dacapo_core::{
     trace::{Record, What},
 };
 
-use super::RECOVERY_TIME_US;
 use crate::{
+    handlers_succeed::RECOVERY_TIME_US,
     kinds::Kinds,
     property::{Moment, Promise, Property, Verdict},
 };
@@ -25,12 +25,9 @@ const PROMISE: Promise = Promise {
     source: "docs/guides/python-and-typescript.md",
 };
 
-/// Returns the properties of a scenario, with this one added if the campaign is strict.
-pub fn added_to(mut properties: Vec<Box<dyn Property>>, is_strict: bool) -> Vec<Box<dyn Property>> {
-    if is_strict {
-        properties.push(Box::<TicksSucceed>::default());
-    }
-    properties
+/// The property `ticks_succeed`.
+pub fn property() -> Box<dyn Property> {
+    Box::<TicksSucceed>::default()
 }
 
 #[derive(Debug, Default)]

@@ -180,7 +180,7 @@ mod tests {
             }
             run.push("bus", What::LogReplaced { as_of: 0, position: Position::ZERO });
         }
-        let mut promise = OneKeyPerIntent::with_own_keys();
+        let mut promise = OneKeyPerIntent::default();
         run.records().iter().try_for_each(|record| promise.follow(record)).err().map(|violation| violation.message)
     }
 

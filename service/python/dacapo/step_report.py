@@ -56,7 +56,7 @@ class StepReport:
             self._emits.append({"type": type, "key": key, "stack": _caller()})
 
     def emitted_late(self, type: str, key: str) -> None:
-        """Reports an event that came after the step's end. A strict campaign fails for it."""
+        """Reports an event that came after the step's end. A campaign fails for it."""
         _write({"service": self._fields["service"], "late": {"type": type, "key": key, "stack": _caller()}})
 
     def end(self) -> None:

@@ -30,6 +30,7 @@ macro_rules! forward_to {
     (@undeclared $f:ident) => { $crate::forward_to!(@asks $f.undeclared() -> Option<&str>); };
     (@failure $f:ident) => { $crate::forward_to!(@asks $f.failure() -> Option<$crate::outside::BusTooOld>); };
     (@failing_timers $f:ident) => { $crate::forward_to!(@asks $f.failing_timers() -> Vec<(&'static str, String)>); };
+    (@has_personal_fields $f:ident) => { $crate::forward_to!(@asks $f.has_personal_fields() -> bool); };
     (@known_types $f:ident) => { $crate::forward_to!(@asks $f.known_types() -> $crate::KnownTypes); };
     (@has_read_models $f:ident) => { $crate::forward_to!(@asks $f.has_read_models() -> bool); };
     (@stale_read_model $f:ident) => { $crate::forward_to!(@asks $f.stale_read_model() -> Option<String>); };

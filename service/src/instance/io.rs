@@ -140,6 +140,10 @@ pub trait Machine: Send {
     fn known_types(&self) -> crate::KnownTypes {
         crate::KnownTypes::default()
     }
+    /// Whether its service declares [personal fields](crate::Service::personal).
+    fn has_personal_fields(&self) -> bool {
+        false
+    }
     /// Whether it runs [read models](crate::read_model).
     #[doc(hidden)]
     fn has_read_models(&self) -> bool {

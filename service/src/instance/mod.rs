@@ -584,6 +584,10 @@ impl Machine for AnyInstance {
         self.dropped.known.clone()
     }
 
+    fn has_personal_fields(&self) -> bool {
+        !self.service.personal().is_empty()
+    }
+
     fn has_read_models(&self) -> bool {
         !self.read_models.is_empty()
     }

@@ -74,6 +74,13 @@ impl Reading {
         }
     }
 
+    /// Each invariant with each path that it has read, and that was never there.
+    pub fn never_there(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.fields.iter().flat_map(|(invariant, groups)| {
+            groups.values().flat_map(|it| it.missed.difference(&it.present)).map(move |path| (invariant, path))
+        })
+    }
+
     /// Returns warnings about fields that were never there or are never read, and variables that only another invariant wrote.
     pub fn slips(&self) -> Vec<String> {
         let mut sentences = BTreeSet::new();

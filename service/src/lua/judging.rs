@@ -27,6 +27,8 @@ pub struct Objection {
     pub is_mistake: bool,
     /// Whether the function has reached the limit of instructions.
     pub(super) is_endless: bool,
+    /// The line in the function itself, if it has ended with an error. The sentence may have that of a helper.
+    pub(super) own_line: Option<String>,
 }
 
 impl From<Objection> for String {
@@ -44,15 +46,17 @@ pub(super) fn call(
 ) -> Result<MultiValue, Objection> {
     let run = Run::new(CallKind::Judging, digest_of(0, &handler.line), time);
     // Any failure is a mistake, unless the function has raised it by `error` or `assert`.
-    let mut is_mistake = true;
-    let called = vm.invoke_with(run, None, &handler.function, arguments, |it| is_mistake = !is_raised(it));
+    let (mut is_mistake, mut own_line) = (true, None);
+    let called = vm.invoke_with(run, None, &handler.function, arguments, |error| {
+        (is_mistake, own_line) = (!is_raised(error), vm.line_outside_helpers(error));
+    });
     let is_endless = called.run.instructions > vm.limits.instructions;
     called.result.map_err(|error| {
         let sentence = match error {
             CallError::Failed(sentence) => sentence,
             CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", handler.line),
         };
-        Objection { sentence, is_mistake, is_endless }
+        Objection { sentence, is_mistake, is_endless, own_line }
     })
 }
 
@@ -71,7 +75,7 @@ pub(super) fn check(
         (Some(LuaValue::Boolean(false)), _) => format!("the invariant at {} returned false", handler.line),
         _ => return Ok(()),
     };
-    Err(Objection { sentence, is_mistake: false, is_endless: false })
+    Err(Objection { sentence, is_mistake: false, is_endless: false, own_line: None })
 }
 
 /// Calls a function once for each of these types, with a table that has only a `type` field. Returns, for each type, the

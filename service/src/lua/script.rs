@@ -1,7 +1,7 @@
 //! The text of a script and its modules. It is read once, so that all instances of a process run the same version.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
@@ -53,6 +53,9 @@ pub enum ScriptError {
     Idle(String),
 }
 
+/// The module that a workload need not require.
+const INVARIANTS: &str = "invariants";
+
 /// A script and the modules that it may `require`.
 #[derive(Debug, Clone)]
 pub struct Script {
@@ -65,6 +68,8 @@ pub struct Script {
     modules: Arc<BTreeMap<String, String>>,
     /// Whether the script is of the old platform, once that is given or detected. Clones share it, as detecting takes many calls.
     meaning: Arc<OnceLock<Meaning>>,
+    /// Whether the module [`INVARIANTS`] is required after the script has run.
+    requires_invariants: bool,
     cache: Arc<ScriptCache>,
 }
 
@@ -73,6 +78,7 @@ pub struct Script {
 struct ScriptCache {
     code: OnceLock<u32>,
     may_count: OnceLock<bool>,
+    function_names: OnceLock<BTreeSet<String>>,
     main: BytecodeCache,
     modules: BytecodeCache,
 }
@@ -86,6 +92,7 @@ impl Script {
             text: text.into(),
             modules: Arc::default(),
             meaning: Arc::default(),
+            requires_invariants: false,
             cache: Arc::default(),
         }
     }
@@ -102,6 +109,24 @@ impl Script {
     #[must_use]
     pub fn with_meaning(self, meaning: Meaning) -> Self {
         Self { meaning: Arc::new(meaning.into()), ..self }
+    }
+
+    /// This script as a workload, which also loads the file `invariants.lua` beside it.
+    pub(super) fn as_workload(&self) -> Self {
+        let is_that_file = self.file.strip_suffix(".lua") == Some(INVARIANTS);
+        Self { requires_invariants: !is_that_file && self.modules.contains_key(INVARIANTS), ..self.clone() }
+    }
+
+    /// The module that is required after the script has run, if there is one.
+    pub(super) fn implied_module(&self) -> Option<&'static str> {
+        self.requires_invariants.then_some(INVARIANTS)
+    }
+
+    /// Whether it or a module defines a function of this name.
+    pub(super) fn defines_function(&self, name: &str) -> bool {
+        let texts = || self.modules.values().map(String::as_str).chain([self.text()]);
+        let names = || texts().flat_map(str::lines).filter_map(function_name).map(str::to_owned).collect();
+        self.cache.function_names.get_or_init(names).contains(name)
     }
 
     pub(super) fn meaning(&self, limits: &LuaLimits) -> &Meaning {
@@ -144,6 +169,7 @@ impl Script {
             text: text.into(),
             modules: Arc::new(modules),
             meaning: Arc::default(),
+            requires_invariants: false,
             cache: Arc::default(),
         })
     }
@@ -190,6 +216,15 @@ impl Script {
     }
 }
 
+/// The name in a line such as `function checks.same(a, b)` or `local same = function(a, b)`.
+fn function_name(line: &str) -> Option<&str> {
+    let (before, after) = line.split_once("function")?;
+    let assigned =
+        before.trim().strip_suffix('=').filter(|target| target.starts_with("local ") || target.contains('.'));
+    let path = assigned.or_else(|| Some(after.split_once('(')?.0))?;
+    path.trim().rsplit([' ', '.', ':']).next()
+}
+
 fn read_file(path: &Path) -> Result<String, ScriptError> {
     let unreadable = |error| ScriptError::Unreadable { path: path.to_owned(), error };
     let bytes = fs::metadata(path).map_err(unreadable)?.len();
@@ -202,7 +237,7 @@ fn read_file(path: &Path) -> Result<String, ScriptError> {
     text.map(|text| text.replace('\r', "\n")).map_err(unreadable)
 }
 
-/// Collects the modules in a folder and below. Symbolic links are not followed, so that the walk ends.
+/// Collects the modules in a folder and below. Symbolic links to folders are not followed, so that the walk ends.
 fn collect_modules(folder: &Path, prefix: &str, found: &mut BTreeMap<String, String>) -> Result<(), ScriptError> {
     let unreadable = |error| ScriptError::Unreadable { path: folder.to_owned(), error };
     let mut entries = fs::read_dir(folder).map_err(unreadable)?.collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
@@ -219,7 +254,7 @@ fn collect_modules(folder: &Path, prefix: &str, found: &mut BTreeMap<String, Str
                 Err(ScriptError::Unreadable { path: closed, .. }) if closed == path => {}
                 gathered => gathered?,
             }
-        } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "lua") {
+        } else if path.extension().is_some_and(|extension| extension == "lua") && path.is_file() {
             found.insert(name, read_file(&path)?);
         }
         if found.len() > MODULES_MAX {

@@ -56,6 +56,7 @@ pub(super) struct CallOutcome<R> {
 
 /// A Lua interpreter that has loaded its script.
 pub(super) struct Vm {
+    script: Script,
     lua: Lua,
     shared: SharedRun,
     /// Holds the function that reads states, during a call. That function returns whether the state is available, since
@@ -143,6 +144,7 @@ impl Vm {
         enforce_limits(&lua, &shared, limits).map_err(broken)?;
         let vm = Self {
             lua,
+            script: script.clone(),
             shared,
             reader,
             null_reader,
@@ -153,7 +155,11 @@ impl Vm {
         };
         let main = script.load_main(&vm.lua).map_err(broken)?;
         let loading = Run::new(CallKind::Loading, 0, dacapo_core::WallTime(0));
-        let outcome = vm.call::<()>(loading, &mut |_| Ok(None), |_| main.call(()));
+        let require: Function = vm.lua.globals().get("require").map_err(broken)?;
+        let outcome = vm.call::<()>(loading, &mut |_| Ok(None), |_| {
+            main.call::<()>(())?;
+            script.implied_module().map_or(Ok(()), |name| require.call(name))
+        });
         if let Err(ended) = outcome.result {
             return Err(ScriptError::Broken(match ended {
                 CallError::Failed(sentence) => sentence,
@@ -250,6 +256,14 @@ impl Vm {
         })
     }
 
+    /// The script's innermost line on the stack of an error that is in no *helper*: a function that is called by its own name.
+    pub(super) fn line_outside_helpers(&self, error: &Error) -> Option<String> {
+        // A frame ends like `upvalue 'same'`, or like `function <rules.lua:12>` if its caller had no name for it.
+        let is_helper =
+            |function: &str| function.split('\'').nth(1).is_some_and(|name| self.script.defines_function(name));
+        script_frames(error).into_iter().find(|(_, function)| !is_helper(function)).map(|(line, _)| line.to_owned())
+    }
+
     pub(super) fn lua(&self) -> &Lua {
         &self.lua
     }
@@ -319,23 +333,25 @@ fn message_with_line(error: &Error) -> String {
         Some(_) => return sentence,
         None => sentence.as_str(),
     };
-    script_line(error).map_or_else(|| text.to_owned(), |line| format!("{line}: {text}"))
+    script_frames(error).first().map_or_else(|| text.to_owned(), |(line, _)| format!("{line}: {text}"))
 }
 
-/// Returns the script's innermost line, from the stack that comes with the error.
-fn script_line(error: &Error) -> Option<&str> {
+/// Returns the script's frames on the stack that comes with the error, the innermost first: each line, and its function.
+fn script_frames(error: &Error) -> Vec<(&str, &str)> {
     let text = match error {
-        Error::CallbackError { traceback, cause } => match script_line(cause) {
-            Some(line) => return Some(line),
-            None => traceback,
+        Error::CallbackError { traceback, cause } => match script_frames(cause) {
+            frames if frames.is_empty() => traceback,
+            frames => return frames,
         },
-        Error::WithContext { cause, .. } => return script_line(cause),
+        Error::WithContext { cause, .. } => return script_frames(cause),
         Error::RuntimeError(text) => text,
-        _ => return None,
+        _ => return Vec::new(),
     };
     let stack = text.lines().skip_while(|line| *line != "stack traceback:");
-    let mut locations = stack.filter_map(|frame| split_location(frame.trim_start(), ": in ")).map(|(place, _)| place);
-    locations.find(|place| !is_prelude(place))
+    stack
+        .filter_map(|frame| split_location(frame.trim_start(), ": in "))
+        .filter(|(line, _)| !is_prelude(line))
+        .collect()
 }
 
 /// Whether the script has raised this error on purpose, by `error` or `assert`.

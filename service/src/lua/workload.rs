@@ -160,6 +160,10 @@ impl LuaWorkload {
     }
 
     pub(super) fn new(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
+        Self::of_script(&script.as_workload(), settings)
+    }
+
+    pub(super) fn of_script(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let vm = Vm::load(script, &settings.limits)?;
         Ok(Self {
             script: script.clone(),
@@ -180,9 +184,13 @@ impl LuaWorkload {
         Self { script, settings, vm, facts, position: Position::ZERO }
     }
 
+    pub(super) fn has_requests(&self) -> bool {
+        self.vm.registered.workload.is_some() || self.vm.registered.actions.is_some()
+    }
+
     fn check_requests(self) -> Result<Self, ScriptError> {
-        let Self { script, vm, .. } = &self;
-        if vm.registered.workload.is_none() && vm.registered.actions.is_none() {
+        let script = &self.script;
+        if !self.has_requests() {
             return Err(ScriptError::Broken(format!(
                 "{} never calls bus:workload(function), so there are no requests to send; return a list of \
                  requests from it, or call bus:actions(list)",

@@ -43,7 +43,7 @@ export class StepReport {
     if (this.emits.length < ITEMS_MAX) this.emits.push({ type, key, stack: callers() });
   }
 
-  /** Reports an event that came after the step's end. A strict campaign fails for it. */
+  /** Reports an event that came after the step's end. A campaign fails for it. */
   emittedLate(type: string, key: string): void {
     write({ service: this.service, late: { type, key, stack: callers() } });
   }

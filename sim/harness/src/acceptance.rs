@@ -3,24 +3,22 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::readable::readable;
-use dacapo_properties::{PROMISES, Violation};
+use dacapo_properties::{Scenario, Violation};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
+    engine::Engine,
     fault::{Family, Fault, Harm},
-    finding::{Identity, Occurrence},
+    finding::{Identity, Occurrence, kinds::Kinds},
     invariants::Judgement,
-    judging::pattern,
-    plan::Plan,
-    report::Violated,
+    judging::{pattern, properties},
+    plan::{Plan, rest::has_bus},
+    run::{Outcome, RunOptions, Runner},
 };
 
 /// At most this many further kinds of violation are reported for each invariant.
 const KINDS_MAX: usize = 3;
-
-/// The messages of these properties name a host and its error. That identifies a finding, so no fault needs to be named.
-const ERROR_PROPERTIES: [&str; 4] = ["no_panic", "keeps_running", "starts_again", "handlers_do_not_fail"];
 
 /// A finding that does not fail a campaign. A run that it cuts short is counted, and has not passed. The report of a
 /// failure prints the acceptance that fits it.
@@ -96,26 +94,50 @@ impl Acceptance {
         Some(Self { differs: identity.differs(), ..Self::new(&identity.property, &message, "") })
     }
 
-    /// Suggests an acceptance, with an empty reason, for a violation in this plan. Unless the plan is shrunk, its fault is a
-    /// guess. Returns `None` for a promise of the bus, which only a bug in Dacapo can violate.
+    /// Suggests an acceptance, with an empty reason, that covers a violation as it was `found`, and as it was `shrunk`. Each is
+    /// a message with its plan. Returns `None` for a promise of the bus, which only a bug in Dacapo can violate.
     #[doc(hidden)]
-    pub fn suggested(violated: &Violated, plan: &Plan, is_shrunk: bool) -> Option<Self> {
-        if PROMISES.iter().any(|promise| promise.name == violated.property) {
+    pub fn suggested(
+        scenario: &dyn Scenario,
+        property: &str,
+        found: (&str, &Plan),
+        shrunk: (&str, &Plan),
+    ) -> Option<Self> {
+        if properties::is_of_bus(property) {
             return None;
         }
-        if let Some(of_trial) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
+        if let Some(of_trial) = Self::of_finding(&Identity::of(shrunk.1, property, shrunk.0)) {
             return Some(of_trial);
         }
-        let after = likeliest_cause(violated, plan, is_shrunk).map(|fault| {
-            // A silent crash counts as a power cut, whatever its family.
-            let is_silent_crash = !matches!(fault.what, Harm::PowerCut { .. }) && cuts_power(fault);
-            let kind = if is_silent_crash { Family::PowerCut } else { fault.family };
-            match fault.what.hosts()[..] {
-                [host] => format!("{kind} of {}", service_of(host.as_str())),
-                _ => kind.to_string(),
-            }
-        });
-        Some(Self { after, ..Self::new(&violated.property, &pattern::of(&violated.message), "") })
+        // On a bus, other seeds fail for other ids and values of their requests.
+        let kinds = if has_bus(scenario) { Kinds::in_plans(scenario, &[found.1, shrunk.1]) } else { Kinds::default() };
+        let [one, other] = [found, shrunk].map(|(message, _)| pattern::of(message, &|word| kinds.is_of_request(word)));
+        Some(Self::new(property, &pattern::covering(&one, &other), ""))
+    }
+
+    /// Narrows the acceptance to the likeliest fault of a `shrunk` plan, if a run shows that the `found` plan needs it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after_needed_fault(self, runner: &dyn Runner, engine: Engine, found: &Plan, shrunk: &Plan) -> Self {
+        let Some(fault) = shrunk.faults.iter().max_by_key(|it| harshness(it)).filter(|_| !shrunk.has_trial()) else {
+            return self;
+        };
+        // A silent crash counts as a power cut, whatever its family.
+        let kind = if cuts_power(fault) && !matches!(fault.what, Harm::PowerCut { .. }) {
+            Family::PowerCut
+        } else {
+            fault.family
+        };
+        let narrow = match fault.what.hosts()[..] {
+            [host] => self.clone().after(&format!("{kind} of {}", service_of(host.as_str()))),
+            _ => self.clone().after(kind.name()),
+        };
+        let named = narrow.faults_in(found);
+        let without = named.iter().copied().fold(found.clone(), Plan::without_fault);
+        let holds = |outcome: Outcome| outcome.violation.is_none_or(|it| it.property != self.property);
+        let is_needed =
+            !named.is_empty() && runner.run(&without, &RunOptions { engine, ..RunOptions::default() }).is_ok_and(holds);
+        if is_needed { narrow } else { self }
     }
 
     /// Formats the acceptance as one line that is both JSON and YAML.
@@ -214,22 +236,11 @@ fn any_message_of(route: &str) -> String {
     format!("{route} was **")
 }
 
-/// Returns the fault that an acceptance of this violation should name, or `None` if it needs to name none.
-fn likeliest_cause<'a>(violated: &Violated, plan: &'a Plan, is_shrunk: bool) -> Option<&'a Fault> {
-    let fails_without_faults = violated.without_faults == Some(true);
-    let message_suffices = !is_shrunk && ERROR_PROPERTIES.contains(&violated.property.as_str());
-    if fails_without_faults || message_suffices {
-        return None;
-    }
-    // The report has a line for each fault that had begun at the time of the violation.
-    let report_line = |fault: &Fault| violated.faults.iter().find(|line| line.fault == fault.id);
-    // Earlier fields weigh more. `needed` says whether the property holds without the fault, if that was tried.
-    let likelihood = |fault: &&Fault| {
-        let kills = fault.what.hosts().iter().any(|host| fault.what.takes_down(host));
-        let restarts = matches!(fault.what, Harm::Leave { .. } | Harm::RollingRestart { .. });
-        (report_line(fault).map(|line| line.needed), cuts_power(fault), kills, restarts)
-    };
-    plan.faults.iter().filter(|fault| is_shrunk || report_line(fault).is_some()).max_by_key(likelihood)
+/// Orders faults by how likely each is to be the cause of a violation.
+fn harshness(fault: &Fault) -> impl Ord {
+    let kills = fault.what.hosts().iter().any(|host| fault.what.takes_down(host));
+    let restarts = matches!(fault.what, Harm::Leave { .. } | Harm::RollingRestart { .. });
+    (cuts_power(fault), kills, restarts)
 }
 
 /// Whether a fault cuts the power. A *silent* crash does: the peers of its host are not notified.

@@ -10,12 +10,10 @@ pub mod end;
 pub mod examination;
 #[doc(hidden)]
 pub mod mix;
-pub(crate) mod new_faults;
 #[doc(hidden)]
 pub mod pulse;
 #[doc(hidden)]
 pub mod result;
-mod sampling;
 #[doc(hidden)]
 pub mod schedule;
 #[doc(hidden)]

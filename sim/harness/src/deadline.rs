@@ -27,6 +27,16 @@ impl Deadline {
 
     /// Fails if the deadline has passed.
     pub(crate) fn check(&self) -> Result<(), OutOfTime> {
-        if self.clock.now().monotonic >= self.at { Err(OutOfTime) } else { Ok(()) }
+        self.begin(Duration::ZERO).map(drop)
+    }
+
+    /// Returns the present time, unless work of this length would end behind the deadline.
+    pub(crate) fn begin(&self, length: Duration) -> Result<Timestamp, OutOfTime> {
+        let now = self.now();
+        if self.at.since(now) <= length { Err(OutOfTime) } else { Ok(now) }
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        self.clock.now().monotonic
     }
 }

@@ -41,7 +41,6 @@ pub use self::{
     fixture::{Fixture, TableRows},
     image::ImagePin,
     linux::Linux,
-    rest::Rest,
     time_jump::TimeJump,
     trial::{Piece, Trial, TrialRequest},
 };
@@ -397,9 +396,10 @@ impl Plan {
         let on_disk = Stream::new(seed, "store").chance(profile.disk_permille);
         settings.store = if on_disk { StoreKind::Disk } else { StoreKind::Memory };
 
-        // Some scenarios get the fault that forgets persons in addition to those of the profile.
-        let widened = forgettings::widened(profile, scenario);
-        let mut mask = swarm::mask(seed, widened.as_ref().unwrap_or(profile));
+        let tests_forgetting = !scenario.personal_fields().is_empty();
+        let draw_mask = if tests_forgetting { swarm::mask_with_frequent_forgettings } else { swarm::mask };
+        let mut mask = draw_mask(seed, profile);
+        mask.retain(|family, _| *family != Family::PersonForgotten || forgettings::has_personal_fields(scenario));
         mask.retain(|family, _| on_disk || !family.is_of_disk());
         mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
 

@@ -18,6 +18,14 @@ pub struct Strength {
     pub count_max: u32,
 }
 
+impl Strength {
+    /// From one to `count_max` faults. There are more of deadlines, because many meet no deadline, or only services that
+    /// other faults have stopped.
+    pub(crate) const fn up_to(count_max: u32, family: Family) -> Self {
+        if family.is_of_deadlines() { Self { count_min: 2, count_max: 5 } } else { Self { count_min: 1, count_max } }
+    }
+}
+
 /// How large caches, pages, windows and credit are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -77,12 +85,11 @@ impl Profile {
             family_permille: 500,
             disk_permille: 500,
             sizes: Sizes::Drawn,
-            // Opt-in faults, which are called *new*, are left out too.
             families: Family::ALL
                 .iter()
                 .filter(|family| !family.is_destructive() && !family.is_of_programs() && !family.is_of_cluster())
-                .filter(|family| !family.is_new() && !matches!(family, Family::Follower | Family::PersonForgotten))
-                .map(|family| (*family, Strength { count_min: 1, count_max: 2 }))
+                .filter(|family| **family != Family::Follower)
+                .map(|family| (*family, Strength::up_to(2, *family)))
                 .collect(),
         }
     }
@@ -130,11 +137,10 @@ impl Profile {
 
     /// A swarm over some families only.
     fn only(name: &str, description: &str, families: &[Family]) -> Self {
-        let strength = Strength { count_min: 1, count_max: 4 };
         Self {
             name: name.to_owned(),
             description: description.to_owned(),
-            families: families.iter().map(|family| (*family, strength)).collect(),
+            families: families.iter().map(|family| (*family, Strength::up_to(4, *family))).collect(),
             ..Self::swarm()
         }
     }
@@ -158,6 +164,7 @@ impl Profile {
                     F::CrashInstance,
                     F::CrashCustomer,
                     F::CrashAtPoint,
+                    F::ServicePaused,
                     F::CommitAnswerLost,
                     F::CrashLoop,
                     F::Pause,

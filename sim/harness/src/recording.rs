@@ -25,7 +25,7 @@ use crate::{
 #[doc(hidden)]
 pub fn run_in_detail(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Outcome, Detail), PlanError> {
     let (outcome, mut detail) = run_observed(runner, plan, engine)?;
-    mark_cause(runner, plan, engine, &outcome, &mut detail);
+    mark_cause(runner, plan, engine, &outcome, &mut detail, true);
     Ok((outcome, detail))
 }
 
@@ -48,13 +48,21 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
 }
 
 /// Marks the actions in a violation's story. Also adds the story itself, the id that failed, and what a crash left undone.
-pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
+/// Without further runs, the story leaves out what those would have shown.
+pub(crate) fn mark_cause(
+    runner: &dyn Runner,
+    plan: &Plan,
+    engine: Engine,
+    outcome: &Outcome,
+    detail: &mut Detail,
+    may_run: bool,
+) {
     let Some(violation) = outcome.violation.as_deref() else { return };
     // For a violated invariant, further runs show what the violation needs. For other violations, this is `None`.
-    let needs = explain::Needs::of(runner, plan, engine, outcome);
+    let needs = explain::Needs::of(runner, plan, engine, outcome, may_run);
     detail.breach = explain::breach_of(runner.scenario(), plan, (&outcome.records, detail), violation);
     if !detail.actions.is_empty() {
-        mark_actions(runner, plan, engine, outcome, detail);
+        mark_actions(runner, plan, engine, outcome, detail, may_run);
     } else if detail.invocations.is_empty() && needs.is_none() {
         return;
     }
@@ -66,12 +74,19 @@ pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outco
 }
 
 /// Marks the actions that belong to the story, and adds those that a run without faults does and this one left undone.
-fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
+fn mark_actions(
+    runner: &dyn Runner,
+    plan: &Plan,
+    engine: Engine,
+    outcome: &Outcome,
+    detail: &mut Detail,
+    may_run: bool,
+) {
     let Some(violation) = outcome.violation.as_deref() else { return };
     explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
     let actions = detail.actions.len();
     explain::add_undone(detail, &outcome.records, || {
-        let baseline = (!plan.faults.is_empty()).then(|| Plan { faults: Vec::new(), ..plan.clone() })?;
+        let baseline = (may_run && !plan.faults.is_empty()).then(|| Plan { faults: Vec::new(), ..plan.clone() })?;
         run_observed(runner, &baseline, engine).ok().map(|(outcome, detail)| (outcome.records, detail))
     });
     // What was left undone may complete a pattern.

@@ -21,8 +21,21 @@ const MS: u64 = 1_000;
 /// Each family has a block of this many ids for its faults.
 const IDS_PER_FAMILY: u32 = 100;
 
+/// One seed in this many has a forgetting, unless every kind is on. Most seeds of its turn are light, and so have no backup.
+const FORGETTING_EVERY: u64 = 5;
+const FORGETTING_TURN: u64 = 3;
+
 /// Draws the *mask* of a seed: the families that are on, each with the number of its faults.
 pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
+    mask_with(seed, profile, profile.family_permille < 1_000)
+}
+
+/// The mask of a scenario that tests Dacapo's own forgetting, and so draws that like any other kind.
+pub(crate) fn mask_with_frequent_forgettings(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
+    mask_with(seed, profile, false)
+}
+
+fn mask_with(seed: u64, profile: &Profile, is_forgetting_rare: bool) -> BTreeMap<Family, u32> {
     let mut mask = BTreeMap::new();
     for (family, strength) in &profile.families {
         let mut stream = Stream::new(seed, &format!("mask {family}"));
@@ -31,6 +44,10 @@ pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
         // A restore is made rarer. It sets a run back midway, which leaves less chance to find other bugs.
         if *family == Family::Restore {
             on = on && stream.chance(profile.family_permille) && stream.chance(profile.family_permille);
+        }
+        // Rules judge less after a forgetting. Its turn is fixed, so that even a short campaign has one.
+        if *family == Family::PersonForgotten && is_forgetting_rare {
+            on = seed % FORGETTING_EVERY == FORGETTING_TURN;
         }
         // These get a second chance, because their faults begin only if they meet a deadline.
         on |= family.is_of_deadlines() && stream.chance(profile.family_permille);

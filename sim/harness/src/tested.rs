@@ -4,12 +4,12 @@ mod actions;
 mod clients;
 mod conflicts;
 mod exposure;
-mod keys;
 mod known_types;
 mod never_called;
 mod parked;
 mod races;
 mod reach;
+mod released;
 mod routes;
 mod seen_in_log;
 mod tester;
@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use self::{
-    clients::Clients, conflicts::Losers, keys::ChangedKeys, never_called::EntryPoint, parked::ParkedKeys,
+    clients::Clients, conflicts::Losers, never_called::EntryPoint, parked::ParkedKeys, released::PassedViolations,
     seen_in_log::SeenInLog, traffic::Traffic, warned::WarningCounts,
 };
 pub use self::{
@@ -34,9 +34,8 @@ pub use self::{
 };
 pub use crate::judging::ledger;
 use crate::{
-    campaign::{new_faults, seed::Purpose},
     invariants::Coverage,
-    judging::{pattern::is_exempt, policy::Needs},
+    judging::{pattern::is_exempt, policy::Enforcement, properties::enforcement_of},
     report::Printer,
     workflows::WorkflowSummary,
 };
@@ -79,10 +78,8 @@ pub struct Tested {
     parked: ParkedKeys,
     #[serde(default, skip_serializing_if = "Losers::is_empty")]
     losers: Losers,
-    #[serde(default, skip_serializing_if = "ChangedKeys::is_empty")]
-    pub(crate) changed_keys: ChangedKeys,
-    #[serde(default, skip_serializing_if = "new_faults::Warnings::is_empty")]
-    pub(crate) new_faults: new_faults::Warnings,
+    #[serde(flatten)]
+    passed_violations: PassedViolations,
     #[serde(default, skip_serializing_if = "WarningCounts::is_empty")]
     warned: WarningCounts,
     #[serde(default, rename = "failed_ticks", skip_serializing_if = "SeenInLog::is_empty")]
@@ -109,11 +106,18 @@ pub struct Tested {
     /// The lowest seed whose violation was put down to an expired session, and that violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) expired_session: Option<(u64, String)>,
-    #[serde(default, deserialize_with = "Purpose::read_counts", skip_serializing_if = "BTreeMap::is_empty")]
-    runs: BTreeMap<Purpose, u64>,
+    #[serde(default)]
+    pub(crate) runs: RunCount,
     /// Descriptions of probable mistakes in the types of the services.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     doubted_types: BTreeSet<String>,
+}
+
+/// How many seeds have run, without trials.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RunCount {
+    pub(crate) as_drawn: u64,
 }
 
 impl Tested {
@@ -122,7 +126,9 @@ impl Tested {
         self.succeeded |= other.succeeded;
         self.refused = self.refused.take().or_else(|| other.refused.clone());
         self.nowhere = self.nowhere.take().or_else(|| other.nowhere.clone());
-        self.add_called(other);
+        for (entry_point, called) in &other.called {
+            *self.called.entry(entry_point.clone()).or_default() |= called;
+        }
         self.changed |= other.changed;
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
@@ -138,8 +144,7 @@ impl Tested {
         }
         self.losers.add(&other.losers);
         self.parked.add(&other.parked);
-        self.changed_keys.add(&other.changed_keys);
-        self.new_faults.add(&other.new_faults);
+        self.passed_violations.add(&other.passed_violations);
         self.routes.add(&other.routes);
         self.workflows.add(&other.workflows);
         self.invariants.add(&other.invariants);
@@ -148,23 +153,12 @@ impl Tested {
         self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
         self.expired_session = self.expired_session.take().into_iter().chain(other.expired_session.clone()).min();
-        other.runs.iter().for_each(|(purpose, runs)| self.count_runs(*purpose, *runs));
-    }
-
-    pub(crate) fn count_runs(&mut self, purpose: Purpose, runs: u64) {
-        *self.runs.entry(purpose).or_default() += runs;
-    }
-
-    /// The runs of seeds by their purpose, without those that verify, explain or shrink another.
-    #[doc(hidden)]
-    pub fn runs(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        self.runs.iter().map(|(purpose, runs)| (purpose.words(), *runs))
+        self.runs.as_drawn += other.runs.as_drawn;
     }
 
     /// Labels the findings of a single run with that run's seed.
     pub(crate) fn set_seed(&mut self, seed: u64) {
         self.losers.set_seed(seed);
-        self.changed_keys.set_seed(seed);
         self.parked.set_seed(seed);
         self.warned.set_seed(seed);
         self.seen_in_log.set_seed(seed);
@@ -189,34 +183,30 @@ impl Tested {
 
     pub(crate) fn probable_mistakes(&self) -> Vec<Warning> {
         let noun = self.run_noun();
-        // `Needs` says what it takes for a warning to fail a campaign: with `NEVER` it cannot, and with `STRICT` it fails a strict one.
-        let named = |name: &'static str| move |text: String| Warning::new(name, Needs::NEVER, text);
+        let named = |name: &'static str| move |text: String| Warning::new(name, text);
         let mut all = self.warned.warnings(noun);
         all.extend(self.clients.doubts().map(named("unjudged_clients")));
         all.extend(self.traffic.unfilled_warnings().map(named("unfilled_request")));
         all.extend(self.losers.sentences(noun).map(named("repeated_conflicts")));
         all.extend(self.seen_in_log.sentences(noun).map(named("ticks_and_calls")));
-        all.extend(self.changed_keys.warning(noun));
         if let Some((seed, violation)) = &self.expired_session {
             let text = format!(
                 "a violation was not counted, since 401 or 403 after a jump of time may be an expired session \
                  (first in {noun} {seed}): {violation}"
             );
-            all.push(Warning::new("expired_session", Needs::NEVER, text));
+            all.push(Warning::new("expired_session", text));
         }
-        for (property, text) in self.new_faults.properties().zip(self.new_faults.texts()) {
-            all.push(Warning::new(property, Needs::STRICT, text));
-        }
+        all.extend(self.passed_violations.reports().map(|(property, report)| Warning::new(property, report)));
         all
     }
 
-    /// Describes what was found that would have failed a strict campaign, if anything.
-    #[doc(hidden)]
-    pub fn lenient_findings(&self) -> Option<String> {
-        let warnings = self.probable_mistakes().into_iter();
-        let names: BTreeSet<String> = warnings.filter(|it| it.needs == Needs::STRICT).map(|it| it.property).collect();
-        let names = Vec::from_iter(names).join(", ");
-        self.routes.lenient_findings().or((!names.is_empty()).then(|| format!("{names} would fail a strict campaign")))
+    /// Describes the violations that a journal of 0.8.0 has only as warnings.
+    pub(crate) fn passed_violations(&self) -> impl Iterator<Item = String> {
+        let of_trials = self.routes.doubts().map(|(_, property)| property);
+        let of_trials = of_trials.filter(|property| enforcement_of(property) == Enforcement::Always);
+        let properties: BTreeSet<&str> =
+            self.passed_violations.reports().map(|(name, _)| name).chain(of_trials).collect();
+        properties.into_iter().map(|name| format!("a partition has only warned that {name} is violated; run it again"))
     }
 
     /// The keys that the simulator has retried and production would have left parked, in sentences.
@@ -313,8 +303,7 @@ impl Tested {
     /// Prints only how many of the planned requests were sent, and the routes that seldom succeeded.
     #[doc(hidden)]
     pub fn print_reach(&self, out: &dyn Printer) {
-        let runs = self.runs.get(&Purpose::AsDrawn).copied().unwrap_or(0);
-        self.traffic.print_reach(out, runs, &self.invariants.untested);
+        self.traffic.print_reach(out, self.runs.as_drawn, &self.invariants.untested);
     }
 
     /// Prints the calls that the simulator refused, and how programs ended by themselves.
@@ -337,13 +326,6 @@ impl Tested {
     #[doc(hidden)]
     pub fn traffic(&self) -> &impl Serialize {
         &self.traffic
-    }
-
-    /// Adds only the handlers and routes that another run has called.
-    pub(crate) fn add_called(&mut self, other: &Self) {
-        for (entry_point, called) in &other.called {
-            *self.called.entry(entry_point.clone()).or_default() |= called;
-        }
     }
 
     /// What was never called, in sentences.
@@ -403,8 +385,9 @@ mod tests {
             "workflows": { "judged": 3, "variants": [of_seed, of_baseline], "found": {}, "accepted": [] },
         });
         let tested: Tested = serde_json::from_value(stored).expect("is read");
-        assert_eq!(tested.runs().collect::<Vec<_>>(), [("as drawn", 4), ("as if strict", 2)]);
-        assert_eq!(serde_json::json!(tested.workflows), serde_json::json!({ "variants": [of_seed] }));
+        assert_eq!(tested.runs.as_drawn, 4);
+        let variants = &serde_json::json!(tested.workflows)["variants"];
+        assert_eq!((variants.as_array().unwrap().len(), &variants[0][1]["count"]), (1, &3.into()));
     }
 
     #[test]

@@ -102,9 +102,7 @@ pub fn try_draw(
 #[doc(hidden)]
 pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Option<Family> {
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
-    let mut kinds = for_programs(profile).families;
-    // A restore counts only if the user has named it.
-    kinds.retain(|kind, _| *kind != Family::Restore || kind.is_named_in(&profile.name));
+    let kinds = for_programs(profile).families;
     let is_chosen = |kind: Family| plan.profile == profile.name || kinds.contains_key(&kind);
     let trial = plan.trial().cloned().unwrap_or_default();
     for fault in plan.faults.iter().filter(|fault| !planned::is_planned(fault)) {

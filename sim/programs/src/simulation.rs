@@ -223,11 +223,9 @@ impl Simulation {
     }
 
     /// Makes a check inconclusive where it would pass with a warning: no two requests ever overlapped, a program was
-    /// not ready in time, or two runs of a seed differed in their system calls alone. A folder that a program uses without
-    /// making it then does not appear.
+    /// not ready in time or used a folder that nobody had made, or two runs of a seed differed in their system calls alone.
     pub fn strict(mut self) -> Self {
-        self.details.strict_folders = true;
-        self.definition.demands.strict();
+        self.definition.demands.is_strict = true;
         self
     }
 
@@ -430,7 +428,7 @@ impl Simulation {
     fn apply_settings(&self, plan: &mut Plan) {
         let (details, own) = (&mut plan.details, &self.details);
         (details.ready_within_us, details.patience_us) = (own.ready_within_us, own.patience_us);
-        (details.strict_folders, details.date_us) = (own.strict_folders, own.date_us);
+        details.date_us = own.date_us;
         details.images = crate::images::pins(&self.programs);
     }
 }

@@ -71,7 +71,6 @@ fn connect(
 pub(crate) struct ConnectedScenario<'a> {
     scenario: &'a dyn Scenario,
     outsides: Outsides,
-    plan: &'a Plan,
 }
 
 impl<'a> ConnectedScenario<'a> {
@@ -88,7 +87,7 @@ impl<'a> ConnectedScenario<'a> {
                 tap(record);
             }
         };
-        Some((Self { scenario, outsides, plan }, RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }))
+        Some((Self { scenario, outsides }, RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }))
     }
 }
 
@@ -106,10 +105,6 @@ pub(crate) use unchanged;
 impl Scenario for ConnectedScenario<'_> {
     fn services(&self) -> Vec<ServiceSpec> {
         connect(self.scenario.services(), &self.calls(), Some(&self.outsides))
-    }
-
-    fn properties(&self) -> Vec<Box<dyn Property>> {
-        dacapo_harness::outside::demanded_by(self.plan, self.scenario.properties())
     }
 
     unchanged! {
@@ -131,6 +126,7 @@ impl Scenario for ConnectedScenario<'_> {
         try_inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
         may_be_skipped() -> Vec<(ServiceName, EventType)>;
         leads_everywhere() -> bool;
+        properties() -> Vec<Box<dyn Property>>;
         situations() -> Vec<&'static str>;
         planned() -> Vec<serde_json::Value>;
         former_releases() -> Vec<ServiceSpec>;

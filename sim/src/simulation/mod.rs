@@ -198,11 +198,8 @@ impl Simulation {
 
     /// Makes a check inconclusive if no two requests ever overlap or, from 10 seeds on, if a handler or a route other
     /// than `GET` is never called. By default it passes, with a warning on stderr.
-    ///
-    /// It also fails for a violation that needs a new kind of fault, and for an update that the former release cannot
-    /// read. Both are warnings otherwise.
     pub fn strict(mut self) -> Self {
-        self.definition.demands.strict();
+        self.definition.demands.is_strict = true;
         self
     }
 

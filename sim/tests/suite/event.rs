@@ -60,7 +60,8 @@ fn swarms_pass_and_every_fault_fires_whose_time_comes() {
         let plan = plan(seed);
         let outcome = carry_out(Engine::Event, &plan);
         assert!(outcome.passed(), "seed {seed}: {:?} {:#?}", outcome.end, outcome.violation);
-        for fault in &plan.faults {
+        // A fault of deadlines begins only where a timer or a call waits, and this scenario has neither.
+        for fault in plan.faults.iter().filter(|fault| !fault.family.is_of_deadlines()) {
             let Trigger::At { us } = fault.trigger else { continue };
             let begun = outcome.faults.iter().find(|outcome| outcome.id == fault.id).map(|outcome| outcome.begun);
             let within = us < plan.settings.duration_us;

@@ -406,9 +406,6 @@ fn the_swarm_draws_every_family_and_only_plans_that_can_be_carried_out() {
     assert!(drawn.insert(Family::RollingUpdate), "without a former release there is no update");
     assert!(drawn.insert(Family::Follower), "it has a profile of its own");
     assert!(drawn.insert(Family::PersonForgotten), "it needs personal fields");
-    for new in [Family::DeadlinePasses, Family::TimerFirst, Family::ServicePaused] {
-        assert!(drawn.insert(new), "only strict campaigns add {new:?}");
-    }
     assert_eq!(drawn, Family::ALL.iter().copied().filter(can_be).collect());
 }
 

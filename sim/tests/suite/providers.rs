@@ -133,7 +133,7 @@ fn a_pause_beyond_the_deadline_leaves_a_call_its_retries_on_every_engine() {
 }
 
 #[test]
-fn a_violation_that_needs_a_new_fault_fails_only_if_strict_or_named() {
+fn a_violation_that_needs_a_stored_error_fails_unless_that_is_left_out() {
     let fails = |simulation: Simulation| {
         let is_charged = promise("no_refund", "each charge succeeds").outside(bank(), |paths| {
             if paths.iter().any(|path| path == "/refund") { Err("it is refunded".to_owned()) } else { Ok(()) }
@@ -143,8 +143,9 @@ fn a_violation_that_needs_a_new_fault_fails_only_if_strict_or_named() {
     };
     let kinds = [Family::OutsideFails, Family::OutsideErrorStored];
     let faults = || Faults::swarm().without(Family::ALL.iter().copied().filter(|kind| !kinds.contains(kind)));
-    assert!(!fails(orders(10).faults(faults())));
-    assert!(fails(orders(10).faults(faults()).strict()));
-    assert!(!fails(orders(10).faults(faults().without([Family::OutsideErrorStored])).strict()));
+    assert!(fails(orders(10).faults(faults())));
+    for kind in kinds {
+        assert!(!fails(orders(10).faults(faults().without([kind]))), "{kind}");
+    }
     assert!(fails(orders(10).faults(Faults::only([Family::OutsideErrorStored]))));
 }

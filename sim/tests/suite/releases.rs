@@ -113,7 +113,7 @@ impl Service for Orders {
 }
 
 #[test]
-fn a_shape_that_stops_the_former_release_fails_only_a_strict_check() {
+fn a_shape_that_stops_the_former_release_fails_a_check() {
     let from = |former: Orders| {
         Simulation::of([service(Orders::New, 2)])
             .updated_from(former)
@@ -124,9 +124,8 @@ fn a_shape_that_stops_the_former_release_fails_only_a_strict_check() {
             .shrink_within(Duration::ZERO)
     };
     for former in [Orders::FailsBySerde, Orders::FailsInOwnWords] {
-        let error = from(former).strict().try_check(seeds(20)).expect_err("keys are parked");
+        let error = from(former).try_check(seeds(20)).expect_err("keys are parked");
         assert_eq!(error.broken().map(|failure| &*failure.property), Some("update_parks_no_key"), "{error}");
-        from(former).check(seeds(4));
     }
-    assert!(from(Orders::ReadsBoth).strict().check(seeds(4)).checks["update_parks_no_key"] > 0);
+    assert!(from(Orders::ReadsBoth).check(seeds(4)).checks["update_parks_no_key"] > 0);
 }

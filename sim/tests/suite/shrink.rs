@@ -11,8 +11,9 @@ use std::{
 use dacapo_core::{Now, Timestamp, WallTime, hooks::Clock, trace::What};
 use dacapo_harness::{
     Outcome, PlanError, Runner,
-    campaign::detailed::{Depth, DetailedRun},
+    campaign::detailed::DetailedRun,
     plan::StoreKind,
+    report::Telling,
     shrink::{Watch, shrink_run},
 };
 use dacapo_properties::Scenario;
@@ -195,7 +196,7 @@ const UNWATCHED: Watch<'static> = Watch { note: &|_| {}, smaller: &|_| {} };
 fn one_run_serves_story_and_shrinking_and_a_bound_on_runs_ends_alike_for_any_jobs() {
     let scenario = granted_after_a_crash();
     let (whole, runner) = (failing(&scenario), Noting(Simulator(&scenario), Mutex::default()));
-    let first = DetailedRun::of(&runner, &whole, Engine::Event, Depth::OneRun).unwrap();
+    let first = DetailedRun::of(&runner, &whole, Engine::Event, Telling::OneRun).unwrap();
     assert!(first.result.violated().unwrap().has_story());
     assert_eq!(runner.1.lock().unwrap().len(), 1);
     let [alone, together] = [1, 3]

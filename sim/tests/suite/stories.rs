@@ -303,9 +303,16 @@ fn a_timer_that_still_waits_or_a_needed_jump_is_reported_first() {
           for _, event in ipairs(events) do if event.type == "Due" then return end end
           return false, "parcel-1 has Booked, and no Due follows"
         end)"#;
-    assert_has(&story_of(post, rule), &["follows (workload.lua:2)\nThe run was cut short."]);
-    let rules = once("Booked", "Due") + "bus:time_passes(3, 90000)";
-    assert_has(&story_of(post, &rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
+    assert_eq!(story_of(post, rule), "");
+    let without_jumps = format!("{rule} bus:time_passes(0, 0)");
+    assert_has(&story_of(post, &without_jumps), &["follows (workload.lua:2)\nThe run was cut short."]);
+    let rules = r#"local booked
+        bus:invariant("punctual", function(event)
+          booked = booked or event.timestamp
+          return event.type ~= "Due" or event.timestamp - booked < 87000000
+        end)
+        bus:time_passes(3, 90000)"#;
+    assert_has(&story_of(post, rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
 }
 
 #[test]
@@ -421,8 +428,13 @@ fn a_test_in_rust_reports_the_handler_that_emits_nothing() {
 fn a_timer_that_fires_long_after_it_was_due_says_why() {
     let post = r#"bus:register("post")
         bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 3600 }) end)"#;
-    let rules = once("Booked", "Due") + "bus:time_passes(3, 90000)";
-    assert_has(&story_of(post, &rules), &["earlier, but the clocks have jumped past it."]);
+    let rules = r#"local booked
+        bus:invariant("punctual", function(event)
+          booked = booked or event.timestamp
+          return event.type ~= "Due" or event.timestamp - booked < 87000000
+        end)
+        bus:time_passes(3, 90000)"#;
+    assert_has(&story_of(post, rules), &["earlier, but the clocks have jumped past it."]);
 }
 
 #[test]

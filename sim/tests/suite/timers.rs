@@ -98,15 +98,14 @@ fn shrinking_keeps_the_time_that_passes() {
 }
 
 #[test]
-fn later_timers_fire_in_a_strict_test_and_where_the_end_needs_them() {
+fn later_timers_fire_before_a_run_ends() {
     let monthly = || subscriptions(2, |_| Due::after(MONTH)).faults(Faults::calm());
     let is_third = |event: &Event| event.data.as_str() == "3";
     let never = || {
         promise("never_three", "there is no third renewal")
             .events((), move |(), event| if is_third(event) { Err("there is".to_owned()) } else { Ok(()) })
     };
-    monthly().always(never()).check(seed(1));
-    assert!(monthly().always(never()).strict().try_check(seed(1)).is_err_and(|error| error.broken().is_some()));
+    assert!(monthly().always(never()).try_check(seed(1)).is_err_and(|error| error.broken().is_some()));
 
     let gather =
         move |has_three: &mut bool, seen: Seen<'_>| *has_three |= matches!(seen, Seen::Event(it) if is_third(it));

@@ -97,6 +97,18 @@ fn broken(simulation: &Simulation) -> Failure {
 }
 
 #[test]
+fn a_handler_that_never_succeeds_is_named_with_its_error() {
+    let failing = service(TICKETS, 2).failing(|_, _| Some("the printer is gone".to_owned()));
+    for engine in [Engine::Event, Engine::Stack] {
+        let simulation =
+            Simulation::of([failing.clone()]).workload(|_, _| vec![Operation::post("tickets", "/tickets/1")]);
+        let failure = broken(&simulation.faults(Faults::calm()).engine(engine));
+        assert_eq!(failure.property, "handlers_succeed");
+        assert_eq!(failure.message, "tickets cannot handle Sold on ticket-1@1: the printer is gone");
+    }
+}
+
+#[test]
 fn a_test_reports_each_declared_invariant_that_it_breaks_in_any_engine() {
     for engine in [Engine::Event, Engine::Stack] {
         let simulation = asking(TICKETS, &["/tickets/1"])

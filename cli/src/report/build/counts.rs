@@ -250,7 +250,6 @@ fn add_all_counters(out: &Passage, tally: &Tally) {
         add_counts(out, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
     }
     add_counts(out, "marks", tally.marks.counts());
-    add_counts(out, "runs", tally.tested.runs());
     add_counts(out, "engines", tally.engines.iter().map(|(name, seeds)| (*name, *seeds)));
     out.status(
         "trace",

@@ -3,6 +3,7 @@
 use dacapo_core::finding::{Diagnosis, Finding};
 use dacapo_harness::{
     Plan,
+    campaign::end::CampaignEnd,
     campaign::result::{SeedFailure, SeedResult},
     finding::{Identity, Occurrence, State},
     report::Violated,
@@ -129,9 +130,11 @@ fn of_violation(
         violation.further_facts.push(("note", note.to_owned()));
     }
     violation.further_facts.push(("code", describe_code(result, info)));
-    violation.acceptance = match entry.identity.as_ref().and_then(Acceptance::of_finding) {
-        Some(of_all_seeds) => accepted::lines(info.subject, &of_all_seeds),
-        None => accepted::advice(info.subject, smallest, &violation.plan, is_shrunk),
+    violation.acceptance = if let Some(of_all_seeds) = entry.identity.as_ref().and_then(Acceptance::of_finding) {
+        accepted::lines(info.subject, &of_all_seeds)
+    } else {
+        let may_run = info.ended != CampaignEnd::Interrupted;
+        accepted::advice(info.subject, result, is_shrunk.then_some(smallest), may_run).unwrap_or_default()
     };
     entry
 }

@@ -118,10 +118,7 @@ fn without_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]
             "passed",
             format!("{clean} in the {seeds} of this partition{cut_short}; `dacapo bugs merge` judges the campaign"),
         ),
-        Conclusion::Passed => {
-            let but = tally.tested.lenient_findings().map(|it| format!(", but {it}")).unwrap_or_default();
-            ("passed", format!("{clean} in {seeds}{but}{cut_short}"))
-        }
+        Conclusion::Passed => ("passed", format!("{clean} in {seeds}{cut_short}")),
         Conclusion::Interrupted => ("interrupted", format!("{held} until then")),
         _ if tally.seeds == 0 && tally.gaps.is_empty() => {
             ("inconclusive", format!("no {} was completed; run it for longer", info.subject.run_noun()))

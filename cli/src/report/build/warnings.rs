@@ -2,8 +2,14 @@
 //!
 //! A warning with a story has an entry for each route. Any other warning is shown once, with a list of its further routes.
 
-use dacapo_core::finding::{Severity, Verdict};
-use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning};
+use dacapo_core::finding::Verdict;
+use dacapo_harness::{
+    Engine,
+    campaign::{policy::Enforcement, properties::enforcement_of},
+    finding::State,
+    secrets::masked_flags,
+    tested::Warning,
+};
 
 use super::Sources;
 use crate::{
@@ -62,14 +68,12 @@ pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
 }
 
 fn share_an_entry(one: &Warning, next: &Warning) -> bool {
-    let is_plain = |warning: &Warning| warning.about.is_some() && warning.needs.severity() == Severity::Warning;
+    let is_plain = |warning: &Warning| warning.about.is_some() && warning.diagnosis.is_none();
     one.property == next.property && is_plain(one) && is_plain(next)
 }
 
 fn of_warning(warning: &Warning, others: &[Warning], info: &CampaignInfo<'_>) -> Entry {
-    let is_strict = warning.needs.severity() == Severity::IfStrict;
-    let level = if is_strict { Level::IfStrict } else { Level::Warning };
-    let mut entry = Entry::new(level, &warning.property, &Wording::about(&warning.property, &warning.text));
+    let mut entry = Entry::new(Level::Warning, &warning.property, &Wording::about(&warning.property, &warning.text));
     entry.about.clone_from(&warning.about);
     entry.diagnosis = warning.diagnosis.clone().unwrap_or_default();
     entry.advice = advice(warning);
@@ -81,7 +85,7 @@ fn of_warning(warning: &Warning, others: &[Warning], info: &CampaignInfo<'_>) ->
         && !info.is_replay
     {
         let CampaignInfo { subject, profile, bug, .. } = *info;
-        let flags = SeedRun { seed, subject, profile, engine: Engine::Event, is_strict, bug }.flags().concat();
+        let flags = SeedRun { seed, subject, profile, engine: Engine::Event, bug }.flags().concat();
         entry.repeat_command = Some(format!("{} replay {seed}{}", program(), masked_flags(&flags)));
     }
     entry
@@ -95,12 +99,11 @@ fn location(warning: &Warning) -> String {
 
 /// Returns what to do about a warning, unless its own text says that.
 fn advice(warning: &Warning) -> Option<&'static str> {
-    // The heading of a trial's warning already says which flag makes it fail.
-    if warning.about.is_none() {
-        return warning.needs.advice();
+    if enforcement_of(&warning.property) == Enforcement::WithCheck {
+        return Some("to fail there and get a report, demand the property with --check NAME");
     }
     Some(match Verdict::named(&warning.property)? {
-        Verdict::CallInDoubt => "for a payment, treat this as a bug: repeat the call with the same idempotency key",
+        Verdict::CallInDoubt => "if the provider takes an idempotency key, repeat the call with the same one",
         Verdict::ForgetsAtRestart => "if that data must outlast a restart, keep it in a database",
         Verdict::MendedByRetry => "if clients may not retry, make the request's writes in one transaction",
         Verdict::ReplicasDiffer => "before you run a second replica, move that state into a shared store",

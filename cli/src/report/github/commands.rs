@@ -63,7 +63,7 @@ pub(crate) fn escape_json_commands(line: &str) -> String {
 const fn command_of(level: Level) -> Option<&'static str> {
     match level {
         Level::Violation | Level::Error => Some("error"),
-        Level::Undecided | Level::IfStrict | Level::Warning | Level::Gap => Some("warning"),
+        Level::Undecided | Level::Warning | Level::Gap => Some("warning"),
         Level::Settled | Level::NotTested => None,
     }
 }

@@ -33,7 +33,7 @@ pub(in crate::report) fn markdown(report: &Report, room: usize) -> String {
         let advice = entry.advice.map(|advice| format!("; {advice}")).unwrap_or_default();
         match entry.level {
             Level::Violation | Level::Error => sections.push(section("", entry)),
-            Level::Undecided | Level::IfStrict | Level::Warning => sections.push(section("Warning: ", entry)),
+            Level::Undecided | Level::Warning => sections.push(section("Warning: ", entry)),
             Level::Settled => settled.push(format!("{}: {}", entry.state_word(), entry.sentence())),
             Level::NotTested => untested.push(entry.message() + &advice),
             Level::Gap => untested.push(format!("Warning: {}{advice}", entry.message())),

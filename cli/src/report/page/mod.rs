@@ -35,7 +35,7 @@ pub(super) fn document(report: &Report) -> String {
     for entry in entries {
         match entry.level {
             Level::Violation | Level::Error | Level::Undecided | Level::Settled => found.push(entry),
-            Level::IfStrict | Level::Warning => warned.extend(entry.group()),
+            Level::Warning => warned.extend(entry.group()),
             Level::NotTested | Level::Gap => gaps.push(entry),
         }
     }

@@ -186,3 +186,24 @@ fn a_field_that_stops_coming_is_a_warning_until_a_form_brings_it_back() {
     write(here, "invariants.lua", &format!("{RULE}bus:add_form('Priced', function(data) {form} end)"));
     assert!(!says(here, OF_STORE, 1, &["lamp: is wrong"]).contains("warning"));
 }
+
+#[test]
+fn a_check_that_skips_an_invariant_or_reads_a_field_that_no_event_has_is_inconclusive() {
+    let scratch = Scratch::new("check-blind-spots");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    bus.publish("Paid", &["order-1"], &json!({ "cents": 5 }));
+    let paid = "bus:invariant('paid', { on = { Paid = function(_, event) assert(event.data.cents ~= 0) end } })\n";
+    let of_reads = "bus:invariant('shown', { rules = { ['GET /orders/{id}'] = function() end } })";
+    write(here, "invariants.lua", &format!("{paid}{of_reads}"));
+    says(here, OF_STORE, 0, &[]);
+    for (invariants, name) in [
+        (paid.replace("cents", "cent"), "event.data.cent"),
+        (format!("{paid}bus:at_the_end('balanced', function() end)"), "balanced"),
+    ] {
+        let excuse = format!("bus:untested({name:?})");
+        write(here, "invariants.lua", &invariants);
+        says(here, OF_STORE, 3, &["INCONCLUSIVE", &excuse]);
+        write(here, "invariants.lua", &format!("{invariants}\n{excuse}"));
+        says(here, OF_STORE, 0, &[]);
+    }
+}

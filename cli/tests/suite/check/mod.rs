@@ -148,7 +148,7 @@ fn what_judges_nothing_or_fails_gets_no_pass_and_stops_no_other() {
     write(here, "invariants.lua", "require('rules')");
     for (on, exit, said) in [
         ("Plased = function() end", 3, "the nearest is Placed"),
-        ("Placed = function(_, event) assert(not event.data.amuont) end", 0, "event.data.amuont"),
+        ("Placed = function(_, event) assert(not event.data.amuont) end", 3, "event.data.amuont"),
         ("Placed = function() while true do end end", 2, "endless loop"),
         (
             "Placed = function(state) state.all = { string.rep('x', 50000):byte(1, -1) } for n = 1, 20 do state['n' .. n] = state.all end end",

@@ -55,6 +55,15 @@ fn profile() -> Profile {
 
 /// Checks three seeds, each with a pause of `users-0`.
 fn check(plans: &Path, accepted: Option<Acceptance>, script: Script) -> Result<Checked, CheckError> {
+    check_shrinking_within(Duration::ZERO, plans, accepted, script)
+}
+
+fn check_shrinking_within(
+    shrink_within: Duration,
+    plans: &Path,
+    accepted: Option<Acceptance>,
+    script: Script,
+) -> Result<Checked, CheckError> {
     let mut demands = Demands::default();
     if let Some(finding) = accepted {
         demands.accept(finding);
@@ -65,7 +74,7 @@ fn check(plans: &Path, accepted: Option<Acceptance>, script: Script) -> Result<C
         change: &|plan| planned::add(plan, &[at(Duration::from_millis(1)).pause("users-0")]),
         engine_of: &|_| Engine::Event,
         demands: &demands,
-        shrink_within: Duration::ZERO,
+        shrink_within,
         jobs: 1,
         twice: false,
         regressions: None,
@@ -106,7 +115,9 @@ fn an_acceptance_covers_its_finding_and_no_other() {
     let scratch = Scratch::new("findings-accepted");
     let known = |faults| Some(Acceptance::new("kept", "order * is lost", "known").after(faults));
     let by_pause: Script = |plan, _| LOST.filter(|_| plan.seed == 2 && !plan.faults.is_empty());
-    let report = check(&scratch, None, by_pause).unwrap_err().to_string();
+    let unshrunk = check(&scratch, None, by_pause).unwrap_err().to_string();
+    assert!(unshrunk.contains(r#".accept(Acceptance::new("kept", "order * is lost", ""))"#), "{unshrunk}");
+    let report = check_shrinking_within(Duration::from_secs(600), &scratch, None, by_pause).unwrap_err().to_string();
     assert!(
         report.contains(r#".accept(Acceptance::new("kept", "order * is lost", "").after("pause of users"))"#),
         "{report}"

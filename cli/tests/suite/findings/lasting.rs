@@ -11,7 +11,5 @@ fn nothing_passes_for_what_was_not_tried() {
     shelf.0.write("cut.json", "{");
     shelf.says("bugs rerun --bugs .", 2, &["is not a saved bug"]);
     shelf.edit("compose.yaml", "x-dacapo", "x-other");
-    let example = "sim -n 1 --profile calm --operations 9 --lasting 1s";
-    shelf.says(example, 0, &["--compose compose.yaml --test COMMAND"]);
-    shelf.says(&format!("{example} --strict"), 3, &["this was the example bank"]);
+    shelf.says("sim", 2, &["to test compose.yaml, add `--test COMMAND`"]);
 }

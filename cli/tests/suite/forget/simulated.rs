@@ -14,21 +14,21 @@ fn forgetting_holds_under_power_cuts_and_failing_syncs() {
 }
 
 #[test]
-fn a_service_with_personal_fields_keeps_every_promise() {
+fn a_service_with_personal_fields_keeps_every_promise_and_meets_a_forgetting() {
     let scratch = Scratch::new("forget-sim");
     let here = scratch.path();
     ends(0, here, "new service stock");
     let script = here.join("stock/services/stock.lua");
     let text = fs::read_to_string(&script).expect("is there") + "bus:personal(\"Added\", { \"count\" })\n";
     fs::write(script, text).expect("can be written");
-    ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 12 --strict");
-    let forgetting = "sim --services services --workload workload.lua --seeds 4 --faults person-forgotten --no-shrink";
-    assert!(ends(1, &here.join("stock"), forgetting).contains("`count` is missing"), "its form refuses the stand-in");
+    ends(0, &here.join("stock"), "sim --seeds 12 --without person-forgotten");
+    let said = ends(1, &here.join("stock"), "sim --seeds 10 --no-shrink");
+    assert!(said.contains("`count` is missing"), "its form refuses the placeholder: {said}");
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_program_on_the_bus_meets_forgettings_on_request() {
+fn a_program_on_the_bus_meets_forgettings() {
     use crate::support::{counts, trial::assert_prints};
 
     let Some(subject) = counts::Subject::in_python("forgotten") else { return };

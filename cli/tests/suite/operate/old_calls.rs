@@ -52,15 +52,14 @@ fn forks_restores_and_imports_count_the_calls_that_they_may_repeat() {
 }
 
 #[test]
-fn an_invoice_number_as_key_fails_a_strict_restore_and_member_and_month_pass() {
+fn an_invoice_number_as_key_fails_a_restore_and_member_and_month_pass() {
     let (scratch, billing) = (Scratch::new("own-keys"), include_str!("../released/invoices/services/billing.lua"));
     let script = scratch.join("services/billing.lua");
     fs::create_dir(scratch.join("services")).expect("is made");
     fs::write(&script, billing).expect("is written");
     fs::write(scratch.join("workload.lua"), include_str!("../released/invoices/workload.lua")).expect("is written");
     let campaign = "sim --profile restore -j1 --seed 1 --seeds 4 --no-shrink";
-    assert!(ends(0, &scratch, campaign).contains("one_key_per_intent does not hold"));
-    assert!(ends(1, &scratch, &format!("{campaign} --strict")).contains("under the service's own key INV-"));
+    assert!(ends(1, &scratch, campaign).contains("under the service's own key INV-"));
     fs::write(&script, billing.replace("key = invoice", "key = member .. '/2027-01'")).expect("is written");
-    ends(0, &scratch, &format!("{campaign} --strict"));
+    ends(0, &scratch, campaign);
 }

@@ -198,16 +198,15 @@ fn calls_whose_keys_depend_on_places_or_on_the_versions_taken_are_a_warning() {
 }
 
 #[test]
-fn a_default_key_that_a_restore_changes_is_a_warning_and_fails_a_strict_campaign() {
-    let scratch = Scratch::new("restore-strict");
+fn a_default_key_that_a_restore_changes_fails_a_campaign() {
+    let scratch = Scratch::new("restore-keys");
     let script = scratch.join("services/billing.lua");
     fs::create_dir(scratch.join("services")).expect("is made");
     fs::write(&script, UNSTEADY).expect("is written");
     fs::write(scratch.join("workload.lua"), JOINING).expect("is written");
     let campaign = "sim --profile restore -j1 --seed 1 --seeds 3 --no-shrink";
-    assert!(ends(0, &scratch, campaign).contains("one_key_per_intent does not hold"));
-    assert!(ends(1, &scratch, &format!("{campaign} --strict")).contains("has got the same call under"));
+    assert!(ends(1, &scratch, campaign).contains("has got the same call under"));
     let with_own_key = UNSTEADY.replace(r#"path = "/","#, r#"path = "/", idempotency_key = key,"#);
     fs::write(&script, with_own_key).expect("is written");
-    ends(0, &scratch, &format!("{campaign} --strict"));
+    ends(0, &scratch, campaign);
 }

@@ -88,7 +88,7 @@ fn simulate(directory: &Path) {
             dacapo_testkit::skip("this build has no planted bugs");
         }
     }
-    has(&said(directory, "sim --from demo.db --at now", 2), "no request on record");
+    has(&said(directory, "sim bank --from demo.db --at now", 2), "no request on record");
 }
 
 #[test]

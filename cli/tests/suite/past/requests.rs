@@ -52,7 +52,7 @@ fn the_kept_decision_of_a_client_is_neither_sent_nor_rehearsed_as_a_request() {
         &format!("publish --bus {} --source users --type RequestAnswered --key d --data {data}", bus.url),
         0,
     );
-    has(&said(directory, "sim --from bus.db --seed 1", 2), "no request on record");
+    has(&said(directory, "sim bank --from bus.db --seed 1", 2), "no request on record");
     has(&said(directory, "rehearse bank:users --db bus.db", 3), "decision: a client has decided it");
 }
 
@@ -66,7 +66,7 @@ fn personal_values_stay_out_of_simulations_and_forgotten_ones_cannot_be_rehearse
         assert_eq!(users.ask_once(key, "POST", "/users", &json!({"id": id, "name": name}).to_string()).0, status);
     }
     let names = |more: &str| {
-        let line = format!("sim --from bus.db --at user-1@1 --seed 1 --profile calm{more}");
+        let line = format!("sim bank --from bus.db --at user-1@1 --seed 1 --profile calm{more}");
         let file = objects(directory, &line, 0).remove(0)["file"].take();
         let excerpt = fs::read_to_string(directory.join(file.as_str().expect("is named"))).expect("can be read");
         ["Zelda", "Yorick"].map(|name| excerpt.contains(name))

@@ -17,9 +17,9 @@ use crate::support::{Running, Scratch, code, dacapo, http, postgres::until, run,
 
 const ANY: &str = "127.0.0.1:0";
 
-const CAMPAIGN: &str = "cargo run --features as-tested -- sim --seeds 10";
+const CAMPAIGN: &str = "cargo run --features as-tested -- sim bank --seeds 10";
 const FAILURE: &str = "dacapo sim";
-const REPLAY: &str = "dacapo replay bug-dcdd8773";
+const REPLAY: &str = "dacapo replay bug-baff98a6";
 const SERVE: &str = "dacapo serve --db bus.db";
 const SERVICE: &str = "dacapo service services/orders.lua --listen 127.0.0.1:8080";
 const BACKUP: &str = "dacapo backup --follow --bus http://127.0.0.1:7171 -o backup.db";

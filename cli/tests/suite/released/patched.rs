@@ -67,7 +67,7 @@ fn only_the_call_that_a_release_has_recorded_as_untried_is_sent() {
 }
 
 #[test]
-fn journals_with_second_runs_merge_as_their_release_merged_them() {
+fn journals_with_second_runs_merge_and_their_violations_do_not_pass() {
     let journal = |runs: &str, number: u8| text(RELEASE, &format!("{runs}/partition-{number}.jsonl"));
     let digest_of_files = |runs: &str| {
         let head: Value = serde_json::from_str(journal(runs, 1).lines().next().expect("has one")).expect("is JSON");
@@ -83,7 +83,8 @@ fn journals_with_second_runs_merge_as_their_release_merged_them() {
             fs::write(partition.join("sim.journal.jsonl"), journal).expect("is written");
         }
         let merged = run(&scratch, &["bugs", "merge", "parts", "--json"]);
-        assert_eq!(code(&merged), 0, "{runs}: {merged:?}");
+        assert_eq!(code(&merged), 3, "{runs}: {merged:?}");
+        assert!(stdout(&merged).contains("a partition has only warned that"), "{runs}: {merged:?}");
         let summary: Value = serde_json::from_str(stdout(&merged).lines().last().expect("is there")).expect("is JSON");
         for name in ["seeds", "fingerprint"] {
             assert_eq!(summary[name], json(RELEASE, &format!("{runs}/merged.json"))[name], "{runs}");

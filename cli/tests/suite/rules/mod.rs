@@ -233,3 +233,17 @@ fn the_requests_of_a_program_are_judged_however_little_the_log_knows_of_them() {
     words.extend("--profile calm --seeds 1 -j1 --no-shrink".split(' '));
     assert_prints(&printed(&trial, &words), 0, &["2 verdicts of 6 rules"]);
 }
+
+#[test]
+fn a_failed_rule_is_located_at_its_own_line_behind_wrappers_and_before_helpers() {
+    for objects in ["assert(false, 'is wrong')", "request:emits('Never', 'key')"] {
+        let invariants = format!(
+            "local function helper(request) {objects} end
+            local function wrapped(rule) return function(...) rule(...) end end
+            bus:invariant('stock', {{ rules = {{ ['POST /shelves/{{shelf}}/add'] = wrapped(function(_, request)
+              helper(request)
+            end) }} }})"
+        );
+        campaign(project(STOCK, &invariants).path(), "--seeds 1 --no-shrink", 1, &["/add. [invariants.lua:4]"]);
+    }
+}

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::seeds_begun;
 use crate::support::{Running, Scratch, code, run, stderr, stdout};
 
-const SMALL: &str = "sim --profile calm --operations 40 --lasting 1s --jobs 1 --no-shrink";
+const SMALL: &str = "sim bank --profile calm --operations 40 --lasting 1s --jobs 1 --no-shrink";
 
 /// The exit code and the JSON Lines of a command line.
 fn said(at: &Path, line: &str) -> (i32, Vec<Value>) {
@@ -59,7 +59,7 @@ fn partitions_are_disjoint_and_share_each_engine_evenly() {
 fn merged_partitions_have_the_fingerprint_and_the_verdict_of_one_run() {
     let scratch = Scratch::new("partitions");
     same_as_one_run(scratch.path(), &format!("{SMALL} --seed 19 --seeds 8"));
-    let tiny = "sim --profile calm --operations 1 --lasting 1s --seeds 2";
+    let tiny = "sim bank --profile calm --operations 1 --lasting 1s --seeds 2";
     assert_eq!(same_as_one_run(scratch.path(), &format!("{tiny} --strict")), 3);
     assert_eq!(same_as_one_run(scratch.path(), tiny), 0);
 }
@@ -122,7 +122,7 @@ fn missing_duplicate_and_foreign_partitions_are_named() {
 fn the_seed_in_flight_is_named_when_a_machine_dies_and_after_its_restart() {
     let scratch = Scratch::new("partitions-die");
     let at = scratch.path();
-    let campaign = "sim --engine turmoil --seeds 2 --partition 2/2";
+    let campaign = "sim bank --engine turmoil --seeds 2 --partition 2/2";
     let mut dying = Running::start(at, &campaign.split(' ').collect::<Vec<_>>());
     seeds_begun(at, 1);
     dying.kill();
@@ -195,7 +195,7 @@ fn a_merged_check_warns_of_what_was_never_called_unless_it_is_strict() {
     if std::env::var_os("DACAPO_PARTITION").is_some() {
         let mut demands = Demands::default();
         check_of_bank(&demands, 1, 10).unwrap();
-        demands.strict();
+        demands.is_strict = true;
         check_of_bank(&demands, 1, 10).unwrap();
         return;
     }

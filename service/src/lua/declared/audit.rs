@@ -106,7 +106,7 @@ impl ScriptFacts {
         let settings = LuaSettings { limits: limits.clone(), ..LuaSettings::default() };
         let outsides: std::collections::BTreeSet<_> = calls.iter().map(|call| &call.outside).collect();
         for outside in outsides.into_iter().filter(|outside| self.is_watched(&mock_label(outside.as_str()))) {
-            let Ok(copy) = LuaWorkload::new(script, &settings) else { continue };
+            let Ok(copy) = LuaWorkload::of_script(script, &settings) else { continue };
             let (variables, _) = function_groups(&copy.vm, &self.words);
             for call in calls.iter().filter(|call| call.outside == *outside && call.served != Served::Not) {
                 copy.serve(outside, &call.request);

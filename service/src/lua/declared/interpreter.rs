@@ -18,6 +18,7 @@ use super::{
     digits::{digits_of_float, has_large_number, with_large_numbers_as_texts},
     fields::{FieldWatch, Root},
     partial::{self, PartialTables},
+    rules::END_OF_RULE,
     variables::Variables,
     words::UsedFields,
 };
@@ -398,13 +399,16 @@ pub(super) fn call(
     time: WallTime,
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
-    judging::call(vm, handler, time, arguments).map_err(|judging::Objection { sentence, is_mistake, is_endless }| {
+    judging::call(vm, handler, time, arguments).map_err(|objection| {
+        let judging::Objection { sentence, is_mistake, is_endless, own_line } = objection;
         // A message may begin like a location, as a time of day does.
         let location = split_location(&sentence, ": ").filter(|(location, _)| location.contains(".lua:"));
         let (line, text) = location.unwrap_or((&handler.line, &sentence));
         let message =
             if text == "assertion failed!" { format!("the assertion at {line} fails") } else { text.to_owned() };
-        Objection { is_mistake, line: Some(line.to_owned()), is_endless, ..message.into() }
+        // A mistake is mended where it happens, also in a helper.
+        let own_line = own_line.filter(|_| !is_mistake || text.ends_with(END_OF_RULE));
+        Objection { is_mistake, line: Some(own_line.unwrap_or_else(|| line.to_owned())), is_endless, ..message.into() }
     })
 }
 

@@ -9,7 +9,9 @@ impl LuaWorkload {
     /// Loads any workload, or a file with invariants alone. Its requests and mocks do not matter.
     #[doc(hidden)]
     pub fn for_real_log(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        Self::new(script, settings)
+        // Beside a file with other invariants, `invariants.lua` is not meant.
+        let alone = Self::of_script(script, settings)?;
+        if alone.has_requests() { Self::new(script, settings) } else { Ok(alone) }
     }
 
     /// Returns the declarations that can judge a real log, and the names of the other invariants.

@@ -15,7 +15,6 @@ use super::{
 use crate::{
     invariants::{Demand, Objection, Observed, RuleRequest, RuleResult, States},
     lua::{
-        api::line,
         calls::fields_of,
         registered::Handler,
         stack::ValueRef,
@@ -25,7 +24,7 @@ use crate::{
 };
 
 /// The error that such a method raises.
-const END_OF_RULE: &str = "this ends the rule";
+pub(super) const END_OF_RULE: &str = "this ends the rule";
 
 /// One call of a rule.
 struct RuleCall<'a> {
@@ -94,15 +93,17 @@ impl<'a> RuleCall<'a> {
     fn verdict(&self, returned: mlua::Result<RuleResult<MultiValue>>) -> RuleResult {
         match returned.map_err(|error| mistake(self.handler, message_of(&error)))? {
             Ok(returned) => verdict_of(self.handler, returned, None),
-            Err(failure) if failure.message.ends_with(END_OF_RULE) => Err(self.raised.take().unwrap_or(failure)),
+            Err(failure) if failure.message.ends_with(END_OF_RULE) => Err(self
+                .raised
+                .take()
+                .map_or_else(|| failure.clone(), |raised| Objection { line: failure.line.clone(), ..raised })),
             Err(failure) => Err(failure),
         }
     }
 
-    /// Passes a value on, or ends the rule with an objection at the script's calling line.
-    fn or_end<T>(&self, lua: &Lua, result: RuleResult<T>) -> mlua::Result<T> {
-        result.map_err(|mut objection| {
-            objection.line = Some(line(lua));
+    /// Passes a value on, or ends the rule with an objection.
+    fn or_end<T>(&self, result: RuleResult<T>) -> mlua::Result<T> {
+        result.map_err(|objection| {
             self.raised.replace(Some(objection));
             Error::RuntimeError(END_OF_RULE.to_owned())
         })
@@ -114,7 +115,7 @@ impl<'a> RuleCall<'a> {
             let mut table = Ok(LuaValue::Nil);
             let mut convert =
                 |state: &Value| table = self.fields.borrow_mut().root(self.invariant, STATE).state(lua, state);
-            self.or_end(lua, self.states.read(&id, &mut convert))?;
+            self.or_end(self.states.read(&id, &mut convert))?;
             table
         };
         let may_lag = |_: &Lua, ()| {
@@ -149,11 +150,11 @@ impl<'a> RuleCall<'a> {
         table: &Table,
         request: &'s RuleRequest<'_>,
     ) -> mlua::Result<()> {
-        let needs = move |lua: &Lua, (own, value, why, status): (LuaValue, LuaValue, LuaValue, LuaValue)| {
+        let needs = move |_: &Lua, (own, value, why, status): (LuaValue, LuaValue, LuaValue, LuaValue)| {
             let (why, status) = reason_and_status(&own, &why, &status)?;
             let is_unmet = matches!(value, LuaValue::Nil | LuaValue::Boolean(false));
             if is_unmet && !request.skips_need(status) {
-                return self.or_end(lua, Err(Objection::unmet(status, &why)));
+                return self.or_end(Err(Objection::unmet(status, &why)));
             }
             Ok(value)
         };
@@ -170,9 +171,9 @@ impl<'a> RuleCall<'a> {
             let fields = if has_key { third } else { second };
             let fields = if fields.is_nil() { json!({}) } else { value::of_lua(lua, &fields)? };
             let demand = Demand::of_type(&name.as_str(), key.as_deref(), fields);
-            event_table(lua, self.or_end(lua, demand.and_then(|demand| request.expect_event(&demand)))?)
+            event_table(lua, self.or_end(demand.and_then(|demand| request.expect_event(&demand)))?)
         };
-        let nothing_else = move |lua: &Lua, ()| self.or_end(lua, request.expect_no_other_event()).map(|()| true);
+        let nothing_else = move |_: &Lua, ()| self.or_end(request.expect_no_other_event()).map(|()| true);
         let shows = move |lua: &Lua, (_, given): (LuaValue, mlua::Variadic<LuaValue>)| {
             let fields = match given.first() {
                 Some(LuaValue::Nil) => return Err(misuse("request:shows(fields), or request:shows() for any success")),
@@ -181,7 +182,7 @@ impl<'a> RuleCall<'a> {
                 Some(fields) => value::of_lua(lua, fields)?,
                 None => json!({}),
             };
-            self.or_end(lua, request.expect_response(&fields)).map(|()| true)
+            self.or_end(request.expect_response(&fields)).map(|()| true)
         };
         table.raw_set("needs", scope.create_function(needs)?)?;
         table.raw_set("emits", scope.create_function(emits)?)?;
@@ -200,12 +201,12 @@ impl<'a> RuleCall<'a> {
         let old_meta = table.metatable();
         if old_meta == Some(value::metatable_of_partial(lua)) {
             // All its data is forgotten, and the table must keep the metatable that records a read of that.
-            return table.raw_set("time", self.or_end(lua, time())?.0 / 1_000_000);
+            return table.raw_set("time", self.or_end(time())?.0 / 1_000_000);
         }
         let absent: Option<mlua::Function> = old_meta.map(|old_meta| old_meta.raw_get("__index")).transpose()?;
-        let index = move |lua: &Lua, (table, name): (LuaValue, LuaValue)| {
+        let index = move |_: &Lua, (table, name): (LuaValue, LuaValue)| {
             if name.as_string().is_some_and(|name| *name == "time") {
-                return Ok(Some(self.or_end(lua, time())?.0 / 1_000_000));
+                return Ok(Some(self.or_end(time())?.0 / 1_000_000));
             }
             if let Some(record_absent) = &absent {
                 record_absent.call::<()>((table, name))?;

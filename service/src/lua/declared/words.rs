@@ -33,6 +33,7 @@ impl Words {
     pub(super) fn of(script: &Script) -> Self {
         let mut words = Self::default();
         let mut unread = vec![(script.file().to_owned(), script.text())];
+        unread.extend(script.implied_module().and_then(|name| Some((format!("{name}.lua"), script.module(name)?))));
         while let Some((file, text)) = unread.pop() {
             if words.files.contains_key(&file) {
                 continue;

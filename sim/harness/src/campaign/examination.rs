@@ -67,7 +67,7 @@ impl Examination<'_> {
     }
 
     /// Runs the plan of a seed like [`run_explaining`](Self::run_explaining). If the simulator's handling of time may have
-    /// caused its violation, or a bug of the bus that the plan trusts, the result is that of [another plan](SeedResult::judged_plan).
+    /// caused its violation, the result is that of [another plan](SeedResult::judged_plan).
     pub(super) fn run_drawn(
         &self,
         runner: &dyn Runner,
@@ -75,21 +75,11 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        let run_timed = |plan: &Plan| {
-            let (timing, with_timing) = TimingTap::on(options);
-            self.first_run(runner, plan, &with_timing).map(|first| (first, timing))
-        };
-        let (mut first, mut timing) = run_timed(plan)?;
-        let mut doubting_plan = None;
-        if first.run.outcome.violation.is_some() && plan.details.trusts_bus {
-            let with_all_promises = plan.clone().doubting_bus();
-            let (rerun, rerun_timing) = run_timed(&with_all_promises)?;
-            // A violation that the second run does not repeat still stands. It shows that a service is not deterministic.
-            if rerun.run.outcome.violation.is_some() {
-                (first, timing) = (rerun, rerun_timing);
-                doubting_plan = Some(with_all_promises);
-            }
-        }
+        let (timing, with_timing) = TimingTap::on(options);
+        let first = self.first_run(runner, plan, &with_timing)?;
+        // The run that tells a violation judges all promises, since a bug of the bus may be the cause.
+        let is_doubted = first.run.outcome.violation.is_some() && plan.details.trusts_bus;
+        let doubting_plan = is_doubted.then(|| plan.clone().doubting_bus());
         let plan = doubting_plan.as_ref().unwrap_or(plan);
         let mut timing = timing.take();
         let other = timing.other_plan(runner, plan, options.engine, &first.run.outcome)?;
@@ -171,12 +161,8 @@ impl Examination<'_> {
             result.failure = Some(SeedFailure::Differs(difference::of_seed(difference)));
             result.accepted = None;
         }
-        let is_explained = self.telling != Telling::Brief && explains(&result);
-        // A *lenient* finding only warns here, and would fail a strict campaign.
-        if is_explained && result.local.lenient.is_some() {
-            result.local.if_strict = self.finding_if_strict(runner, plan, options)?;
-        }
-        if is_explained
+        if self.telling != Telling::Brief
+            && explains(&result)
             && let (Some(SeedFailure::Violated(violated)), Some(violation)) = (&mut result.failure, &outcome.violation)
         {
             let run = (outcome, first.calls.detail.as_mut());
@@ -193,28 +179,12 @@ impl Examination<'_> {
     /// Records a finding that only warns, or its acceptance. The run has passed either way.
     fn record_warning(&self, plan: &Plan, outcome: &Outcome, finding: Option<Finding>, result: &mut SeedResult) {
         let Some(finding) = finding else { return };
-        let lenient = (finding.severity == Severity::IfStrict).then(|| (finding.route.clone(), finding.verdict));
+        let is_gap = finding.severity == Severity::Gap;
         let occurrence = Occurrence::new(plan, finding.verdict.name(), &message(&finding), Some(finding));
         result.accepted_warning = self.acceptance_of(plan, outcome, &occurrence).cloned();
-        if result.accepted_warning.is_none() {
-            result.local.lenient = lenient;
-        } else if lenient.is_some() {
+        if is_gap && result.accepted_warning.is_some() {
             result.accepted_as = Some(occurrence.identity);
         }
-    }
-
-    /// Returns the finding, with its story, that this trial would give in a strict campaign.
-    fn finding_if_strict(
-        &self,
-        runner: &dyn Runner,
-        plan: &Plan,
-        options: &RunOptions,
-    ) -> Result<Option<Box<Finding>>, PlanError> {
-        let strict = Self { telling: Telling::Story, accepted: self.accepted, ..Examination::PLAIN };
-        let options = RunOptions { engine: options.engine, ..RunOptions::default() };
-        let is_violation = |result: &SeedResult| result.violated().is_some();
-        let run = strict.run_explaining(runner, &plan.clone().with_strict_trial(), &options, &is_violation)?;
-        Ok(run.result.finding)
     }
 
     fn first_run(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<FirstRun, PlanError> {

@@ -3,16 +3,13 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    finding::{Diagnosis, Finding, Line, Verdict},
+    finding::{Diagnosis, Finding, Line},
     readable::readable,
 };
 use dacapo_properties::{Judged, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    detailed::{Depth, DetailedRun},
-    examination::Examination,
-};
+use super::{detailed::DetailedRun, examination::Examination};
 use crate::{
     acceptance::Acceptance,
     engine::{Engine, phases::BEYOND_LIMITS},
@@ -79,7 +76,7 @@ pub struct SeedResult {
     /// The accepted finding that cut it short.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
-    /// The identity of an accepted finding of trials, including one that would fail only a strict campaign.
+    /// The identity of an accepted finding of trials, also of a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_as: Option<Identity>,
     /// Whether its plan comes from a saved or promoted bug, so that its seed does not repeat it.
@@ -107,9 +104,6 @@ pub(crate) struct LocalResult {
     pub(crate) families: BTreeMap<Family, (u64, u64)>,
     pub(crate) judged: Vec<Judged>,
     trial_kind: Option<TrialKind>,
-    /// The route and verdict of a finding that fails only a strict campaign, and the finding as such a campaign reports it.
-    pub(super) lenient: Option<(String, Verdict)>,
-    pub(super) if_strict: Option<Box<Finding>>,
     pub(super) timing: super::timing::Timing,
     /// The plan that was judged, if that is not the one that was drawn.
     pub(crate) other_plan: Option<Box<Plan>>,
@@ -166,7 +160,7 @@ pub fn run_plan(
 /// The result of a plan, with the story of its violation.
 #[doc(hidden)]
 pub fn explained(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<SeedResult, PlanError> {
-    Ok(DetailedRun::of(runner, plan, engine, Depth::Needs)?.result)
+    Ok(DetailedRun::of(runner, plan, engine, Telling::Story)?.result)
 }
 
 /// The title for a trial's violation of a property that applies to every program.
@@ -207,10 +201,7 @@ impl SeedResult {
         let accepted = self.accepted.as_ref().map(|it| format!("{} (accepted)", it.property));
         let violated = self.violated().map(|it| it.property.clone()).or(accepted);
         self.tested.routes.conclude(self.seed, violated.as_deref());
-        if let Some(finding) = &self.local.if_strict {
-            self.tested.routes.set_story(finding);
-        }
-        // Both are set if the accepted warning is one that would fail a strict campaign.
+        // Both are set if the accepted warning is a gap.
         if self.accepted_warning.is_some() && self.accepted_as.is_some() {
             self.tested.routes.accept_warning();
         }
@@ -282,12 +273,6 @@ impl SeedResult {
         let diagnosis = Diagnosis::of_story(&story, None);
         self.story = story;
         self.diagnosis = (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis));
-    }
-
-    /// The route and the verdict of its finding, if that fails only a strict campaign.
-    #[doc(hidden)]
-    pub const fn lenient_finding(&self) -> Option<&(String, Verdict)> {
-        self.local.lenient.as_ref()
     }
 
     /// The run's violation, with its identity.

@@ -1,11 +1,10 @@
 //! Violations that the simulator's handling of time may have caused. A seed is then judged by another plan.
 //!
-//! * **The run ended too soon.** If a run with timers has a violation at its end, it goes on until its workflows rest. That
-//!   plan is also the one that is shrunk, so that no smaller plan fails just by ending sooner.
 //! * **A session expired.** A person would log in again, and a workload cannot. So a violation by a response or at the end
 //!   does not count if a request got 401 or 403 only because time has jumped. The seed runs without the jumps, and a warning
 //!   quotes the violation, since 403 may as well mean "too late".
 //! * It does count if the jumps cause it without those requests, and their absence alone does not.
+//! * **The run without the jumps ended too soon.** If it has timers and a violation at its end, it goes on until its workflows rest.
 
 use std::{
     collections::BTreeSet,
@@ -13,13 +12,10 @@ use std::{
 };
 
 use dacapo_core::{
-    bookkeeping::CALL_REQUESTED,
     timer,
-    trace::{Frame, Record, What},
-    wire::ToBus,
+    trace::{Record, What},
 };
 
-use super::sampling::RunFeatures;
 use crate::{
     engine::Engine,
     fault::Fault,
@@ -30,7 +26,7 @@ use crate::{
 /// The facts of a run that show whether the handling of time may have caused its violation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Timing {
-    pub(super) facts: RunFeatures,
+    has_timers: bool,
     has_jumped: bool,
     /// The operations that got 401 or 403. If time has jumped, only those since the first jump.
     unauthorized: BTreeSet<u64>,
@@ -57,11 +53,7 @@ impl TimingTap {
     fn observe(&self, record: &Record) {
         match &record.what {
             What::CommitDurable { commit } | What::Found { commit } => {
-                let mut timing = self.timing();
-                for event in &commit.events {
-                    timing.facts.timers |= event.event_type.as_str() == timer::SET;
-                    timing.facts.calls |= event.event_type.as_str().starts_with(CALL_REQUESTED);
-                }
+                self.timing().has_timers |= commit.events.iter().any(|event| event.event_type.as_str() == timer::SET);
             }
             What::OperationAnswered { operation, status, .. } => {
                 let mut timing = self.timing();
@@ -69,9 +61,6 @@ impl TimingTap {
                 if matches!(status, 401 | 403) {
                     timing.unauthorized.insert(*operation);
                 }
-            }
-            What::FrameSent { frame: Frame::ToBus(frame), .. } if matches!(**frame, ToBus::Nack(_)) => {
-                self.timing().facts.failed_handlers = true;
             }
             What::Said { .. } if time_jump::recorded(record).is_some() => {
                 let mut timing = self.timing();
@@ -109,8 +98,8 @@ impl Timing {
         }
         let is_at_end = violation.step == 0;
         // The run may have ended too soon.
-        if is_at_end && self.facts.timers && plan.details.until_rest.is_none() {
-            let longer = plan.clone().until_rest();
+        if is_at_end && self.has_timers && !plan.details.until_rest {
+            let longer = plan.clone().with_rest(true);
             let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
             let other = timing.other_plan(runner, &longer, engine, &outcome)?;
             self.excused = timing.excused;
@@ -121,14 +110,14 @@ impl Timing {
         if !may_be_of_response || !self.has_jumped || self.unauthorized.is_empty() {
             return Ok(None);
         }
-        let plain = without_deadline_faults(plan).with_rest(None);
+        let plain = without_deadline_faults(plan).with_rest(false);
         let (mut other, plain_outcome) = Self::of_run(runner, &plain, engine)?;
         let refused = &self.unauthorized - &other.unauthorized;
         if refused.is_empty() {
             return Ok(None);
         }
         // The violation counts if the jumps cause it without those requests too.
-        let fewer = plan.without_operations(&refused).until_rest();
+        let fewer = plan.without_operations(&refused).with_rest(true);
         if other.fails_by_jumps_alone(runner, &fewer, engine)? {
             return Ok(Some(fewer));
         }

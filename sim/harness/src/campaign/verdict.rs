@@ -1,11 +1,6 @@
 //! The verdict of a campaign or a check: the worst result of any seed, and whether enough was tested.
 
-use super::{
-    end::CampaignEnd,
-    policy::{Needs, Policy},
-    result::SeedFailure,
-    tally::Tally,
-};
+use super::{end::CampaignEnd, result::SeedFailure, tally::Tally};
 use crate::{fault::Family, marks::Mark};
 
 /// From this many seeds on, a campaign should call each handler. A single seed is not expected to.
@@ -47,7 +42,7 @@ pub struct Verdict {
     /// What was tested less than it could be, such as handlers that were never called, in sentences.
     pub(crate) unreached: Vec<String>,
     /// Whether the entries of `unreached` count as untested. Otherwise they are only warnings.
-    fails_for_gaps: bool,
+    is_strict: bool,
     doubts: Vec<String>,
 }
 
@@ -76,7 +71,7 @@ impl Verdict {
 
     /// Adds something that was not tested. It makes a strict campaign inconclusive, and is a warning in any other.
     pub fn add_gap(&mut self, sentence: String) {
-        if self.fails_for_gaps {
+        if self.is_strict {
             self.untested.insert(0, sentence);
             self.conclusion = self.conclusion.max(Conclusion::Inconclusive);
         } else {
@@ -91,7 +86,7 @@ impl Verdict {
 
     /// What was not tested and does not change the conclusion, in sentences.
     pub fn warnings(&self) -> &[String] {
-        if self.fails_for_gaps { &[] } else { &self.unreached }
+        if self.is_strict { &[] } else { &self.unreached }
     }
 
     /// Describes what invariants and requests have looked for and never found. It changes no conclusion.
@@ -108,15 +103,13 @@ impl Verdict {
         (overlap_from, handlers_from): (u64, u64),
         is_strict: bool,
     ) -> Self {
-        let policy = Policy::strict_if(is_strict);
-        let fails_for_gaps = policy.fails(Needs::GAP);
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
         let (invariants, mut doubts) = (&tally.tested.invariants, Vec::new());
         // A recorded test is not to blame for routes whose trials have not run yet.
         let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
         // Coverage is judged over all partitions together.
         let is_whole = !tally.is_part && tally.gaps.is_empty();
-        // What is `untested` makes the campaign inconclusive, what is `unreached` does so only if it fails for gaps, and
+        // What is `untested` makes the campaign inconclusive, what is `unreached` does so only if it is strict, and
         // `doubts` never do.
         if let Some(missed) = missed.filter(|_| is_whole && !is_premature) {
             match tally.tested.only_unrouted() {
@@ -138,10 +131,9 @@ impl Verdict {
             unreached.extend(tally.tested.unprepared());
             unreached.extend(tally.tested.calls_differ.clone());
             untested.extend(tally.tested.unmet_assertions().filter(|_| tally.seeds >= SEEDS_OF_CAMPAIGN));
-            untested.extend(tally.tested.unjudged().filter(|_| fails_for_gaps));
-            // Partitions that were not strict may be merged strictly.
-            untested.extend(tally.tested.lenient_findings().filter(|_| policy.fails(Needs::STRICT)));
-            untested.extend(unreached.iter().filter(|_| fails_for_gaps).cloned().chain(missed));
+            untested.extend(tally.tested.unjudged().filter(|_| is_strict));
+            untested.extend(tally.tested.passed_violations());
+            untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
         }
         if tally.seeds > 0 && tally.cut_short.seeds() == tally.seeds && !tally.is_part {
             untested.insert(0, ALL_CUT_SHORT.to_owned());
@@ -160,7 +152,7 @@ impl Verdict {
             _ if has_run_nothing || !untested.is_empty() => Conclusion::Inconclusive,
             _ => Conclusion::Passed,
         });
-        Self { conclusion, untested, unreached, fails_for_gaps, doubts }
+        Self { conclusion, untested, unreached, is_strict, doubts }
     }
 }
 
@@ -206,14 +198,15 @@ mod tests {
     }
 
     #[test]
-    fn a_strict_merge_does_not_pass_a_changed_key_unless_a_strict_run_would() {
-        for (excused, expected) in [(0, Conclusion::Inconclusive), (1, Conclusion::Passed)] {
+    fn no_merge_passes_a_violation_that_a_journal_has_as_a_warning() {
+        let second_run = serde_json::json!({ "no_overdraft": { "runs": 1, "seed": 1, "report": "below zero" } });
+        let keys = serde_json::json!({ "runs": 1, "excused": 0, "first": [1, "it has another key"] });
+        for (member, stored) in [("new_faults", second_run), ("changed_keys", keys)] {
             let mut tally = tally(1);
-            let keys = serde_json::json!({ "runs": 1, "excused": excused, "first": [1, "it has another key"] });
-            let journal = serde_json::json!({ "succeeded": true, "called": {}, "changed_keys": keys });
+            let journal = serde_json::json!({ "succeeded": true, "called": {}, member: stored });
             tally.tested = serde_json::from_value(journal).unwrap();
-            let verdict = Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), true);
-            assert_eq!(verdict.conclusion, expected);
+            let verdict = Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), false);
+            assert_eq!((verdict.conclusion, tally.tested.warnings().len()), (Conclusion::Inconclusive, 1));
         }
     }
 

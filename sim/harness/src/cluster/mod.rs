@@ -74,6 +74,7 @@ impl Profile {
             F::Reset,
             F::CrashInstance,
             F::CrashAtPoint,
+            F::ServicePaused,
             F::CommitAnswerLost,
             F::StateDestroyed,
             F::FailingHandler,
@@ -81,8 +82,10 @@ impl Profile {
             F::StoreFails,
             F::ClockDrift,
             F::ClockStep,
+            F::DeadlinePasses,
+            F::TimerFirst,
         ];
-        let up_to = |count_max| move |family| (family, Strength { count_min: 1, count_max });
+        let up_to = |count_max| move |family| (family, Strength::up_to(count_max, family));
         Self {
             name: "cluster".to_owned(),
             description: "three buses on a replicated database: takeovers, failovers, late commits".to_owned(),

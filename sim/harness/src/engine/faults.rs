@@ -143,7 +143,7 @@ impl FaultTable {
         Self {
             wall_clocks: WallClocks::of(plan, epoch_us),
             deadlines: Deadlines::of(plan),
-            runs_until_rest: plan.details.until_rest.is_some(),
+            runs_until_rest: plan.details.until_rest,
             ..Self::new(chance, &plan.faults)
         }
     }

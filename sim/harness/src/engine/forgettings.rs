@@ -1,8 +1,7 @@
 //! The fault `person-forgotten`, for all engines.
 //!
 //! * While it lasts, the administrator has the bus forget a few of the persons whose data is in the log, each time it acts.
-//! * A scenario that [lists personal fields](dacapo_properties::Scenario::personal_fields) gets the fault with the swarm,
-//!   and the administrator declares those fields. Any other scenario gets it only by name.
+//! * The administrator declares the fields that [the scenario lists](dacapo_properties::Scenario::personal_fields).
 //! * It is left out of runs in which the store is copied, damaged or replicated. Their properties compare whole events.
 
 use std::{collections::BTreeSet, sync::Arc};

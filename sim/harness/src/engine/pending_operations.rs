@@ -34,6 +34,8 @@ struct Entry {
     status: Status,
     attempts: u32,
     in_flight: bool,
+    /// The path and the body of its first attempt. A restore may change the responses that they were filled from.
+    sent: Option<(String, String)>,
 }
 
 /// What keeps an operation from beginning, apart from its own time.
@@ -93,7 +95,7 @@ impl PendingOperations {
         self.waits.add(&operation);
         enqueue(self.queues.entry(operation.customer).or_default(), &operation);
         let id = operation.id;
-        let entry = Entry { operation, status: Status::Waiting, attempts: 0, in_flight: false };
+        let entry = Entry { operation, status: Status::Waiting, attempts: 0, in_flight: false, sent: None };
         let previous = self.entries.insert(id, entry);
         assert!(previous.is_none(), "operation {id} is in the plan once");
     }
@@ -120,7 +122,12 @@ impl PendingOperations {
     }
 
     fn filled(&self, entry: &Entry) -> Operation {
-        self.answers.fill(&entry.operation, self.event_of(entry).map(Arc::as_ref))
+        match entry.sent.clone() {
+            Some((path, body)) => {
+                Operation { path, body, details: RequestDetails::default(), ..entry.operation.clone() }
+            }
+            None => self.answers.fill(&entry.operation, self.event_of(entry).map(Arc::as_ref)),
+        }
     }
 
     /// The awaited event of an operation. All attempts use that of the first, even if a restore has removed it from the log.
@@ -220,6 +227,11 @@ impl PendingOperations {
             Some(entry) => entry,
             None => panic!("operation {operation} is not among the pending operations"),
         }
+    }
+
+    /// Records what an operation was sent with. All its later attempts are the same request, since they have its idempotency key.
+    pub fn sent_as(&mut self, operation: u64, path: &str, body: &str) {
+        self.entry(operation).sent.get_or_insert_with(|| (path.to_owned(), body.to_owned()));
     }
 
     /// Begins an attempt, and returns its number, from 1.
@@ -372,6 +384,23 @@ mod tests {
         pending.skip(3);
         assert_eq!(pending.next(0, 0), Next::Finished);
         assert_eq!(pending.counts(), (0, 1, 2));
+    }
+
+    #[test]
+    fn a_repeat_after_a_restore_is_the_same_request_whatever_was_read_before_it() {
+        let pay = Operation { path: "/orders/${1.id}/pay".to_owned(), ..operation(2, 0, &[1]) };
+        let mut pending = PendingOperations::new(&[operation(1, 0, &[]), pay]);
+        for read in [r#"{"id":7}"#, r#"{"id":8}"#] {
+            pending.begin(1);
+            pending.heard(1, read);
+            pending.answered(1, 200);
+            let Next::Do(Operation { path, body, .. }) = pending.next(0, 0) else { panic!("it is due") };
+            assert_eq!(path, "/orders/7/pay");
+            pending.begin(2);
+            pending.sent_as(2, &path, &body);
+            pending.answered(2, 200);
+            pending.begin_again_from(&BTreeSet::new());
+        }
     }
 
     #[test]

@@ -1,12 +1,11 @@
 //! The phases of a run, and when each ends: faults, recovery, completion, final requests.
 
 use dacapo_core::{ServiceName, trace::What};
-use dacapo_properties::{Judge, Operation, Scenario, Violation};
+use dacapo_properties::{Judge, Operation, Property, Scenario, Violation};
 
 pub use crate::cast::simulator::simulator;
 use crate::{
-    engine::{faults::FaultTable, pending_operations::PendingOperations},
-    judging::policy,
+    engine::{faults::FaultTable, pending_operations::PendingOperations, update_parks_no_key::UpdateParksNoKey},
     liveness::{self, LogProgress},
     plan::{Plan, Settings, requests::first_inspection},
 };
@@ -16,13 +15,15 @@ pub const SETTLE_US: u64 = 500_000;
 
 /// Builds the judge for a run of this plan, from the promises of the bus and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
-    let properties = || policy::demanded_of_services(plan, scenario.properties());
-    let details = &plan.details;
-    let trusts_bus = details.trusts_bus && plan.bug.is_none();
-    let records_calls = !trusts_bus && !scenario.calls().is_empty();
+    let properties = || {
+        let of_update = UpdateParksNoKey::of(plan).map(|it| Box::new(it) as Box<dyn Property>);
+        scenario.properties().into_iter().chain(of_update).collect()
+    };
+    let trusts_bus = plan.details.trusts_bus && plan.bug.is_none();
+    let has_calls = !scenario.calls().is_empty();
     let with_operators = |judge: Judge| {
-        let judge = judge.judging_pauses(plan.pauses_service());
-        judge.judging_untried_calls(records_calls).judging_forgettings(plan.forgets_persons())
+        let judge = judge.judging_handlers().judging_pauses(plan.pauses_service()).judging_keys(has_calls);
+        judge.judging_untried_calls(has_calls && !trusts_bus).judging_forgettings(plan.forgets_persons())
     };
     if plan.is_of_cluster() {
         return with_operators(Judge::of_cluster(&plan.settings.limits, properties()));
@@ -32,8 +33,7 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let new = if trusts_bus { Judge::of_services } else { Judge::new };
     let judge = new(&plan.settings.limits, properties()).renewing(spares);
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
-    let judge = if has_follower { judge.judging_follower() } else { judge };
-    policy::judging_keys(with_operators(judge), details)
+    with_operators(judge.judging_follower(has_follower))
 }
 
 /// The phase that a run is in.

@@ -1,7 +1,7 @@
 //! Tracks the timers of keys in a run, and decides which of them must fire before the run ends (are *owed*).
 //!
 //! * A run waits for every timer that is due by the time at which its faults end, since the bus may have been down.
-//! * A run [until rest](crate::Plan::until_rest) then waits for the later ones in their order, each when services have
+//! * A run [until rest](crate::plan::PlanDetails::until_rest) then waits for the later ones in their order, each when services have
 //!   nothing to do. It skips those that renew themselves, and ends before a lease that is kept alive would expire.
 //! * A run ends at a moment when services have nothing to do.
 //! * Timers that set themselves again may leave no such moment. Then the wall clock of the bus is stopped.

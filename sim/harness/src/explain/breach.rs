@@ -21,11 +21,7 @@ use super::{
     rule::{LOOKUPS_MAX, VALUE_CHARS_MAX},
     subject::{Ending, Subject, is_fact},
 };
-use crate::{
-    invariants::Retelling,
-    plan::{Plan, time_jump},
-    secrets,
-};
+use crate::{invariants::Retelling, plan::Plan, secrets};
 
 /// At most this many events are shown, the newest. Finding each one's line of code searches all invocations.
 const EVENTS_MAX: usize = 200;
@@ -67,7 +63,7 @@ pub(crate) fn build_breach(
     let (origins, keys) = (Origins::of(&past, plan), subject.as_ref().map(Subject::keys).unwrap_or_default());
     let requests = origins.of_keys(&keys).into_iter().map(|origin| origin.operation.id);
     breach.requests = requests.filter(|operation| !origins.has_events(*operation)).collect();
-    breach.jumps = past.records.iter().filter(|it| time_jump::recorded(it).is_some()).map(|it| it.step).collect();
+    breach.jumps = super::time::jumps_that_matter(&past, plan, subject.as_ref()).iter().map(|it| it.step).collect();
     Some(breach)
 }
 

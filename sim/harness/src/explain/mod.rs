@@ -189,7 +189,7 @@ pub(crate) fn explain_knowing(
     if !past.is_about_events() {
         let mut story = Timeline::of(&past, plan).story();
         if past.has_bus {
-            story.extend(time::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text)));
+            story.extend(time::sentences(&past, plan, None).into_iter().map(|text| LineKind::Sentence.line(text)));
         }
         return made_readable(story);
     }
@@ -202,7 +202,7 @@ pub(crate) fn explain_knowing(
     });
     // A closing line that names the pattern of the mistake stays last.
     let pattern = story.pop_if(|line| line.kind == LineKind::Pattern);
-    for sentence in time::sentences(&past, plan) {
+    for sentence in time::sentences(&past, plan, subject.as_ref()) {
         time::insert(&mut story, sentence);
     }
     story.extend(rule::lines(&past, plan));

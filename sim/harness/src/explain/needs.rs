@@ -29,13 +29,20 @@ pub(crate) struct Needs {
 }
 
 impl Needs {
-    /// Makes up to three further runs. `outcome` must hold all its records.
-    pub(crate) fn of(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome) -> Option<Self> {
+    /// Makes up to three further runs, if it may. `outcome` must hold all its records.
+    pub(crate) fn of(
+        runner: &dyn Runner,
+        plan: &Plan,
+        engine: Engine,
+        outcome: &Outcome,
+        may_run: bool,
+    ) -> Option<Self> {
         let past = Past::of(runner.scenario(), &outcome.records, outcome.violation.as_deref()?);
         if !past.is_of_invariant() || plan.has_trial() {
             return None;
         }
-        Some(Self { is_ended_by_bound: outcome.end == End::Stuck, ..Self::by_rerunning(runner, plan, engine, &past) })
+        let needs = if may_run { Self::by_rerunning(runner, plan, engine, &past) } else { Self::default() };
+        Some(Self { is_ended_by_bound: outcome.end == End::Stuck, ..needs })
     }
 
     fn by_rerunning(runner: &dyn Runner, plan: &Plan, engine: Engine, past: &Past<'_>) -> Self {

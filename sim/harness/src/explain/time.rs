@@ -1,15 +1,14 @@
 //! What a story says of time: the jumps of the clocks, and the timers that still wait at the end.
 
-use std::cmp::Reverse;
-
 use dacapo_core::{
-    Event, Key, Timestamp,
+    Event, Key,
     finding::{Line, LineKind},
-    trace::What,
+    timer,
+    trace::{Record, What},
 };
 use dacapo_picture::words::count;
 
-use super::Past;
+use super::{FAULTS_MAX, Past, subject::Subject};
 use crate::{
     engine::waiting_timers::WaitingTimers,
     plan::{Plan, time_jump},
@@ -18,9 +17,9 @@ use crate::{
 /// At most this many jumps are described, and this many timers.
 const SHOWN_MAX: usize = 3;
 
-pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
+pub(super) fn sentences(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>) -> Vec<String> {
     let end_us = past.records.last().map_or(0, |record| record.at.0);
-    let mut sentences = jumps(past, plan);
+    let mut sentences = jumps(past, plan, subject);
     sentences.extend(plan.describe_time_jumps(end_us));
     // If a waiting timer may be the cause, the story begins with the timers instead.
     if !past.may_lack_timer() {
@@ -46,23 +45,41 @@ fn seconds_of(sentence: &str) -> Option<f64> {
     sentence.strip_prefix("At ")?.split_once("s ")?.0.parse().ok()
 }
 
-/// Describes the jumps for keys that the violation names, then those of faults. If there are none, it takes the latest jumps.
-fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
-    let mut jumps: Vec<_> = past.records.iter().filter_map(|it| Some((it.at, time_jump::recorded(it)?))).collect();
-    let is_key = |word: &&str| word.contains(char::is_alphabetic) && word.contains(char::is_numeric);
-    let is_named = |words: &str| words.split([' ', ',']).filter(is_key).any(|key| past.names(key));
-    let is_of_fault = |at: &Timestamp| at.0 < plan.settings.duration_us;
-    jumps.sort_by_cached_key(|(at, words)| Reverse((is_named(words), is_of_fault(at), *at)));
-    let relevant = jumps.iter().filter(|(at, words)| is_named(words) || is_of_fault(at)).count();
-    let shown = if relevant > 0 { relevant } else { jumps.len() };
-    let others = jumps.split_off(shown.min(SHOWN_MAX)).len() as u64;
-    jumps.sort_unstable();
-    let mut sentences: Vec<String> =
-        jumps.iter().map(|(at, words)| format!("At {at} the simulator {words}.")).collect();
-    if others > 0 {
-        sentences.push(format!("The clocks make {}.", count(others, "other jump", "other jumps")));
+/// Describes the latest jumps that matter.
+fn jumps(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>) -> Vec<String> {
+    let jumps = jumps_that_matter(past, plan, subject);
+    let (others, shown) = jumps.split_at(jumps.len().saturating_sub(SHOWN_MAX));
+    let describe = |jump: &&Record| Some(format!("At {} the simulator {}.", jump.at, time_jump::recorded(jump)?));
+    let mut sentences: Vec<String> = shown.iter().filter_map(describe).collect();
+    if !others.is_empty() {
+        sentences.push(format!("The clocks make {}.", count(others.len() as u64, "other jump", "other jumps")));
     }
     sentences
+}
+
+/// The jumps that are made for a key of the failing id, or fire one of its timers. A plan with few faults may need their jumps
+/// too. Without an id, the keys are those that the violation names; if no jump is for one, all may matter.
+pub(super) fn jumps_that_matter<'a>(past: &Past<'a>, plan: &Plan, subject: Option<&Subject<'_>>) -> Vec<&'a Record> {
+    let keys = subject.map(Subject::keys);
+    let is_own = |key: &str| match &keys {
+        Some(keys) => keys.contains(key),
+        None => key.contains(char::is_alphabetic) && key.contains(char::is_numeric) && past.names(key),
+    };
+    let fires_own_timer = |record: &Record| {
+        let What::CommitDurable { commit } = &record.what else { return false };
+        commit.events.iter().any(|it| it.id.as_str().starts_with(timer::ID_PREFIX) && is_own(it.key.as_str()))
+    };
+    let (mut all, mut own) = (Vec::new(), Vec::new());
+    // Each part begins with a jump, but for the first.
+    for part in past.records.chunk_by(|_, next| time_jump::recorded(next).is_none()) {
+        let (jump, Some(words)) = (&part[0], time_jump::recorded(&part[0])) else { continue };
+        let may_be_needed = jump.at.0 < plan.settings.duration_us && plan.faults.len() <= FAULTS_MAX;
+        if may_be_needed || words.split([' ', ',']).any(is_own) || part.iter().any(fires_own_timer) {
+            own.push(jump);
+        }
+        all.push(jump);
+    }
+    if subject.is_none() && own.is_empty() { all } else { own }
 }
 
 /// Describes the timers that still wait, if the violation is at the end of the run (step 0). Those of named keys come first.
@@ -100,6 +117,8 @@ pub(super) fn waiting_timers(past: &Past<'_>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use dacapo_core::Timestamp;
+
     use super::*;
 
     #[test]

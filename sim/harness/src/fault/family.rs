@@ -250,6 +250,25 @@ impl Family {
         matches!(self, Self::DeadlinePasses | Self::TimerFirst)
     }
 
+    /// Whether it is `kind`, or a special form of that: a provider that is busy is also slow.
+    pub fn is_form_of(self, kind: Self) -> bool {
+        let general = match self {
+            Self::OutsideBusy | Self::OutsideLate => Self::OutsideSlow,
+            Self::OutsideThrottles | Self::OutsideErrorStored => Self::OutsideFails,
+            Self::OutsideBreaksOff => Self::OutsideAnswerLost,
+            Self::DeadlinePasses | Self::TimerFirst => Self::ClockStep,
+            Self::ServicePaused => Self::CrashAtPoint,
+            _ => self,
+        };
+        kind == self || kind == general
+    }
+
+    /// Whether the user has explicitly included or excluded this family. Saved plans record that only in their profile's name.
+    #[doc(hidden)]
+    pub fn is_named_in(self, profile: &str) -> bool {
+        profile.contains(self.name())
+    }
+
     /// Whether it makes a run one of [several buses](crate::cluster).
     pub const fn is_of_cluster(self) -> bool {
         // These families are declared in one block, from `Cluster` to `LossyFailover`.

@@ -123,8 +123,13 @@ impl Kinds {
         self.routes.iter().rfind(|route| released::summary(message, route).is_some())
     }
 
+    /// Whether a word is an id or a value of some request.
+    pub(crate) fn is_of_request(&self, word: &str) -> bool {
+        self.request_words.contains(word)
+    }
+
     fn is_name(&self, token: &str) -> bool {
-        token.contains(char::is_numeric) || words(token).any(|word| self.request_words.contains(word))
+        token.contains(char::is_numeric) || words(token).any(|word| self.is_of_request(word))
     }
 }
 

@@ -19,9 +19,6 @@ use crate::{
     report::Violated,
 };
 
-/// In the heading of a warning, this follows the name of a property that only a strict campaign demands.
-pub(crate) const ONLY_IF_STRICT: &str = " does not hold, which fails a campaign with --strict: ";
-
 pub(super) const LAST_LINE: &str = "\nDiffers: ";
 const BETWEEN_VALUES: &str = " · ";
 const BETWEEN_PLACES: &str = " = ";
@@ -165,7 +162,7 @@ pub(crate) fn warned_of(heading: &str) -> Option<Verdict> {
 pub(crate) fn warning_of(finding: &Finding) -> (String, String) {
     let (property, sentence) = finding.verdict.words();
     let between = match finding.verdict {
-        _ if finding.severity == Severity::IfStrict => ONLY_IF_STRICT,
+        _ if finding.severity == Severity::Gap && !finding.verdict.is_blind() => " is in doubt: ",
         Verdict::TwiceAsOnce | Verdict::InAnyOrder => " does not hold for what looks like a webhook: ",
         _ => ": ",
     };

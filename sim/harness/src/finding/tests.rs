@@ -87,8 +87,8 @@ fn other_words_change_no_identity_no_state_and_no_table_of_routes() {
     let [usual, another] = [&likes, &money].map(|location| finding_at(std::slice::from_ref(location)));
     let (id, first) = saved(&plan, &usual, &message(&usual));
     let acceptance = Acceptance::of_finding(&first.identity).unwrap();
-    let misleading = format!("step_is_missed: a{}b", Routes::ONLY_IF_STRICT);
-    for words in ["", "wurde zweimal gesendet", &misleading, &message(&usual), &message(&another)] {
+    let misleading = "step_is_missed: a is in doubt: b";
+    for words in ["", "wurde zweimal gesendet", misleading, &message(&usual), &message(&another)] {
         let reworded = |finding: &Finding| {
             let mut finding = finding.clone();
             (finding.summary, finding.story) = (words.to_owned(), vec![LineKind::Sentence.line(words)]);
@@ -104,7 +104,7 @@ fn other_words_change_no_identity_no_state_and_no_table_of_routes() {
             assert_eq!([is_known, is_accepted, may_be_fixed], [is_it; 3], "{words}");
         }
         for (verdict, severity, cell) in [
-            (Verdict::NoErrorInRace, Severity::IfStrict, "no_error_in_race (if strict)"),
+            (Verdict::NoRowDiffers, Severity::Gap, "no_row_differs (in doubt)"),
             (Verdict::MendsLate, Severity::Warning, "only warnings"),
             (Verdict::StepIsMissed, Severity::Warning, "only warnings"),
         ] {

@@ -156,22 +156,15 @@ impl Coverage {
     }
 
     pub(crate) fn add(&mut self, other: &Self) {
-        self.add_reach(other);
-        for (row, more) in self.rows.iter_mut().zip(&other.rows) {
-            row.ids += more.ids;
-            row.undecided += more.undecided;
-            row.violated += more.violated;
-            row.forgotten += more.forgotten;
-        }
-    }
-
-    /// Adds everything from another run except its counts of ids.
-    pub(crate) fn add_reach(&mut self, other: &Self) {
         for more in other.rows.iter().skip(self.rows.len()) {
             let (ends, aliases) = (more.ends.clone(), more.aliases.clone());
             self.rows.push(Row { name: more.name.clone(), ends, aliases, ..Row::default() });
         }
         for (row, more) in self.rows.iter_mut().zip(&other.rows) {
+            row.ids += more.ids;
+            row.undecided += more.undecided;
+            row.violated += more.violated;
+            row.forgotten += more.forgotten;
             for (name, events) in &more.types {
                 *row.types.entry(name.clone()).or_default() += events;
             }

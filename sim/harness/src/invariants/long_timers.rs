@@ -4,7 +4,8 @@
 //! * A timer that fires counts if the id's next step is the timer's event, or is caused by it. It does not count if other work for
 //!   its key or correlation was pending, since it may have come first only because of a fault.
 //! * A cancelled timer counts if a step of the id cancelled it, on a key that no other id uses. It does not count if that key also
-//!   had a shorter timer, or if a step of `waits_after` may still have been to come.
+//!   had a shorter timer, or if a step of `waits_after` may still have been to come. Nor does it if other work was pending,
+//!   for which the id may have been open instead.
 //! * Only a timer's own delay counts. For a timer with a fixed time, that is known only until a fault may have moved a clock.
 //!
 //! A run is judged at rest only once. So a run with a long timer is folded again here, commit by commit.
@@ -105,12 +106,13 @@ impl RunTimers {
         let Some(shortest_within) = declarations.iter().filter_map(|it| it.within).min() else { return };
         let timers = self.timers_in(log);
         for timer in timers.iter().filter(|timer| timer.delay > Some(shortest_within)) {
-            let may_count = match timer.ended {
-                Some((position, Ending::Fired)) => log.at(position).is_some_and(|fired| !overtakes_work(log, fired)),
-                Some((_, Ending::Cancelled)) => !timers.iter().any(|other| other.is_shorter_beside(timer)),
-                Some((_, Ending::Replaced)) | None => false,
+            let Some((position, ending)) = timer.ended else { continue };
+            let may_count = match ending {
+                Ending::Fired => true,
+                Ending::Cancelled => !timers.iter().any(|other| other.is_shorter_beside(timer)),
+                Ending::Replaced => false,
             };
-            if may_count {
+            if may_count && log.at(position).is_some_and(|end| !overtakes_work(log, end)) {
                 self.candidates.push(timer.clone());
             }
         }
@@ -262,13 +264,19 @@ fn delay_of(set: &SetTimer, committed: WallTime, are_clocks_right: bool) -> Opti
     are_clocks_right.then(|| Duration::from_secs((delay + Duration::from_millis(500)).as_secs()))
 }
 
-/// Whether a delivery or a call for the timer's key or correlation was pending when the timer fired.
-fn overtakes_work(log: &Log, fired: &Entry) -> bool {
-    let is_related = |event: &Event| event.key == fired.event.key || event.correlation == fired.event.correlation;
-    let earlier = log.entries().iter().map(|entry| &*entry.event).take_while(|it| it.position < fired.event.position);
-    for event in earlier.filter(|event| is_related(event)) {
+/// Whether a delivery or a call for the timer's key or correlation was pending when the timer ended, other than the cause of that.
+fn overtakes_work(log: &Log, end: &Entry) -> bool {
+    let is_related = |event: &Event| event.key == end.event.key || event.correlation == end.event.correlation;
+    let is_cause = |event: &Event| end.event.causation.as_ref() == Some(&event.id);
+    // A cancellation is written together with the step that brings it about.
+    let is_cancelled = Ending::by(&end.event) == Ending::Cancelled;
+    let is_earlier = |it: &&Entry| {
+        if is_cancelled { it.durable.step < end.durable.step } else { it.event.position < end.event.position }
+    };
+    let earlier = log.entries().iter().take_while(is_earlier).map(|entry| &*entry.event);
+    for event in earlier.filter(|event| is_related(event) && !is_cause(event)) {
         for (_, service) in log.services().filter(|(_, service)| service.takes(event)) {
-            if service.done(event.position).is_none_or(|done| done.durable.step >= fired.durable.step) {
+            if service.done(event.position).is_none_or(|done| done.durable.step >= end.durable.step) {
                 return true;
             }
         }

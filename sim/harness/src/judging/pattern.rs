@@ -7,8 +7,8 @@ pub(crate) const LINES: usize = 2;
 /// A number after one of these words says what went wrong, and is the same in every run.
 const BEFORE_A_CODE: [&str; 5] = ["code", "errno", "error", "signal", "status"];
 
-/// The pattern for a message: each number and id becomes a star, except for error codes and source locations.
-pub(crate) fn of(message: &str) -> String {
+/// The pattern for a message: each number, id and value becomes a star, except for error codes and source locations.
+pub(crate) fn of(message: &str, is_value: &dyn Fn(&str) -> bool) -> String {
     let is_symbol = |letter: char| !letter.is_alphanumeric();
     let (mut pattern, mut is_code) = (Vec::new(), false);
     for word in words(message) {
@@ -17,7 +17,7 @@ pub(crate) fn of(message: &str) -> String {
         let may_move = word.contains(".lua:");
         let stays = is_code || (!may_move && is_place(bare) && bare.contains(char::is_alphabetic));
         let starred = word.split_inclusive(is_symbol).map(|part| {
-            if stays || !part.contains(char::is_numeric) {
+            if stays || !(part.contains(char::is_numeric) || is_value(part.trim_end_matches(is_symbol))) {
                 return part.to_owned();
             }
             // A part is a run of letters and digits, and the symbol after it. The star replaces all but that symbol.
@@ -32,6 +32,18 @@ pub(crate) fn of(message: &str) -> String {
         pattern = pattern.replace("**", "*");
     }
     pattern
+}
+
+/// A pattern that matches what either of these does: their common beginning and end.
+pub(crate) fn covering(one: &str, other: &str) -> String {
+    if one == other {
+        return one.to_owned();
+    }
+    let (one, other): (Vec<&str>, Vec<&str>) = (one.split(' ').collect(), other.split(' ').collect());
+    let first = one.iter().zip(&other).take_while(|(one, other)| one == other).count();
+    let last =
+        one[first..].iter().rev().zip(other[first..].iter().rev()).take_while(|(one, other)| one == other).count();
+    format!("{}**{}", one[..first].join(" "), one[one.len() - last..].join(" "))
 }
 
 /// Whether a pattern matches the whole message.
@@ -77,6 +89,21 @@ pub(crate) fn is_exempt(exempt: &[String], name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn of(message: &str) -> String {
+        super::of(message, &|word| word == "mug")
+    }
+
+    #[test]
+    fn one_pattern_fits_a_violation_as_it_was_found_and_shrunk() {
+        for messages in
+            [["shelf-mug: lacks 1 item now", "shelf-mug: lacks 2, 3 items now"], ["mug is gone", "mug 1 is gone"]]
+        {
+            let pattern = covering(&of(messages[0]), &of(messages[1]));
+            assert!(messages.iter().all(|it| matches(&pattern, &it.replace("mug", "tea"))), "{pattern}");
+            assert!(!matches(&pattern, "shelf-mug: has 1 item"), "{pattern}");
+        }
+    }
 
     #[test]
     fn the_pattern_of_a_message_fits_other_numbers_and_nothing_else() {

@@ -1,16 +1,14 @@
 //! Lists every built-in property, its scope, and when it fails. `dacapo list properties` and the manual are generated from this.
-//!
-//! A property has a second row if another kind of campaign fails for it more readily. The first row is its default.
 
 use std::sync::LazyLock;
 
 use dacapo_core::finding::Verdict;
 use dacapo_properties::{
-    PROMISES, Promise, Property, cluster, follower_holds_a_commit, forgetting_is_obeyed, handlers, of_programs,
-    one_key_per_intent, pause_is_obeyed, untried_calls,
+    PROMISES, Promise, Property, cluster, follower_holds_a_commit, forgetting_is_obeyed, handlers, handlers_succeed,
+    of_programs, one_key_per_intent, pause_is_obeyed, untried_calls,
 };
 
-use super::policy::{Demand, Needs};
+use super::policy::Enforcement;
 use crate::{outside, run::Outcome};
 
 /// A name and its sentence.
@@ -40,9 +38,9 @@ pub const LOST_EVENTS_COME_BACK: Words = (
 pub(crate) const LOSS_IS_NOTICED: Words =
     ("loss_is_noticed", "what a lying or rotting disk loses is refused by the store or seen as a broken promise");
 
-const TRIALS_ALWAYS: &str = "as_if_in_turn created_twice confirmed_is_done all_or_nothing works_again";
-const TRIALS_STRICT: &str = "no_error_in_race one_is_refused call_times_out no_call_dropped no_error_in_turn \
-    no_row_differs starts_again again_as_once reads_are_fresh recovers_from_burst restart_is_harmless \
+const TRIALS_ALWAYS: &str = "as_if_in_turn created_twice confirmed_is_done all_or_nothing works_again paid_once \
+    no_error_in_race one_is_refused call_times_out no_call_dropped no_error_in_turn \
+    starts_again again_as_once reads_are_fresh recovers_from_burst restart_is_harmless \
     recovers_from_outage works_hours_later replicas_agree job_runs_once job_is_resumed";
 const TRIALS_NEVER: &str = "answers_only lost_at_power_cut mended_by_retry mends_late repaired_later \
     forgets_at_restart call_in_doubt failure_is_recorded replicas_differ mailed_again refuses_with_error \
@@ -59,7 +57,7 @@ pub struct Row {
     pub sentence: &'static str,
     /// The kind of campaign that judges it.
     pub scope: &'static str,
-    pub needs: Needs,
+    pub enforcement: Enforcement,
 }
 
 pub fn all() -> &'static [Row] {
@@ -76,44 +74,47 @@ pub fn is_judged(name: &str, outcome: &Outcome) -> bool {
     named(name).is_some() || outcome.judged.iter().any(|judged| judged.name == name)
 }
 
-/// The default needs of a property. A warning that is not a property never fails a campaign.
-pub(crate) fn needs_of(name: &str) -> Needs {
-    named(name).map_or(Needs::NEVER, |row| row.needs)
+/// Whether it is a promise of the bus, which only a bug in Dacapo can violate.
+pub fn is_of_bus(name: &str) -> bool {
+    PROMISES.iter().any(|promise| promise.name == name)
+}
+
+/// When a property fails a campaign. A warning that is not a property never does.
+pub fn enforcement_of(name: &str) -> Enforcement {
+    named(name).map_or(Enforcement::Never, |row| row.enforcement)
 }
 
 fn table() -> Vec<Row> {
+    use Enforcement::{Always, AsGap, Never, WithCheck, WithVerify, WithWebhook};
     let seen_of_programs = [of_programs::PROMISES, of_programs::UNSEEN].concat();
     let (of_all, of_engines) = PROMISES.iter().partition(|promise| seen_of_programs.contains(promise));
-    let only_of_programs = seen_of_programs.into_iter().filter(|promise| !PROMISES.contains(promise)).collect();
+    let of_services = vec![&handlers_succeed::PROMISE, &pause_is_obeyed::PROMISE, &one_key_per_intent::PROMISE];
     let of_stores = vec![BACKUPS_ARE_WHOLE, OLDER_STORES_ARE_KEPT, LOST_EVENTS_COME_BACK, LOSS_IS_NOTICED];
     let groups = [
-        ("services", Needs::NOTHING, promises(of_all)),
-        ("services", Needs::NOTHING, promises(vec![&pause_is_obeyed::PROMISE])),
-        ("services", Needs::NOTHING, words(&outside::properties())),
-        ("services", Needs::STRICT, promises(vec![&one_key_per_intent::PROMISE])),
-        ("Lua, Rust", Needs::NOTHING, promises(of_engines)),
-        ("Lua, Rust", Needs::NOTHING, promises([cluster::PROMISES, &[&follower_holds_a_commit::PROMISE]].concat())),
-        ("Lua, Rust", Needs::NOTHING, promises(vec![&untried_calls::PROMISE, &forgetting_is_obeyed::PROMISE])),
-        ("Lua, Rust", Needs::NOTHING, of_stores),
-        ("Lua, Rust", Needs::STRICT, vec![UPDATE_PARKS_NO_KEY]),
-        ("Lua", Needs::NOTHING, words(&handlers::properties())),
-        ("Rust", Needs::NOTHING, words(&[handlers::of_timers(), handlers::of_read_models()])),
-        ("--with-bus", Needs::NOTHING, promises(only_of_programs)),
-        ("--with-bus", Needs::NOTHING, vec![READ_MODELS_KEEP_UP, UPDATE_PARKS_NO_KEY, FORMER_ROUTES_WORK]),
-        ("--with-bus", Needs::STRICT, words(&of_programs::ticks::added_to(Vec::new(), true))),
-        ("--with-bus", Needs::STRICT, vec![STEPS_COMMIT_WHOLE]),
-        ("--test", Needs::NOTHING, verdicts(TRIALS_ALWAYS)),
-        ("--test", Needs::demand(Demand::Webhook), verdicts("twice_as_once in_any_order")),
-        ("--test", Needs::STRICT, verdicts(TRIALS_STRICT)),
-        ("--test", Needs::NEVER, verdicts(TRIALS_NEVER)),
-        ("programs", Needs::NOTHING, vec![KEEPS_RUNNING, STARTS_AGAIN]),
-        ("programs", Needs::demand(Demand::Check), PROGRAMS_CHECK.split(' ').map(|name| (name, "")).collect()),
-        ("all", Needs::NOTHING, vec![("no_panic", "no program panics or aborts"), EVERYTHING_ENDS]),
-        ("all", Needs::demand(Demand::Verify), vec![("deterministic", "two runs of a plan on one engine are equal")]),
+        ("services", Always, promises(of_all)),
+        ("services", Always, promises(of_services)),
+        ("services", Always, words(&outside::properties())),
+        ("services", Always, vec![UPDATE_PARKS_NO_KEY]),
+        ("Lua, Rust", Always, promises(of_engines)),
+        ("Lua, Rust", Always, promises([cluster::PROMISES, &[&follower_holds_a_commit::PROMISE]].concat())),
+        ("Lua, Rust", Always, promises(vec![&untried_calls::PROMISE, &forgetting_is_obeyed::PROMISE])),
+        ("Lua, Rust", Always, of_stores),
+        ("Lua", Always, words(&handlers::properties())),
+        ("Rust", Always, words(&[handlers::of_timers(), handlers::of_read_models()])),
+        ("--with-bus", Always, vec![READ_MODELS_KEEP_UP, FORMER_ROUTES_WORK, STEPS_COMMIT_WHOLE]),
+        ("--with-bus", Always, words(&[of_programs::ticks::property()])),
+        ("--test", Always, verdicts(TRIALS_ALWAYS)),
+        ("--test", WithWebhook, verdicts("twice_as_once in_any_order")),
+        ("--test", AsGap, verdicts("no_row_differs")),
+        ("--test", Never, verdicts(TRIALS_NEVER)),
+        ("programs", Always, vec![KEEPS_RUNNING, STARTS_AGAIN]),
+        ("programs", WithCheck, PROGRAMS_CHECK.split(' ').map(|name| (name, "")).collect()),
+        ("all", Always, vec![("no_panic", "no program panics or aborts"), EVERYTHING_ENDS]),
+        ("all", WithVerify, vec![("deterministic", "two runs of a plan on one engine are equal")]),
     ];
     let mut rows = Vec::new();
-    for (scope, needs, group) in groups {
-        rows.extend(group.into_iter().map(|(name, sentence)| Row { name, sentence, scope, needs }));
+    for (scope, enforcement, group) in groups {
+        rows.extend(group.into_iter().map(|(name, sentence)| Row { name, sentence, scope, enforcement }));
     }
     rows
 }

@@ -5,8 +5,8 @@
 //! * A time jump is instantaneous, and must not overtake a request in flight. So an attempt counts at the time of its delivery.
 //! * A restore is assumed to come soon enough for the provider to know the keys of all lost calls. Unlike a real bus, a simulated
 //!   one does not mark their repeats, so those keys are never forgotten.
-//! * Only plans with faults of deadlines forget keys, so this is a [new kind of fault](crate::campaign), as those are.
-//! * A provider with a key lifetime of 0 has no idempotency keys. In all strict plans it acts on every request.
+//! * Only plans with faults of deadlines forget keys.
+//! * A provider with a key lifetime of 0 has no idempotency keys. It acts on every request.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +22,6 @@ use crate::{fault::Fault, plan::Plan};
 #[derive(Debug, Default)]
 pub struct KeyMemory {
     forgets: bool,
-    /// Whether a provider with a key lifetime of 0 acts on every request.
-    judges_keyless: bool,
     keys: BTreeMap<(ServiceName, String), KeyUse>,
 }
 
@@ -38,13 +36,13 @@ struct KeyUse {
 impl KeyMemory {
     pub fn of(plan: &Plan) -> Self {
         let forgets = plan.faults.iter().any(Fault::awaits_workflow);
-        Self { forgets, judges_keyless: plan.has_strict_end(), keys: BTreeMap::new() }
+        Self { forgets, keys: BTreeMap::new() }
     }
 
     /// Records an attempt of a call that was delivered at this time, and renames its key if that was forgotten.
     pub fn pass(&mut self, outside: &ServiceName, call: &Event, delivered: WallTime, request: &mut CallRequest) {
         let Some(lifetime) = key_lifetime(call).filter(|_| !is_safe(&request.method)) else { return };
-        let knows_no_keys = self.judges_keyless && lifetime.is_zero();
+        let knows_no_keys = lifetime.is_zero();
         if !self.forgets && !knows_no_keys {
             return;
         }

@@ -8,11 +8,7 @@ mod provider;
 mod way;
 
 use dacapo_core::{Event, call::CallRequest};
-use dacapo_properties::{
-    Property,
-    calls::CallsAreAnswered,
-    refusal_is_certain::{self, RefusalIsCertain},
-};
+use dacapo_properties::{Property, calls::CallsAreAnswered, refusal_is_certain::RefusalIsCertain};
 use dacapo_service::outside::key_header_of;
 
 pub use self::{
@@ -20,20 +16,10 @@ pub use self::{
     provider::{Decision, Provider, ProviderFault, Request},
     way::{AttemptId, CallFaults, Fate, Returned, Sender},
 };
-use crate::plan::Plan;
 
 /// The properties that are judged if services make calls.
 pub fn properties() -> Vec<Box<dyn Property>> {
     vec![Box::<CallsAreAnswered>::default(), Box::<RefusalIsCertain>::default()]
-}
-
-/// Those of a scenario's properties that a plan demands. Only plans with faults of providers demand `refusal_is_certain`, so
-/// that all others keep their verdicts.
-pub fn demanded_by(plan: &Plan, mut properties: Vec<Box<dyn Property>>) -> Vec<Box<dyn Property>> {
-    if !plan.faults.iter().any(|fault| fault.family.is_of_providers()) {
-        properties.retain(|property| property.name() != refusal_is_certain::PROMISE.name);
-    }
-    properties
 }
 
 /// Shows a mock the idempotency key in the header that the caller has named for it, as the real provider would get it.

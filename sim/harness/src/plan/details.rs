@@ -72,15 +72,7 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub precompiled: BTreeSet<ServiceName>,
-    /// The promise `one_key_per_intent` is demanded, also of the idempotency keys that services set themselves.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub strict_keys: bool,
-    /// `update_parks_no_key` is demanded of services in Lua and Rust.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub strict_update: bool,
-    /// After each restore, the operator brings back what was lost. `one_key_per_intent` is then demanded too.
+    /// After each restore, the operator brings back what was lost.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brings_back: Option<BringsBack>,
@@ -102,8 +94,8 @@ pub struct PlanDetails {
     pub salt: u32,
     /// After the faults, time jumps from timer to timer until the workflows rest.
     #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub until_rest: Option<super::Rest>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub until_rest: bool,
     /// `until_rest` also applies if the workload lets time pass by itself.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -158,12 +150,6 @@ impl Plan {
     #[doc(hidden)]
     pub const fn has_trial(&self) -> bool {
         self.details.trial.is_some()
-    }
-
-    /// This plan, whose calls are judged as in a strict campaign, or as in any other.
-    pub(crate) fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
-        self.details.strict_keys = is_strict && self.restores() > 0 && !scenario.calls().is_empty();
-        self
     }
 
     /// This plan, for which all promises of the bus are judged.

@@ -2,7 +2,7 @@
 
 use dacapo_properties::Scenario;
 
-use crate::{Family, Harm, Plan, Profile};
+use crate::{Family, Harm, Plan};
 
 impl Plan {
     /// Whether an administrator will forget persons.
@@ -12,14 +12,9 @@ impl Plan {
     }
 }
 
-/// Returns the profile with this fault added, if the scenario gets the fault by default: if it has personal fields, and the
-/// profile has rolling updates, whose strength the fault takes. A profile whose name mentions either fault stays as it is.
-pub(crate) fn widened(profile: &Profile, scenario: &dyn Scenario) -> Option<Profile> {
-    let is_named = [Family::PersonForgotten, Family::RollingUpdate].iter().any(|kind| kind.is_named_in(&profile.name));
-    let strength = profile.families.get(&Family::RollingUpdate).filter(|_| !is_named)?;
-    let mut wider = (!scenario.personal_fields().is_empty()).then(|| profile.clone())?;
-    wider.families.insert(Family::PersonForgotten, *strength);
-    Some(wider)
+/// Whether the scenario or one of its services declares personal fields.
+pub(super) fn has_personal_fields(scenario: &dyn Scenario) -> bool {
+    !scenario.personal_fields().is_empty() || scenario.services().iter().any(|it| it.sample().has_personal_fields())
 }
 
 /// Takes the fault out of a drawn plan that cannot have it: one with a store of an older schema, with faults that make copies

@@ -14,8 +14,16 @@ use serde_json::{Map, Value};
 use super::{BUS_REVISION, Plan, PlanDetails, PlanError, REVISION, Settings, Trial, VERSION, rest::has_bus};
 use crate::fault::{Family, Fault, Harm};
 
-/// Members of `details` that versions up to 6 may have, and that mean nothing any more.
-const DROPPED_DETAILS: [&str; 5] = ["couriers_doubt", "one_clock", "states_together", "strict_own_keys", "final_reads"];
+/// Members of `details` that stored plans may have, and that mean nothing any more.
+const DROPPED_DETAILS: [&str; 7] = [
+    "couriers_doubt",
+    "one_clock",
+    "states_together",
+    "strict_keys",
+    "strict_own_keys",
+    "strict_update",
+    "final_reads",
+];
 
 /// The member of `details` with which a plan asked for a check, and the name of that check.
 const REMOVED_CHECK: (&str, &str) = ("ending", "ends_as_in_baseline");
@@ -111,6 +119,13 @@ fn load_operation(operation: Operation) -> Operation {
 
 fn load_details(mut members: Map<String, Value>, version: u32) -> serde_json::Result<PlanDetails> {
     members.retain(|name, _| !DROPPED_DETAILS.contains(&name.as_str()));
+    if let Some(Value::Object(trial)) = members.get_mut("trial") {
+        trial.remove("is_strict");
+    }
+    // A stored plan may name the reason for its rest.
+    if let Some(until_rest @ Value::String(_)) = members.get_mut("until_rest") {
+        *until_rest = true.into();
+    }
     let (member, check) = REMOVED_CHECK;
     let asks_for_check = members.remove(member).is_some_and(|sought| !sought.is_null());
     let mut details: PlanDetails = serde_json::from_value(members.into())?;
@@ -149,6 +164,12 @@ mod tests {
             assert_eq!((plan.version, plan.details.bus_revision), (VERSION, 1));
             assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
         }
+    }
+
+    #[test]
+    fn a_plan_of_a_strict_campaign_is_like_any_other() {
+        let strict = json!({ "until_rest": "strict", "strict_keys": true, "trial": { "is_strict": true } });
+        assert_eq!(load(6, &strict).unwrap(), load(6, &json!({ "until_rest": true, "trial": {} })).unwrap());
     }
 
     #[test]

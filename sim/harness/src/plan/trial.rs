@@ -87,10 +87,7 @@ pub struct Trial {
     /// The tables whose rows are found by the cookies of the test. A difference there only warns.
     #[serde(skip_serializing_if = "is_default")]
     pub session_tables: BTreeSet<String>,
-    /// The trial belongs to a strict campaign, in which more findings are violations.
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_strict: bool,
-    /// The tried request is refused in the test, and writes nevertheless. Its findings fail only a strict campaign.
+    /// The tried request is refused in the test, and writes nevertheless.
     #[serde(skip_serializing_if = "is_default")]
     pub tries_refusal: bool,
     /// If the trial can show only little, the reason for that.
@@ -180,6 +177,11 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Trial {
+    /// Whether its two tried requests are the same.
+    pub fn races_copy(&self) -> bool {
+        self.tried.first() == self.tried.get(1)
+    }
+
     /// Without an aim, two requests race by their timing, and a single one is struck by a fault of the plan.
     pub fn kind(&self) -> TrialKind {
         let has_rival = self.tried.len() == 2;
@@ -330,14 +332,6 @@ impl Piece {
 }
 
 impl Plan {
-    /// This plan, whose trial is judged as in a strict campaign.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_strict_trial(mut self) -> Self {
-        let Some(trial) = self.details.trial.take() else { return self };
-        self.with_trial(Trial { is_strict: true, ..trial })
-    }
-
     /// This plan with another trial.
     pub(crate) fn with_trial(&self, mut trial: Trial) -> Self {
         let mut plan = self.clone();

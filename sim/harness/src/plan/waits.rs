@@ -8,13 +8,10 @@ use super::{Plan, rest::has_bus};
 const DELAY_MAX_US: u64 = 600_000_000;
 
 impl Plan {
-    /// A run with waits goes on from timer to timer, since one of them may bring the event. Without a bus there is no timer.
+    /// Without a bus, there is no timer to wait for.
     pub(super) fn fitted_to_waits(mut self, scenario: &dyn Scenario) -> Self {
-        if !self.operations.iter().any(Operation::waits_for_log) {
+        if !self.operations.iter().any(Operation::waits_for_log) || has_bus(scenario) {
             return self;
-        }
-        if has_bus(scenario) {
-            return self.until_rest();
         }
         self.operations = self.operations.into_iter().map(|operation| operation.after_timers(None)).collect();
         self

@@ -8,6 +8,9 @@ use super::{FaultLine, Printer, Style, Violated};
 /// How many faults are printed if it is unknown which are needed; a plan may hold dozens.
 const FAULTS_SHOWN_MAX: usize = 6;
 
+/// How many of more than those are printed if nothing was tried, so that none of them may matter.
+const UNTRIED_FAULTS_SHOWN: usize = 2;
+
 /// Names the faults that are needed for the violation or, if that is not known, the last ones before it.
 pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
     // `without_faults` says whether the property is violated without any fault. Like `needed`, it is `None` if that was not tried.
@@ -38,7 +41,9 @@ pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
         } else if without_faults.is_some() {
             lines.push("some are needed, and shrinking finds them; the last ones were".to_owned());
         }
-        let hidden = faults.len().saturating_sub(FAULTS_SHOWN_MAX);
+        let is_long_and_untried = without_faults.is_none() && faults.len() > FAULTS_SHOWN_MAX;
+        let shown = if is_long_and_untried { UNTRIED_FAULTS_SHOWN } else { FAULTS_SHOWN_MAX };
+        let hidden = faults.len().saturating_sub(shown);
         lines.extend(faults[hidden..].iter().map(line));
         lines.extend((hidden > 0).then(|| others(hidden, "before them")));
     }

@@ -13,6 +13,7 @@ use crate::{
     explain::{as_text, explain_with, timeline},
     fault::Fault,
     finding::Occurrence,
+    judging::properties::is_of_bus,
     narrate::{self, StoryLine},
     plan::{Plan, PlanError},
     recording,
@@ -31,6 +32,8 @@ pub enum Telling {
     /// The property, its message and the plan.
     Brief,
     /// Also the records that led to it: one more run.
+    OneRun,
+    /// Also whether it needs faults or time to pass, and what a crash has left undone: up to four more runs.
     Story,
     /// Also which faults are needed: one more run for each, unless they are many or runs are costly.
     Attributed,
@@ -115,16 +118,18 @@ impl Violated {
         violation: &Violation,
         telling: Telling,
     ) -> Result<(Self, Vec<Line>), PlanError> {
-        let build = |records: &[Record], detail: &Detail| {
-            Self::with_story(runner.scenario(), plan, outcome, violation, (records, detail))
-        };
-        let (mut violated, story) = if let Some(detail) = detail {
-            recording::mark_cause(runner, plan, engine, outcome, detail);
-            build(&outcome.records, detail)
+        let mut again = None;
+        let (outcome, detail) = if let Some(detail) = detail {
+            (outcome, detail)
         } else {
-            let (again, detail) = recording::run_in_detail(runner, plan, engine)?;
-            build(&again.records, &detail)
+            let (outcome, detail) = again.insert(recording::run_observed(runner, plan, engine)?);
+            (&*outcome, detail)
         };
+        // The first run may have trusted the bus.
+        let violation = outcome.violation.as_deref().filter(|it| is_of_bus(it.property)).unwrap_or(violation);
+        recording::mark_cause(runner, plan, engine, outcome, detail, telling != Telling::OneRun);
+        let (mut violated, story) =
+            Self::with_story(runner.scenario(), plan, outcome, violation, (&outcome.records, detail));
         if telling == Telling::Attributed && !plan.is_of_programs() {
             violated.try_without_faults(runner, plan, engine)?;
         }

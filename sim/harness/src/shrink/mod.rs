@@ -154,7 +154,9 @@ pub fn shrink_run(
     runs_max: Option<usize>,
     watch: Watch<'_>,
 ) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
-    shrink_with_other(runner, (&run.plan, &run.outcome), options, Limits::of(options, runs_max), watch)
+    let mut limits = Limits::of(options, runs_max);
+    limits.run_time = run.took;
+    shrink_with_other(runner, (&run.plan, &run.outcome), options, limits, watch)
 }
 
 /// A plan, and its run with all records.
@@ -172,7 +174,9 @@ fn shrink_with_other(
     watch: Watch<'_>,
 ) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
     let (shrunk, other) = shrink_until(runner, start, options, &mut limits, watch)?;
-    let Some(other) = other.filter(|other| size(other) < size(&shrunk.plan)) else { return Ok((shrunk, None)) };
+    let Some(other) = other.filter(|other| size(other) < size(&shrunk.plan) && limits.has_time()) else {
+        return Ok((shrunk, None));
+    };
     let first = with_records(runner, &other, options)?;
     let watch = Watch { note: watch.note, ..Watch::NOBODY };
     let (other, _) = shrink_until(runner, (&other, &first), options, &mut limits, watch)?;

@@ -6,6 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     thread,
+    time::Duration,
 };
 
 use dacapo_core::{digest::digest_of, trace::Record};
@@ -22,6 +23,9 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
+/// A candidate is tried only if there is time for this many runs: its own, the last one of shrinking, and that of the story.
+const RUNS_TO_END: u32 = 3;
+
 /// The limits that end shrinking early.
 pub(super) struct Limits {
     deadline: Option<Deadline>,
@@ -29,12 +33,19 @@ pub(super) struct Limits {
     runs_max: usize,
     /// The digests of the candidates that a single job would have tried. Those that further jobs try in advance do not count.
     counted: BTreeSet<u64>,
+    /// How long the latest runs took.
+    pub(super) run_time: Duration,
 }
 
 impl Limits {
     pub(super) fn of(options: &ShrinkOptions, runs_max: Option<usize>) -> Self {
         let deadline = options.budget.as_ref().map(Deadline::within);
-        Self { deadline, runs_max: runs_max.unwrap_or(usize::MAX), counted: BTreeSet::new() }
+        Self { deadline, runs_max: runs_max.unwrap_or(usize::MAX), counted: BTreeSet::new(), run_time: Duration::ZERO }
+    }
+
+    /// Whether there is time to shrink another plan.
+    pub(super) fn has_time(&self) -> bool {
+        self.deadline.as_ref().is_none_or(|deadline| deadline.begin(self.run_time * (RUNS_TO_END + 1)).is_ok())
     }
 
     /// How many of these candidates may be tried, from the first on.
@@ -173,9 +184,8 @@ impl<'a> Trials<'a> {
         if new.is_empty() {
             return Ok(results.into_iter().flatten().collect());
         }
-        if let Some(deadline) = &self.limits.deadline {
-            deadline.check()?;
-        }
+        let needed = self.limits.run_time * RUNS_TO_END;
+        let began = self.limits.deadline.as_ref().map(|deadline| deadline.begin(needed)).transpose()?;
         let this = &*self;
         let tried: Vec<CandidateOutcome> = match &new[..] {
             [only] => vec![this.run(&batch[*only])],
@@ -184,6 +194,9 @@ impl<'a> Trials<'a> {
                 threads.into_iter().map(|thread| thread.join().unwrap_or(CandidateOutcome::Passes)).collect()
             }),
         };
+        if let Some((deadline, began)) = self.limits.deadline.as_ref().zip(began) {
+            self.limits.run_time = deadline.now().since(began);
+        }
         self.runs += new.len() as u64;
         self.progress.ran(self.runs);
         for (index, fate) in new.into_iter().zip(tried) {

@@ -23,7 +23,7 @@ use crate::{
     },
     cast::Cast,
     engine::Engine,
-    judging::policy::Policy,
+    judging::{policy::Enforcement, properties::enforcement_of},
     plan::{Plan, requests::INSPECTIONS_FROM, rest::has_bus},
     profile::Profile,
     report::{self, Layout, Plain, Printer as _},
@@ -149,17 +149,8 @@ impl Check<'_> {
 
     /// The plan of a seed, with the test's own changes.
     pub(super) fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
-        let (policy, scenario) = (self.policy(), self.runner.scenario());
-        Ok(policy.mark_drawn(self.draw_from(seed, &policy.profile(self.profile, scenario))?, scenario))
-    }
-
-    pub(super) fn policy(&self) -> Policy {
-        Policy::new(self.demands.is_strict, &self.profile.name)
-    }
-
-    pub(super) fn draw_from(&self, seed: u64, profile: &Profile) -> Result<Plan, SetupError> {
         let draw = |profile: &Profile| Ok::<_, SetupError>(self.runner.draw_plan(seed, profile));
-        let mut plan = self.demands.mix.draw(self.runner.scenario(), seed, profile, draw)?;
+        let mut plan = self.demands.mix.draw(self.runner.scenario(), seed, self.profile, draw)?;
         if self.demands.awaits_marks() {
             plan = plan.doubting_bus();
         }
@@ -219,9 +210,11 @@ fn warn(verdict: &Verdict, seeds: usize) {
 }
 
 fn warn_of_programs(tested: &Tested) {
-    let advised = |Warning { text, needs, .. }| match needs.advice_in_rust() {
-        Some(advice) => format!("{text}\n{advice}"),
-        None => text,
+    let advised = |Warning { text, property, .. }| match enforcement_of(&property) {
+        Enforcement::WithCheck => {
+            format!("{text}\nTo fail there and get a report, demand the property with `.always(Warning::…)`.")
+        }
+        _ => text,
     };
     let parked = tested.parked();
     let suspicious: Vec<_> = tested.probable_mistakes().into_iter().map(advised).collect();

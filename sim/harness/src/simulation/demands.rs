@@ -29,7 +29,8 @@ pub struct Demands {
     /// Whether further processes run seeds.
     #[doc(hidden)]
     pub is_parallel: bool,
-    pub(super) is_strict: bool,
+    /// Whether a gap makes the check inconclusive.
+    pub is_strict: bool,
     pub(super) accepted: Vec<Acceptance>,
 }
 
@@ -47,12 +48,6 @@ impl Demands {
     /// This must happen with at least one seed.
     pub fn sometimes(&mut self, situation: Sometimes) {
         self.situations.push(situation);
-    }
-
-    /// Each handler and each route must be called, and two requests must overlap, with at least one seed. Otherwise a
-    /// check only warns.
-    pub fn strict(&mut self) {
-        self.is_strict = true;
     }
 
     /// This finding fails no check.

@@ -88,8 +88,9 @@ impl Faults {
     pub fn without(mut self, families: impl IntoIterator<Item = Family>) -> Self {
         for family in families {
             self.left_out.extend((!self.families.is_empty()).then_some(family));
-            // An opt-in kind is added to the profile later, unless the profile's name mentions it.
-            if self.families.remove(&family).is_some() || (family.is_new() && !self.families.is_empty()) {
+            let before = self.families.len();
+            self.families.retain(|kind, _| !kind.is_form_of(family));
+            if self.families.len() < before {
                 self.name.push('-');
                 self.name.push_str(family.name());
             }

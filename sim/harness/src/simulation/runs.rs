@@ -25,18 +25,19 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     campaign::{
-        detailed::{Depth, DetailedRun},
+        detailed::DetailedRun,
         examination::Examination,
         mix,
         pulse::Pulse,
         result::{FinishedRun, SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
-        seed::SeedRuns,
+        seed::SeedRunner,
         tally::Tally,
         verdict::Verdict,
     },
     engine::phases::BEYOND_LIMITS,
     explain,
+    judging::properties::is_of_bus,
     logs::logged,
     neighbours::{Nearby, passes_in_other_revision},
     partition::{Partition, share::Share},
@@ -308,9 +309,7 @@ impl<'a> Runs<'a> {
 
     /// Runs a saved plan. If an accepted finding cuts it short, it has missed its purpose, and counts as undecided.
     fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
-        let mut result = self.run_one(plan, origin)?;
-        // The plan's own marks decide, however strict the check is.
-        result.tested.changed_keys.excuse();
+        let result = self.run_one(plan, origin)?;
         if let Some(Acceptance { reason, .. }) = &result.accepted {
             let whose = origin.label(plan);
             self.undecided
@@ -397,17 +396,7 @@ impl<'a> Runs<'a> {
                 let run = examination.run(runner, plan, &self.tester.watching(options))?;
                 return Ok(FinishedRun { result: run.result.watched_by(&self.tester), ..run });
             }
-            let runs = SeedRuns {
-                runner,
-                policy: &self.check.policy(),
-                profile: self.check.profile,
-                draw: &|seed, from| self.check.draw_from(seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
-                tester: &self.tester,
-                examination,
-                explains: &|_| true,
-                repeat_strictly: Some(&|| format!("DACAPO_SEED={}, with `.strict()` in the test", plan.seed)),
-            };
-            runs.run(plan, &options)
+            SeedRunner { runner, tester: &self.tester, examination, explains: &|_| true }.run(plan, &options)
         };
         Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| print_uncaptured(&it.to_string())), run)
     }
@@ -417,28 +406,33 @@ impl<'a> Runs<'a> {
         let seen = failed.violation.as_deref().expect("it has failed");
         let (runner, engine) = (self.check.runner, self.options(drawn).engine);
         let shrinks = matches!(origin, Origin::Seed) && !self.check.shrink_within.is_zero();
-        let detailed = |plan: &Plan, depth| {
-            let (run, logged) = logged(|| DetailedRun::of(runner, plan, engine, depth));
+        let detailed = |plan: &Plan, telling| {
+            let (run, logged) = logged(|| DetailedRun::of(runner, plan, engine, telling));
             run.map(|run| (run, logged))
         };
-        // Only the run that is reported is examined in depth. If the plan is shrunk, that is the run of the smaller plan.
-        let (mut run, mut logged) = detailed(drawn, if shrinks { Depth::OneRun } else { Depth::Needs })?;
-        if let Some(difference) = Difference::between(failed, &run.outcome) {
+        // Further runs for a story are made only of a small plan.
+        let telling = if matches!(origin, Origin::Seed) { Telling::OneRun } else { Telling::Story };
+        let (mut run, mut logged) = detailed(drawn, telling)?;
+        // The first run may have trusted the bus, and so have gone on behind a violation of its promises.
+        let is_ended_sooner = run.result.failed().is_some_and(|it| it != seen.property && is_of_bus(it));
+        if let Some(difference) = Difference::between(failed, &run.outcome).filter(|_| !is_ended_sooner) {
             // Two runs that keep their records show more of the difference.
             let in_records = verify(runner, drawn, &self.options(drawn))?.difference;
             return Ok(CheckError::NotDeterministic(in_records.unwrap_or(difference)));
         }
         let (mut minimality, mut otherwise) = (None, None);
         if shrinks {
-            let (shrunk, other) = self.shrink(&run, seen.property)?;
+            let (shrunk, other) = self.shrink(&run, run.result.failed().unwrap_or(seen.property))?;
             (minimality, otherwise) = (Some(shrunk.minimality), other);
-            (run, logged) = detailed(&shrunk.plan, Depth::Needs)?;
+            (run, logged) = detailed(&shrunk.plan, Telling::Story)?;
         }
         let DetailedRun { plan, outcome, detail, .. } = run;
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
         let (violated, lines) =
             Violated::with_story(self.check.runner.scenario(), &plan, &outcome, violation, (&outcome.records, &detail));
-        let acceptance = Acceptance::suggested(&violated, &plan, minimality.is_some());
+        let (found, shrunk) = ((seen.message.as_str(), drawn), (violated.message.as_str(), &plan));
+        let acceptance = Acceptance::suggested(runner.scenario(), violation.property, found, shrunk)
+            .map(|it| if shrinks { it.after_needed_fault(runner, engine, drawn, &plan) } else { it });
         let Violated { property, sentence, step, at_us, message, told, timeline, .. } = violated;
         let steps = explain::steps(violation, &outcome.records);
         let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);

@@ -141,7 +141,7 @@ impl Races {
     }
 }
 
-/// The routes that are gaps for a strict campaign, by service, reason and extent.
+/// The routes that are gaps, by service, reason and extent.
 pub(super) struct Gaps<'a>(BTreeMap<(&'a str, Overlap, &'static str), Vec<&'a str>>);
 
 impl<'a> Gaps<'a> {

@@ -19,7 +19,6 @@ use super::{
 use crate::{
     engine::phases::simulator,
     finding::released,
-    judging::policy::Needs,
     report::{Layout, Printer, Style},
 };
 
@@ -64,7 +63,7 @@ struct Route {
     #[serde(rename = "struck")]
     crashes: u64,
     violations: BTreeSet<String>,
-    /// The properties that would be violated in a strict campaign.
+    /// The properties that are in doubt. Each is a gap.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     findings: BTreeSet<String>,
     has_warning: bool,
@@ -154,14 +153,12 @@ impl<'a> RouteRow<'a> {
 /// The first trial with a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Instance {
-    /// Journals of 0.4.0 and earlier have the property and the severity only in the heading.
+    /// Journals of 0.4.0 and earlier have the property only in the heading.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     property: Option<Verdict>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    severity: Option<Severity>,
     seed: Option<u64>,
     text: String,
-    /// The lines that a strict campaign would print for this warning.
+    /// Only a gap has a story.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     story: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -175,14 +172,9 @@ impl Instance {
 
     fn as_warning(&self, heading: &str, about: &str) -> Warning {
         let property = self.property.or_else(|| released::warned_of(heading)).map_or("trial", Verdict::name);
-        let needs = match self.severity {
-            Some(Severity::IfStrict) => Needs::STRICT,
-            None if heading.contains(Routes::ONLY_IF_STRICT) => Needs::STRICT,
-            _ => Needs::NEVER,
-        };
         let text = format!("{heading}\n  {}", self.describe().replace('\n', "\n  "));
         let (about, diagnosis) = (Some(about.to_owned()), self.diagnosis.clone());
-        Warning { about, trial: self.seed, diagnosis, ..Warning::new(property, needs, text) }
+        Warning { about, trial: self.seed, diagnosis, ..Warning::new(property, text) }
     }
 
     /// Its story, or else one sentence.
@@ -228,9 +220,6 @@ fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, 
 }
 
 impl Routes {
-    /// In the heading of a warning, this follows the name of a property that only a strict campaign demands.
-    pub const ONLY_IF_STRICT: &str = released::ONLY_IF_STRICT;
-
     pub fn is_empty(&self) -> bool {
         self.routes.is_empty()
     }
@@ -339,7 +328,7 @@ impl Routes {
                 counts;
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
             let found =
-                findings.difference(violations).map(|name| format!("{} (if strict)", out.styled(Style::Strong, name)));
+                findings.difference(violations).map(|name| format!("{} (in doubt)", out.styled(Style::Strong, name)));
             let named: Vec<String> = violated.chain(found).collect();
             let has_only_circumstances = kinds.keys().eq([&TrialKind::Circumstance]);
             let findings = match untested {
@@ -403,7 +392,7 @@ impl Routes {
                 self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.crashes = 1);
             }
             What::Program(InProgram::Found(finding)) => {
-                if matches!(finding.severity, Severity::Violation | Severity::IfStrict) {
+                if finding.severity != Severity::Warning && !finding.verdict.is_blind() {
                     self.routes.values_mut().for_each(|route| route.races.prove());
                 }
                 if finding.severity != Severity::Violation {
@@ -438,7 +427,7 @@ impl Routes {
             route.has_warning = true;
             // A *blind* trial has missed its step, or could not read its rows.
             route.has_blind_trial |= finding.verdict.is_blind();
-            route.findings.extend((finding.severity == Severity::IfStrict).then(|| finding.verdict.name().to_owned()));
+            route.findings.extend((finding.severity == Severity::Gap).then(|| finding.verdict.name().to_owned()));
         }
         if finding.verdict.is_blind() && self.void.is_empty() {
             self.discount(Reason::new(Weight::Named, reworded(finding.verdict.words().1)));
@@ -446,11 +435,14 @@ impl Routes {
         self.missed_hosts.extend(finding.host.clone().filter(|_| finding.verdict == Verdict::StepIsMissed));
         let (heading, about) = released::warning_of(finding);
         let text = with_expected(&finding.to_string(), &finding.story);
-        let (property, severity) = (Some(finding.verdict), Some(finding.severity));
-        self.warnings
-            .entry(heading)
-            .or_default()
-            .insert(about, Instance { property, severity, seed: None, text, story: Vec::new(), diagnosis: None });
+        let mut instance =
+            Instance { property: Some(finding.verdict), seed: None, text, story: Vec::new(), diagnosis: None };
+        if finding.severity == Severity::Gap && !finding.verdict.is_blind() {
+            let diagnosis = Diagnosis::of(finding);
+            instance.story = diagnosis.title.iter().cloned().chain(as_text(&whole_sentences(&finding.story))).collect();
+            instance.diagnosis = Some(diagnosis);
+        }
+        self.warnings.entry(heading).or_default().insert(about, instance);
     }
 
     /// Records the seed of this single run, and the property that it violated, if any.
@@ -462,18 +454,7 @@ impl Routes {
         self.routes.values_mut().for_each(|route| route.violations.extend(violated.map(str::to_owned)));
     }
 
-    /// Attaches a story to the finding of this single run.
-    pub(crate) fn set_story(&mut self, finding: &Finding) {
-        let diagnosis = Diagnosis::of(finding);
-        let mut story = Vec::from_iter(diagnosis.title.clone());
-        story.extend(as_text(&whole_sentences(&finding.story)));
-        story.extend(diagnosis.suspects.iter().map(|suspect| format!("Look at {suspect}.")));
-        for instance in self.warnings.values_mut().flat_map(BTreeMap::values_mut) {
-            (instance.story, instance.diagnosis) = (story.clone(), Some(diagnosis.clone()));
-        }
-    }
-
-    /// Records that the finding of this single run is accepted, and so would not fail a strict campaign.
+    /// Records that the finding of this single run is accepted, and so is no gap.
     pub(crate) fn accept_warning(&mut self) {
         self.warnings.clear();
         for route in self.routes.values_mut() {
@@ -529,10 +510,9 @@ impl Routes {
         }
     }
 
-    /// A sentence on how many findings would have failed a strict campaign, if any.
-    pub fn lenient_findings(&self) -> Option<String> {
-        let all: usize = self.routes.values().map(|route| route.findings.len()).sum();
-        (all > 0).then(|| format!("{} would fail `sim --strict`", count(all as u64, "finding", "findings")))
+    /// Each route with each of its properties that is in doubt.
+    pub(super) fn doubts(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.routes.iter().flat_map(|(name, route)| route.findings.iter().map(|it| (name.as_str(), it.as_str())))
     }
 
     /// The numbers of trials: [races, whether or not they met; trials with a fault].
@@ -564,7 +544,7 @@ impl Routes {
             .then(|| if has_more { NOT_YET } else { NOTHING }.to_owned())
     }
 
-    /// Sentences on the routes that were not tested, if others were, and on the other gaps of a strict campaign.
+    /// Sentences on the routes that were not tested, if others were, and on the other gaps.
     pub(super) fn gaps(&self) -> Vec<String> {
         let untested: Vec<&str> = self.rows().filter(|row| row.untested().is_some()).map(|row| row.name).collect();
         let (all, mut gaps) = (self.routes.len(), Vec::new());
@@ -578,6 +558,7 @@ impl Routes {
             gaps.push(format!("this was not tested: {}", some_names(names)));
         }
         gaps.extend(self.unraced().sentences());
+        gaps.extend(self.doubts().map(|(route, property)| format!("{} is in doubt: {property}", readable(route))));
         gaps
     }
 }
@@ -607,13 +588,13 @@ mod tests {
     }
 
     #[test]
-    fn a_warning_of_an_older_journal_gets_its_property_and_severity_from_its_heading() {
+    fn a_warning_of_an_older_journal_gets_its_property_from_its_heading() {
         let instances = serde_json::json!({ "POST /a": { "seed": 3, "text": "was sent" } });
-        let strict = format!("again_as_once{}once", Routes::ONLY_IF_STRICT);
+        let strict = "again_as_once does not hold, which fails a campaign with --strict: once";
         let journal = serde_json::json!({ "warnings": { strict: instances, "call_in_doubt: lost": instances } });
         let warnings = serde_json::from_value::<Routes>(journal).unwrap().findings();
-        let typed: Vec<_> = warnings.iter().map(|it| (it.property.as_str(), it.needs.severity())).collect();
-        assert_eq!(typed, [("again_as_once", Severity::IfStrict), ("call_in_doubt", Severity::Warning)]);
+        let typed: Vec<_> = warnings.iter().map(|it| it.property.as_str()).collect();
+        assert_eq!(typed, ["again_as_once", "call_in_doubt"]);
     }
 
     #[test]

@@ -96,7 +96,7 @@ impl Tester {
             exempt: [scenario.untested(), known_types::aliases(scenario)].concat(),
             doubted_types: known_types::doubts(scenario),
             judges: Judges::of(scenario),
-            keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::with_own_keys),
+            keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::default),
             programs,
             parked,
             ..TesterState::default()
@@ -138,7 +138,7 @@ impl Tester {
     /// Returns what was tested since the last call, and resets it.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
+        let keys = watched.keys.is_some().then(OneKeyPerIntent::default);
         let TesterState {
             routes,
             action_paths,
@@ -209,11 +209,8 @@ impl TesterState {
         self.counter.observe(record);
         self.exposure.observe(record, &self.clients, self.counter.is_busy() || !self.open_events.is_empty());
         self.tested.routes.observe(record);
-        if let Some(keys) = &mut self.keys {
-            if let Err(violation) = keys.follow(record) {
-                self.tested.changed_keys.record(violation.message);
-            }
-            self.tested.seen_in_log.add_risks(&keys.take_risks());
+        if let (Some(keys), What::CommitDurable { commit }) = (&mut self.keys, &record.what) {
+            self.tested.seen_in_log.add_risks(&keys.risks_in(commit));
         }
         if let Some(judges) = &self.judges {
             self.tested.clients.observe(judges, record);

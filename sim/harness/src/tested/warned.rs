@@ -8,7 +8,6 @@ use dacapo_picture::words::{clipped, count};
 use serde::{Deserialize, Serialize};
 
 use super::Warning;
-use crate::judging::properties::needs_of;
 
 /// At most this many instances of a warning are listed: the first ones that differ in more than their digits.
 const EXAMPLES_MAX: usize = 3;
@@ -76,7 +75,7 @@ impl WarningCounts {
             let sentences = first.iter().map(|(.., sentence)| sentence.as_str());
             let advice = mock_advice(sentences).filter(|_| property == "no_unknown_host");
             let text = [heading].into_iter().chain(lines).chain(advice).collect::<Vec<_>>().join("\n");
-            Warning::new(property, needs_of(property), text)
+            Warning::new(property, text)
         };
         self.0.iter().map(warning).collect()
     }

@@ -2,8 +2,6 @@
 
 use dacapo_core::finding::Diagnosis;
 
-use crate::judging::policy::Needs;
-
 /// A finding that is no violation.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
@@ -11,8 +9,6 @@ use crate::judging::policy::Needs;
 pub struct Warning {
     /// Its property, or else a name for its kind.
     pub property: String,
-    /// What the campaign would need in order to fail for this warning.
-    pub needs: Needs,
     /// A heading, and any further lines.
     pub text: String,
     /// The route or host in which a trial found the problem.
@@ -24,7 +20,7 @@ pub struct Warning {
 }
 
 impl Warning {
-    pub(crate) fn new(property: &str, needs: Needs, text: String) -> Self {
-        Self { property: property.to_owned(), needs, text, about: None, trial: None, diagnosis: None }
+    pub(crate) fn new(property: &str, text: String) -> Self {
+        Self { property: property.to_owned(), text, about: None, trial: None, diagnosis: None }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use dacapo_core::workflow::Variant;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::{campaign::result::SeedResult, engine::Engine, invariants::paths::DeclaredVariant, plan::Plan};
+use crate::{campaign::result::SeedResult, engine::Engine, invariants::paths::DeclaredVariant};
 
 /// At most this many variants of declared workflows are stored. For those that broke an invariant, the limit is doubled.
 const DECLARED_MAX: usize = 10_000;
@@ -29,8 +29,6 @@ pub struct WorkflowSummary {
 pub struct Origin {
     pub seed: u64,
     pub engine: Engine,
-    /// Whether the run's plan is one that only a strict campaign draws.
-    pub is_strict: bool,
 }
 
 /// How often a variant was reached, and in which run.
@@ -43,8 +41,8 @@ pub(super) struct Reach {
 }
 
 impl Origin {
-    pub(super) fn of(plan: &Plan, engine: Engine) -> Self {
-        Self { seed: plan.seed, engine, is_strict: plan.is_strict() }
+    pub(super) const fn of(result: &SeedResult) -> Self {
+        Self { seed: result.seed, engine: result.engine }
     }
 }
 
@@ -63,8 +61,8 @@ impl WorkflowSummary {
     }
 
     /// Summarises the declared workflows of a run. A variant whose violation is accepted does not count as broken.
-    pub(crate) fn of_declared(run: &SeedResult, plan: &Plan) -> Self {
-        let (mut summary, origin) = (Self::default(), Origin::of(plan, run.engine));
+    pub(crate) fn of_declared(run: &SeedResult) -> Self {
+        let (mut summary, origin) = (Self::default(), Origin::of(run));
         for (variant, count) in &run.marks.invariants.variants {
             let broken = variant.broken.clone().filter(|_| run.violated().is_some());
             summary.add_declared(&DeclaredVariant { broken, ..variant.clone() }, *count, &origin);

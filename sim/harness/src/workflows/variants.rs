@@ -20,30 +20,23 @@ use crate::{
     run::tapped,
 };
 
-pub(crate) struct PassedRun {
-    pub(crate) plan: Plan,
-    pub(crate) records: Vec<Record>,
-    pub(crate) had_faults: bool,
-}
-
-impl PassedRun {
-    pub(crate) fn count_variants(&self, result: &mut SeedResult) {
-        let (mut log, mut lost_keys, mut steps) = (Vec::<&Arc<Event>>::new(), BTreeSet::new(), Steps::default());
-        for record in &self.records {
-            if let What::CommitDurable { commit } = &record.what {
-                log.extend(commit.events.iter().filter(|event| !is_from_simulator(event)));
-            } else if let What::LogReplaced { position, .. } = record.what {
-                // A restore has cut the log back to `position`.
-                let kept = log.partition_point(|event| event.position <= position);
-                lost_keys.extend(log.drain(kept..).map(|event| event.key.clone()));
-            }
+/// Adds the variants in the records of a run that has passed to its result.
+pub(crate) fn count_variants(records: &[Record], had_faults: bool, result: &mut SeedResult) {
+    let (mut log, mut lost_keys, mut steps) = (Vec::<&Arc<Event>>::new(), BTreeSet::new(), Steps::default());
+    for record in records {
+        if let What::CommitDurable { commit } = &record.what {
+            log.extend(commit.events.iter().filter(|event| !is_from_simulator(event)));
+        } else if let What::LogReplaced { position, .. } = record.what {
+            // A restore has cut the log back to `position`.
+            let kept = log.partition_point(|event| event.position <= position);
+            lost_keys.extend(log.drain(kept..).map(|event| event.key.clone()));
         }
-        for event in log {
-            steps.push(event);
-        }
-        let (variants, origin) = (count(&steps, &steps.workflows(), &lost_keys), Origin::of(&self.plan, result.engine));
-        result.tested.workflows.add_variants(&variants, &origin, self.had_faults);
     }
+    for event in log {
+        steps.push(event);
+    }
+    let (variants, origin) = (count(&steps, &steps.workflows(), &lost_keys), Origin::of(result));
+    result.tested.workflows.add_variants(&variants, &origin, had_faults);
 }
 
 impl Plan {

@@ -67,9 +67,7 @@ impl Runner for Leaking {
 
 fn check(runner: &Leaking, is_strict: bool) -> Result<Checked, CheckError> {
     let mut demands = runner.counters.demands.clone();
-    if is_strict {
-        demands.strict();
-    }
+    demands.is_strict = is_strict;
     let check = Check {
         runner,
         profile: &profile(Faults::calm()),

@@ -20,6 +20,8 @@ pub(crate) struct Memory {
     pub(super) answers: Vec<(Operation, Response)>,
     /// The number of each operation's last attempt.
     pub(super) attempts: BTreeMap<u64, u32>,
+    /// The path and the body of each operation that was sent, if the run has a restore.
+    pub(super) sent: Option<BTreeMap<u64, (String, String)>>,
     /// The operations whose last attempt is in flight, or has a response.
     not_failed: BTreeSet<u64>,
     epoch_us: u64,
@@ -38,6 +40,7 @@ impl Memory {
         Self {
             epoch_us: request.plan.details.epoch_us(),
             needed,
+            sent: (request.plan.restores() > 0).then(BTreeMap::new),
             open: request.plan.operations.iter().map(|it| (it.id, it.clone())).collect(),
             ..Self::default()
         }
@@ -51,8 +54,8 @@ impl Memory {
     /// Rolls back to `earlier`. Returns the customer, operation and attempt number of each attempt whose outcome is unknown as a
     /// result.
     pub(crate) fn roll_back_to(&mut self, earlier: Self) -> Vec<(u32, u64, u32)> {
-        let Self { attempts, not_failed, .. } = std::mem::replace(self, earlier);
-        self.attempts = attempts;
+        let Self { attempts, sent, not_failed, .. } = std::mem::replace(self, earlier);
+        (self.attempts, self.sent) = (attempts, sent);
         self.not_failed.clear();
         let lost = self.open.values().filter(|operation| not_failed.contains(&operation.id));
         lost.map(|operation| (operation.customer, operation.id, self.attempts[&operation.id])).collect()
@@ -61,7 +64,10 @@ impl Memory {
     /// Updates the memory from a record of a customer.
     pub(crate) fn observe(&mut self, what: &What, now_ns: u64) {
         match what {
-            What::OperationSent { operation, attempt, path, .. } => {
+            What::OperationSent { operation, attempt, path, body, .. } => {
+                if let Some(sent) = &mut self.sent {
+                    sent.entry(*operation).or_insert_with(|| (path.clone(), body.clone()));
+                }
                 self.attempts.insert(*operation, *attempt);
                 self.not_failed.insert(*operation);
                 self.open.entry(*operation).and_modify(|it| it.path.clone_from(path));

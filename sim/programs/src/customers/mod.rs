@@ -78,6 +78,8 @@ pub(crate) struct Work {
     earlier: Vec<(Operation, Response)>,
     /// How many attempts earlier processes have made at each operation.
     earlier_attempts: BTreeMap<u64, u32>,
+    /// The path and the body with which they have sent each.
+    earlier_requests: BTreeMap<u64, (String, String)>,
     settings: Settings,
     chance: Chance,
     patience: Patience,
@@ -99,6 +101,7 @@ impl Work {
             operations: operations.to_vec(),
             earlier: memory.answers.clone(),
             earlier_attempts: memory.attempts.clone(),
+            earlier_requests: memory.sent.clone().unwrap_or_default(),
             settings: request.plan.settings.clone(),
             chance: Chance::new(request.plan.seed, None),
             patience: Patience::of(&request.plan),
@@ -116,6 +119,11 @@ impl Work {
         for (operation, response) in &self.earlier {
             pending.borrow_mut().add(operation.clone().without_waits());
             complete(&mut pending.borrow_mut(), operation.id, response);
+        }
+        for operation in &self.operations {
+            if let Some((path, body)) = self.earlier_requests.get(&operation.id) {
+                pending.borrow_mut().sent_as(operation.id, path, body);
+            }
         }
         let shared = Rc::new(Customers { pending, changed: Notify::new(), http_hosts: RefCell::default(), work: self });
         run_all(|| {

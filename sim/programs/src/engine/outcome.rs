@@ -3,14 +3,14 @@
 use dacapo_core::{Limits, Timestamp};
 use dacapo_harness::{
     Harm, Outcome, Plan, PlanError, RunOptions,
-    campaign::policy,
     engine::{Carried, phases},
-    outside,
     recorder::Recorder,
     verify::Calls,
 };
 use dacapo_properties::{
-    Judge, Judged, Scenario, Violation, eventually::everything_is_done, of_programs::folds::Folds,
+    Judge, Judged, Scenario, Violation,
+    eventually::everything_is_done,
+    of_programs::{folds::Folds, ticks},
 };
 
 use super::{Engine, Receivers, Run, masking};
@@ -61,12 +61,11 @@ impl<S: Scenario> Engine<S> {
         if !self.scenario.has_programs_on_bus() {
             return Judge::without_bus(self.scenario.properties());
         }
-        let properties =
-            || policy::demanded_of_programs(&plan.details, outside::demanded_by(plan, self.scenario.properties()));
+        let properties = || self.scenario.properties().into_iter().chain([ticks::property()]).collect();
         // Each restore of the log needs a fresh set of properties.
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
-        policy::judging_keys(judge.judging_pauses(plan.pauses_service()), &plan.details)
+        judge.judging_pauses(plan.pauses_service()).judging_keys(!self.scenario.calls().is_empty())
     }
 
     fn check_rolling_updates(&self, plan: &Plan) -> Result<(), PlanError> {

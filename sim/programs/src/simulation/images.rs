@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use dacapo_harness::campaign::policy::{Needs, Policy};
-
 use super::Simulation;
 use crate::{CheckError, Checked, compose::pins_in, images};
 
@@ -25,7 +23,7 @@ impl Simulation {
 
     /// Makes a strict check inconclusive if something else was substituted for an image.
     pub(super) fn judge_substitutes(&self, checked: Checked) -> Result<Checked, CheckError> {
-        if Policy::strict_if(self.details.strict_folders).fails(Needs::GAP) && !self.substitutes.is_empty() {
+        if self.definition.demands.is_strict && !self.substitutes.is_empty() {
             return Err(CheckError::Inconclusive { missed: self.substitutes.clone(), seeds: checked.seeds.len() });
         }
         Ok(checked)

@@ -3,7 +3,6 @@
 use std::io;
 
 use dacapo_core::{invocation::Emit, trace::What};
-use dacapo_harness::campaign::policy;
 use dacapo_picture::words::clipped;
 use dacapo_properties::of_programs::folds::Report;
 use serde::Deserialize as _;
@@ -24,9 +23,7 @@ impl Run<'_> {
     /// Processes the report of a step. Programs report steps in every run, so that the explained run is the one that failed.
     pub(super) fn take_step(&mut self, n: usize, line: String) -> io::Result<()> {
         self.hold_emitted_events(n, &line);
-        if policy::has_strict_programs(self.details)
-            && let Some(how) = self.specs.get(n).and_then(|spec| late_emit(spec.name.as_str(), &line))
-        {
+        if let Some(how) = self.specs.get(n).and_then(|spec| late_emit(spec.name.as_str(), &line)) {
             self.end(Ending::EmittedLate(how));
         }
         let is_program = n < self.specs.len();

@@ -1,11 +1,10 @@
 //! Draws faults of external services, restores and rolling updates. They are drawn as for services in Lua, and after all other
 //! faults, which they leave unchanged.
 //!
-//! * **Faults of calls** need a mock. All are new kinds for programs, so a profile has them only if it names them, or if it has
-//!   been given the new kinds.
-//! * **Faults that let deadlines pass** need a bus, and so do pauses of services.
-//! * **A restore** needs a bus, and a profile that names it. It loses events, which few workloads allow for. Its backup is made
-//!   just before a request, so that there is something to lose.
+//! * **Faults of calls** need a mock.
+//! * **Faults that let deadlines pass** need a bus, and so do pauses of services and forgettings.
+//! * **A restore** needs a bus. Its backup is made just before a request, so that there is something to lose. The user's own
+//!   clients do not repeat what it has lost, so beside them it must be named.
 //! * **A rolling update** needs a former release. It is then in every run with faults, unless other kinds are named.
 //! * Some runs with a restore or an update have no faults of hosts and links. Those would restart the instances that are to live
 //!   through a restore, and they excuse a parked key.
@@ -14,7 +13,8 @@ use std::collections::BTreeMap;
 
 use dacapo_core::NodeName;
 use dacapo_harness::{
-    Family, Fault, Harm, Plan, Profile, Settings, Trigger, cast::Cast, draw::Stream, simulation::planned, swarm,
+    Family, Fault, Harm, Plan, Profile, Settings, Trigger, campaign::mix, cast::Cast, draw::Stream,
+    simulation::planned, swarm,
 };
 use dacapo_properties::Scenario;
 
@@ -24,6 +24,9 @@ use crate::{left_out, system::HostSpec};
 /// One seed in this many has a restore or update without other faults.
 const UNDISTURBED_EVERY: u64 = 3;
 
+/// The turns of the seeds that have a restore, unless it is named. Runs of programs are few, so chance would often leave it out.
+const RESTORE_TURNS: [u64; 2] = [2, 16];
+
 /// A backup is made up to this long before its request.
 const BEFORE_REQUEST_MS: u64 = 300;
 /// The restore is delayed by this much, so that the request has had its effects.
@@ -31,19 +34,14 @@ const EFFECTS_US: u64 = 1_000 * MS;
 
 /// Whether runs of this profile may have a fault of this kind.
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) -> bool {
-    let is_named = family.is_named_in(&profile.name);
     match family {
-        Family::Restore | Family::PersonForgotten => is_named && scenario.has_programs_on_bus(),
+        Family::Restore | Family::PersonForgotten => scenario.has_programs_on_bus(),
         Family::RollingUpdate => {
             let is_implied = !profile.families.is_empty() && !names_kinds(profile);
-            (is_named || is_implied) && !updated_hosts(hosts).is_empty()
+            (is_implied || family.is_named_in(&profile.name)) && !updated_hosts(hosts).is_empty()
         }
         _ if family.is_of_deadlines() || family == Family::ServicePaused => scenario.has_programs_on_bus(),
-        _ if family.is_of_outsides() => {
-            let has_new_kinds = profile.families.keys().any(|kind| kind.is_of_providers());
-            (is_named || has_new_kinds)
-                && hosts.iter().any(|host| host.mock.is_some() && !host.without.contains(&family))
-        }
+        _ if family.is_of_outsides() => hosts.iter().any(|host| host.mock.is_some() && !host.without.contains(&family)),
         _ => false,
     }
 }
@@ -55,6 +53,11 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
     mask.remove(&Family::RollingUpdate);
     if !plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. })) {
         mask.insert(Family::RollingUpdate, 1);
+    }
+    if !Family::Restore.is_named_in(&profile.name) {
+        mask.remove(&Family::Restore);
+        let is_due = RESTORE_TURNS.contains(&(plan.seed % mix::TURNS)) && scenario.clients().is_empty();
+        mask.extend((is_due && profile.families.contains_key(&Family::Restore)).then_some((Family::Restore, 1)));
     }
     mask.retain(|family, _| is_met(*family, scenario, hosts, profile));
     let has_operation = mask.contains_key(&Family::RollingUpdate) || mask.contains_key(&Family::Restore);
@@ -117,17 +120,14 @@ mod tests {
     use crate::{ProgramScenario, program};
 
     #[test]
-    fn a_mock_is_spared_and_the_faults_of_its_calls_are_new() {
+    fn a_mock_is_spared_and_its_calls_meet_all_their_faults() {
         let programs = [program("shop", 2, || ()), program("psp", 1, || ()).mock()];
         let scenario = ProgramScenario::of("test", &programs, &[], None);
-        let strict = Profile::swarm().with_new_faults(&scenario).unwrap();
         let mut kinds = std::collections::BTreeSet::new();
         for seed in 0..20 {
-            let draw = |profile| crate::try_draw(&scenario, &programs, seed, &profile).unwrap().unwrap();
-            let (usual, wider) = (draw(Profile::swarm()), draw(strict.clone()));
-            assert!(usual.faults.iter().chain(wider.new_faults()).eq(&wider.faults));
-            assert!(!wider.faults.iter().any(|fault| fault.what.takes_down(&NodeName::of("psp-0"))));
-            kinds.extend(wider.new_faults().map(|fault| fault.family));
+            let plan = crate::try_draw(&scenario, &programs, seed, &Profile::swarm()).unwrap().unwrap();
+            assert!(!plan.faults.iter().any(|fault| fault.what.takes_down(&NodeName::of("psp-0"))));
+            kinds.extend(plan.faults.iter().map(|fault| fault.family).filter(|kind| kind.is_of_outsides()));
         }
         assert!(kinds.iter().eq(Family::ALL.iter().filter(|kind| kind.is_of_outsides())));
     }

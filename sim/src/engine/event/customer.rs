@@ -103,6 +103,7 @@ impl CustomerProcess {
 
     fn begin_attempt(&mut self, run_state: &mut RunState, mut operation: Operation) {
         let number = run_state.pending.begin(operation.id);
+        run_state.pending.sent_as(operation.id, &operation.path, &operation.body);
         let instances = run_state.instances_of(&operation.service);
         let to = asking::instance(&run_state.chance, &operation, number, instances);
         let to = run_state.id(&to).unwrap_or(self.host);

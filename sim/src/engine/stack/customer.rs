@@ -118,6 +118,7 @@ async fn attempt(
     let node = &incarnation.host;
     let settings = &run_state.plan.settings;
     let attempt = run_state.pending().begin(operation.id);
+    run_state.pending().sent_as(operation.id, &operation.path, &operation.body);
     let to = asking::instance(&run_state.chance, operation, attempt, run_state.instances_of(&operation.service));
     let inspecting = run_state.inspecting.load(Ordering::Relaxed);
     // A final read must see the whole log.

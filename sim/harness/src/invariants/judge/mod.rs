@@ -329,8 +329,9 @@ impl RunJudge {
         let stuck = self.breaches.iter().filter(is_stuck).map(|it| (it.declaration, it.id.clone())).collect();
         // Keep one breach of each kind: of one declaration, and with one pattern of message.
         let mut kinds = BTreeSet::new();
-        self.breaches
-            .retain(|it| kinds.insert((it.declaration, pattern::of(&it.violation.message.replace(&it.id, "")))));
+        self.breaches.retain(|it| {
+            kinds.insert((it.declaration, pattern::of(&it.violation.message.replace(&it.id, ""), &|_| false)))
+        });
         let mut breaches = self.breaches.into_iter().peekable();
         // If the first breach becomes the run's violation, the violation that it displaces joins the others.
         let first = breaches.next_if(|it| violation.as_deref().is_none_or(|other| comes_first(&it.violation, other)));

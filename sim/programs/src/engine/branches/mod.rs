@@ -353,11 +353,8 @@ fn with_hashes(audit: Audit) -> Audit {
     if audit == Audit::None { Audit::Hash } else { audit }
 }
 
-/// Returns the digest of a request, ignoring its audit level and whether its trial is strict.
+/// Returns the digest of a request, ignoring its audit level.
 fn request_key(request: &RunRequest) -> u64 {
-    let mut request = RunRequest { audit: Audit::None, ..request.clone() };
-    if let Some(trial) = &mut request.plan.details.trial {
-        trial.is_strict = false;
-    }
+    let request = RunRequest { audit: Audit::None, ..request.clone() };
     digest_of(0, &serde_json::to_string(&request).unwrap_or_default())
 }

@@ -119,7 +119,7 @@ fn a_finding_that_rests_on_a_wrong_branch_is_not_confirmed() {
 }
 
 #[test]
-fn workers_with_equal_findings_confirm_one_and_its_strict_story_takes_no_further_run() {
+fn workers_with_equal_findings_confirm_one_and_its_story_takes_no_further_run() {
     let (Some(trials), branches) = (trial("", Some(1)).zip(trial("", Some(2))), branches(1 << 30, false)) else {
         return;
     };
@@ -133,8 +133,7 @@ fn workers_with_equal_findings_confirm_one_and_its_strict_story_takes_no_further
         }
     });
     assert_eq!(branches.state().matched.len(), 1);
-    let strict = trials.map(|it| RunRequest { plan: it.plan.clone().with_strict_trial(), ..it });
-    assert_eq!(strict.iter().filter_map(|request| branches.cached_run(request)).count(), 1);
+    assert_eq!(trials.iter().filter_map(|request| branches.cached_run(request)).count(), 1);
 }
 
 #[test]

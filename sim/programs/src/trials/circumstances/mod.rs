@@ -8,7 +8,7 @@
 //!   or of all routes if they are about the whole application.
 //! * A calm campaign has none, and one that names its faults has only the circumstances of those.
 //! * Before a difference counts, its baseline is run again with another seed and clock. Whatever then differs is noise.
-//! * A finding fails only a strict campaign. That also holds for a program that exits only under a circumstance.
+//! * A program that exits only under a circumstance violates that circumstance's property.
 
 mod burst;
 pub(super) mod hosts;

@@ -11,8 +11,6 @@
 //!
 //! A request settles an object if it changes a value that its copy leaves alone, such as a status. It does not if the object counts
 //! both requests, or has a total that covers both: those are instalments. A repeated mail only warns.
-//!
-//! A call is a payment if it has an amount and the application stores its receipt, or if its path ends in a word such as `charge`.
 
 use std::collections::BTreeSet;
 
@@ -25,28 +23,16 @@ use super::{
     intent::{Intent, is_button},
 };
 use crate::{
-    observe::protocols::http::Message,
-    script::{
-        Call, Part, Resource, Role, ScriptRun, SendMode, Table,
-        request::{ends_like_id, fields},
-    },
+    script::{Call, Part, Resource, Role, ScriptRun, SendMode, Table},
     trials::{
-        compare::{
-            CallExcess, Change, Difference, Origin,
-            calls::{issued_by, route_of},
-        },
+        compare::{CallExcess, Change, Difference, Origin, calls::route_of},
         judge::{
             Anomaly, Judge, Judgement, Mismatch, ONLY_FIRST,
+            payments::{amount, amounts_of, is_mail, number},
             weight::{is_of_response, table_of},
         },
     },
 };
-
-/// A call moves money if the last segment of its path is one of these, or its plural.
-const PAYMENT_HINTS: [&str; 7] = ["charge", "pay", "payment", "capture", "refund", "transfer", "payout"];
-
-/// The range of plausible amounts. Smaller numbers are mostly flags and ids, and larger ones times and telephone numbers.
-const AMOUNTS: std::ops::Range<f64> = 5.0..1e8;
 
 const IGNORED_KEY: &str = "ignored idempotency key. Store the key under a unique index, in the transaction of the effect, \
     and answer a repeat with the first response";
@@ -94,7 +80,7 @@ impl Rule for SentAgain {
         let effects =
             Effects { judge, once: &once, twice: run, first: state(judge, &first), second: state(judge, &all) };
         let calls: Vec<_> = all.iter().filter_map(|it| Some((it, effects.repeated_call(it)?))).collect();
-        let payment = calls.iter().map(|(_, call)| *call).find(|call| effects.is_payment(call));
+        let payment = calls.iter().map(|(_, call)| *call).find(|call| judge.is_payment(call, &once));
         let is_double = match intent {
             Intent::Key => {
                 payment.is_some() || effects.repeats(|_| true) || calls.iter().any(|(_, call)| !is_mail(call))
@@ -144,18 +130,6 @@ impl Effects<'_> {
             |part| self.twice.calls.iter().find(|it| it.request.0 == part && it.status < 400 && route_of(it) == *route);
         // The copy is sent as the part `Unheard`, the first request as `Tried(0)`, and the follow-up reads as `Look`.
         made_in(Part::Unheard).and(made_in(Part::Tried(0))).filter(|_| made_in(Part::Look).is_none())
-    }
-
-    fn is_payment(&self, call: &Call) -> bool {
-        let route = route_of(call).to_lowercase();
-        let segment = route.rsplit('/').find(|it| !matches!(*it, "" | "{id}")).unwrap_or_default();
-        let is_stored = |receipt: &str| {
-            let tables = self.once.readings.iter().flat_map(|reading| &reading.tables);
-            tables.flat_map(|table| table.added.iter().flatten()).any(|value| value.as_str() == Some(receipt))
-        };
-        let keeps_receipt = issued_by(call, &self.judge.rules).iter().any(|(_, receipt)| is_stored(receipt));
-        let has_payment_name = PAYMENT_HINTS.contains(&segment.trim_end_matches('s'));
-        has_payment_name || (keeps_receipt && !amounts_of(call).is_empty() && !is_mail(call))
     }
 
     /// Whether the copy repeats a change of the first request. Without a read, all rows must repeat: some may only log attempts.
@@ -237,25 +211,6 @@ const fn is_addition(difference: &Difference) -> bool {
 fn numbers(difference: &Difference) -> Option<[f64; 2]> {
     let Change::Value { here, baseline, .. } = &difference.change else { return None };
     Some([number(here)?, number(baseline)?])
-}
-
-fn number(text: &str) -> Option<f64> {
-    text.trim_matches('"').parse().ok()
-}
-
-fn amount(name: &str, text: &str) -> Option<f64> {
-    number(text).filter(|number| AMOUNTS.contains(number) && !ends_like_id(name))
-}
-
-/// Whether a call sends a mail, which providers also accept by HTTP.
-fn is_mail(call: &Call) -> bool {
-    call.method == "MAIL" || call.body.contains('@') || call.body.contains("%40") || call.path.contains("mail")
-}
-
-fn amounts_of(call: &Call) -> Vec<f64> {
-    let headers = vec![("content-type".to_owned(), call.content_type.clone())];
-    let message = Message { headers, body: call.body.clone().into_bytes(), ..Message::default() };
-    fields(&message).iter().filter_map(|(name, value)| amount(name, value)).collect()
 }
 
 /// The amounts in the row that a difference is about. Empty if it is not about a row.

@@ -1,7 +1,7 @@
-//! Decides which differences in the event log fail every campaign, and not only a strict one.
+//! Decides which differences in the event log are violations, and which only gaps.
 //!
 //! A correct workflow may take a *detour* that no baseline takes: it reserves and releases, or checks twice. The log keeps those
-//! steps, although the state is right in the end. So events alone fail only a strict campaign, unless an *outcome is missing*:
+//! steps, although the state is right in the end. So events alone are only a gap, unless an *outcome is missing*:
 //!
 //! * The trial has fewer events of some type than each baseline.
 //! * It has no surplus events of a type that the tried requests cause in no baseline. Those may be another ending.

@@ -21,10 +21,10 @@
 //! does what a retry or two minutes fix, what any restart loses, what a power cut loses unless power cuts were named, a
 //! provider's failure that the application has recorded (`providers`), and a webhook that the user has not named.
 //!
-//! **Some findings fail only a strict campaign** (`verdict`): a 500 or a missing response that only a race causes; two requests that are both
-//! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
-//! call that is dropped; rows that differ in a table whose reads cannot be seen; events that may be a detour (`detours`);
-//! a race of a refused request that writes.
+//! **A payment that is repeated without a key fails** (`payments`), although its first attempt was in doubt.
+//!
+//! **Some findings are gaps**, since they state a doubt: rows that differ in a table whose reads cannot be seen, events that may
+//! be a detour (`detours`), two copies that are both confirmed while the state is right, and a circumstance or a job that could not be run to its end (`unfinished`).
 //!
 //! **A 5xx in a baseline is never the expected result**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
 //!
@@ -42,6 +42,7 @@
 mod crash;
 mod detours;
 mod leases;
+pub(super) mod payments;
 mod providers;
 mod race;
 mod reads;
@@ -283,7 +284,7 @@ impl Judge<'_> {
             return Ok(None);
         }
         if self.trial.job.is_some() {
-            return self.scheduled(run);
+            return self.scheduled(run)?.map(|anomaly| self.unless_it_hides_a_repeated_call(run, anomaly)).transpose();
         }
         let known = self.rules.clone();
         let anomaly = self.without_noise(run)?;
@@ -312,7 +313,7 @@ impl Judge<'_> {
         }
         let always_fails = anomaly.verdict != Verdict::NoCallDropped
             && severity_of(anomaly.verdict, self.trial) == Severity::Violation;
-        // Rows that perhaps nothing reads, and events that may be a detour, fail only a strict campaign.
+        // Rows that perhaps nothing reads, and events that may be a detour, are only a gap.
         let is_doubtful = always_fails && anomaly.verdict.may_mend() && self.rests_on_doubtful_tables(&anomaly);
         if is_doubtful && !self.lacks_outcome(run, &anomaly)? {
             anomaly.verdict = Verdict::NoRowDiffers;

@@ -139,7 +139,7 @@ impl Judge<'_> {
         let is_used = self.trial.requests.iter().flat_map(TrialRequest::pieces).any(is_of_first);
         let rival = self.trial.request(self.trial.tried[1]);
         let needs_first = rival.is_some_and(|rival| rival.pieces().any(|it| it.source() == Some(first)));
-        let are_interchangeable = self.is_copy() && !is_used;
+        let are_interchangeable = self.trial.races_copy() && !is_used;
         if needs_first || are_interchangeable { vec![IN_ORDER] } else { vec![IN_ORDER, REVERSED] }
     }
 
@@ -219,7 +219,7 @@ impl Judge<'_> {
             differences
         };
         let straight = paired_with([0, 1]);
-        if self.is_copy() && !straight.is_empty() {
+        if self.trial.races_copy() && !straight.is_empty() {
             return std::cmp::min_by_key(straight, paired_with([1, 0]), Vec::len);
         }
         straight
@@ -228,14 +228,14 @@ impl Judge<'_> {
     /// Keeps the verdict `created_twice` if the responses alone give it, although rows or calls show the damage too.
     fn verdict_on_state(&self, racers: [&RunResponse; 2], mismatches: &[Mismatch]) -> Result<Verdict, String> {
         let reads_agree = mismatches.iter().any(|it| !it.differences.iter().any(is_of_response));
-        if reads_agree && self.is_copy() && self.verdict_on_responses(racers)? == Verdict::CreatedTwice {
+        if reads_agree && self.trial.races_copy() && self.verdict_on_responses(racers)? == Verdict::CreatedTwice {
             return Ok(Verdict::CreatedTwice);
         }
         Ok(Verdict::AsIfInTurn)
     }
 
     fn verdict_on_responses(&self, racers: [&RunResponse; 2]) -> Result<Verdict, String> {
-        if self.is_copy() {
+        if self.trial.races_copy() {
             // A second PUT may also fail because the first has used something up, such as an upload.
             let is_refusal = |it: &RunResponse| {
                 if it.line.starts_with("POST ") { !it.answer.is_good() } else { matches!(it.answer.status, 409 | 412) }
@@ -302,10 +302,6 @@ impl Judge<'_> {
             Some((&request.method, &request.path, &request.headers, &request.body))
         });
         first == second
-    }
-
-    fn is_copy(&self) -> bool {
-        self.trial.tried[0] == self.trial.tried[1]
     }
 }
 

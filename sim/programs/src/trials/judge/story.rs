@@ -267,7 +267,7 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
     let mut mismatches: Vec<_> = anomaly.mismatches.iter().collect();
     // Only one order of two copies is reported. The more distant one also differs in whose cookies later requests carry.
     if let [first, second, ..] = mismatches[..]
-        && is_copy(trial)
+        && trial.races_copy()
         && second.mode == super::REVERSED
         && second.differences.len() < first.differences.len()
     {
@@ -293,7 +293,7 @@ fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -
     // If all baselines give the same excerpt, its condition names them all.
     if let [only] = &mut excerpts[..]
         && anomaly.mismatches.len() > 1
-        && !is_copy(trial)
+        && !trial.races_copy()
     {
         only.condition = "in any calm run";
     }
@@ -360,18 +360,14 @@ fn condition(mode: SendMode, trial: &Trial) -> &'static str {
         _ if trial.tried.len() == 1 => "if the request is carried out",
         SendMode::BeforeWork => "if the second comes before the background work",
         SendMode::InTurn([]) => "if neither is sent",
-        SendMode::InTurn([_]) if is_copy(trial) => "if it is sent once",
-        SendMode::InTurn(_) if is_copy(trial) => "if they are sent in turn",
+        SendMode::InTurn([_]) if trial.races_copy() => "if it is sent once",
+        SendMode::InTurn(_) if trial.races_copy() => "if they are sent in turn",
         SendMode::InTurn([0]) => "if only the first is sent",
         SendMode::InTurn([_]) => "if only the second is sent",
         SendMode::InTurn(_) if trial.kind() == TrialKind::Swapped => "in the test's order",
         SendMode::InTurn([0, _]) => "if they are sent in this order",
         SendMode::InTurn(_) => "if they are sent in the other order",
     }
-}
-
-fn is_copy(trial: &Trial) -> bool {
-    trial.tried.first() == trial.tried.get(1)
 }
 
 pub(super) fn with_body(response: &RunResponse) -> String {

@@ -76,8 +76,7 @@ fn counting(mode: SendMode) -> ScriptRun {
 
 #[test]
 fn a_crash_has_judged_the_restart_of_an_application_only_if_there_was_one() {
-    let mut trial = trying(&[1], None);
-    trial.is_strict = true;
+    let trial = trying(&[1], None);
     for starts in [1, 2] {
         let host = HostReport {
             name: NodeName::of("app-0"),
@@ -97,13 +96,12 @@ fn a_crash_has_judged_the_restart_of_an_application_only_if_there_was_one() {
 }
 
 #[test]
-fn a_circumstance_without_a_verdict_leaves_only_a_strict_campaign_undecided() {
-    let mut trial = trying(&[1], Some(Aim::Circumstance(Circumstance::Burst)));
+fn a_circumstance_without_a_verdict_is_a_gap() {
+    let trial = trying(&[1], Some(Aim::Circumstance(Circumstance::Burst)));
     let finding = unfinished(&trial, "app-0 spins").unwrap().finding;
     assert!(finding.verdict.is_blind() && finding.summary.ends_with("is not tested: app-0 spins"));
     assert!(unfinished(&trying(&[1, 2], None), "").is_none());
-    trial.is_strict = true;
-    assert!(unfinished(&trial, "").is_none());
+    assert_eq!(finding.severity, Severity::Gap);
 }
 
 #[test]
@@ -168,8 +166,8 @@ fn a_look_with_a_value_that_is_not_valid_yet_is_no_evidence_against_a_race() {
 }
 
 #[test]
-fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_not() {
-    let mut trial = trying(&[1, 2], None);
+fn a_500_that_only_a_race_causes_is_a_violation_and_other_refusals_are_not() {
+    let trial = trying(&[1, 2], None);
     let losing_with = |status| move || showing(1).with_statuses(&[200, status]);
     assert_eq!(verdict(&trial, losing_with(500), counting), Some(Verdict::NoErrorInRace));
     assert_eq!(verdict(&trial, losing_with(500), |_| losing_with(500)()), None);
@@ -177,8 +175,8 @@ fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_n
     for status in [409, 429, 503] {
         assert_eq!(verdict(&trial, losing_with(status), counting), None);
     }
-    assert_eq!(severity_of(Verdict::NoErrorInRace, &trial), Severity::IfStrict);
-    trial.is_strict = true;
+    assert_eq!(severity_of(Verdict::OneIsRefused, &trial), Severity::Violation);
+    assert_eq!(severity_of(Verdict::OneIsRefused, &trying(&[1, 1], None)), Severity::Gap);
     assert_eq!(severity_of(Verdict::NoErrorInRace, &trial), Severity::Violation);
     for verdict in [Verdict::CallInDoubt, Verdict::BookkeepingDiffers] {
         assert_eq!(severity_of(verdict, &trial), Severity::Warning);
@@ -274,18 +272,20 @@ fn other_responses_to_racers_hide_no_warning_about_rows() {
 }
 
 #[test]
-fn a_call_in_doubt_may_come_again_without_a_key_but_not_with_a_new_one() {
-    let with_keys = |keys: [Option<&str>; 2]| {
+fn a_call_in_doubt_may_come_again_without_a_key_unless_it_pays_but_never_with_a_new_one() {
+    let with_keys = |path: &str, keys: [Option<&str>; 2]| {
         let [first, second] = keys.map(|key| key.map(str::to_owned));
-        let once = |is_in_doubt| {
-            counting(ONLY_FIRST).with_call(|it| (it.idempotency_key, it.is_in_doubt) = (first.clone(), is_in_doubt))
+        let with_call = |run: ScriptRun, key: &Option<String>, is_in_doubt| {
+            run.with_call(|it| (it.path, it.idempotency_key, it.is_in_doubt) = (path.into(), key.clone(), is_in_doubt))
         };
-        let twice = || once(true).with_call(|it| it.idempotency_key.clone_from(&second));
+        let once = |is_in_doubt| with_call(counting(ONLY_FIRST), &first, is_in_doubt);
+        let twice = || with_call(once(true), &second, false);
         verdict(&trying(&[1], Some(Aim::Silence(step()))), twice, |_| once(false))
     };
-    assert_eq!(with_keys([Some("a"), Some("a")]), None);
-    assert_eq!(with_keys([None, None]), Some(Verdict::CallInDoubt));
-    assert_eq!(with_keys([Some("a"), Some("b")]), Some(Verdict::ConfirmedIsDone));
+    assert_eq!(with_keys("/charges", [Some("a"), Some("a")]), None);
+    assert_eq!(with_keys("/charges", [None, None]), Some(Verdict::PaidOnce));
+    assert_eq!(with_keys("/mails", [None, None]), Some(Verdict::CallInDoubt));
+    assert_eq!(with_keys("/mails", [Some("a"), Some("b")]), Some(Verdict::ConfirmedIsDone));
 }
 
 #[test]
@@ -352,8 +352,7 @@ fn a_hold_is_no_race_once_its_sender_has_timed_out_and_warns_if_its_step_never_c
 #[test]
 fn a_webhook_that_counts_twice_is_a_violation_only_if_it_is_named() {
     for (is_named, severity) in [(true, Severity::Violation), (false, Severity::Warning)] {
-        let mut trial = trying(&[1, 1], Some(Aim::Twice { is_named }));
-        trial.is_strict = true;
+        let trial = trying(&[1, 1], Some(Aim::Twice { is_named }));
         assert_eq!(verdict(&trial, || counting(IN_ORDER), counting), Some(Verdict::TwiceAsOnce));
         assert_eq!(severity_of(Verdict::TwiceAsOnce, &trial), severity);
     }
@@ -404,7 +403,7 @@ fn a_retry_that_fixes_the_state_does_not_hide_that_it_charges_again() {
         verdict(&trying(&[1], Some(Aim::Silence(step()))), run, |_| retried("open").with_call(|_| {}))
     };
     assert_eq!(with_charges(1), Some(Verdict::MendedByRetry));
-    assert_eq!(with_charges(2), Some(Verdict::CallInDoubt));
+    assert_eq!(with_charges(2), Some(Verdict::PaidOnce));
 }
 
 #[test]

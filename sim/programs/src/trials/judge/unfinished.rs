@@ -1,5 +1,5 @@
-//! Circumstances and scheduled jobs must not decide a campaign that is not strict. So if such a trial cannot be run to its end, or
-//! cannot be compared, it is reported as not tested. A strict campaign is inconclusive, unless the trial could only have warned.
+//! A circumstance or a scheduled job whose trial cannot be run to its end, or cannot be compared, is reported as not tested.
+//! That is a gap, unless the trial could only have warned.
 
 use dacapo_core::finding::{Finding, Severity, Verdict};
 use dacapo_harness::{plan::Trial, secrets::masked};
@@ -13,10 +13,8 @@ pub(crate) fn unfinished(trial: &Trial, why: &str) -> Option<Story> {
         (None, Some(job)) => (Verdict::JobRunsOnce, format!("a scheduled job of {}", job.name)),
         (None, None) => return None,
     };
-    if severity_of(property, trial) == Severity::Violation {
-        return None;
-    }
-    let mut finding = Finding::new(Verdict::StepIsMissed, Severity::Warning, &trial.route, trial.kind(), Vec::new());
+    let severity = if severity_of(property, trial) == Severity::Warning { Severity::Warning } else { Severity::Gap };
+    let mut finding = Finding::new(Verdict::StepIsMissed, severity, &trial.route, trial.kind(), Vec::new());
     let why = masked(why, &trial.secrets);
     finding.summary = format!("was sent, but {what} is not tested: {}", why.lines().next().unwrap_or_default());
     let service = trial.request(trial.tried[0]).map(|request| request.service.to_string());

@@ -9,7 +9,7 @@ use crate::script::{HostRole, ScriptRun};
 /// The name of a property, and the sentence that states it.
 type Words = (&'static str, &'static str);
 
-const PROPERTIES: [Verdict; 22] = [
+const PROPERTIES: [Verdict; 23] = [
     Verdict::AsIfInTurn,
     Verdict::CreatedTwice,
     Verdict::ConfirmedIsDone,
@@ -21,6 +21,7 @@ const PROPERTIES: [Verdict; 22] = [
     Verdict::OneIsRefused,
     Verdict::CallTimesOut,
     Verdict::NoCallDropped,
+    Verdict::PaidOnce,
     Verdict::NoErrorInTurn,
     Verdict::NoRowDiffers,
     Verdict::AgainAsOnce,
@@ -52,14 +53,14 @@ pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterato
     let judged: &[Verdict] = match kind {
         TrialKind::Delay if trial.job.is_some() => &[V::JobRunsOnce],
         TrialKind::Hold if trial.job.is_some() => &[V::AsIfInTurn],
-        TrialKind::Strike if trial.job.is_some() => &[V::JobIsResumed],
+        TrialKind::Strike if trial.job.is_some() => &[V::JobIsResumed, V::PaidOnce],
         TrialKind::Timing | TrialKind::Hold | TrialKind::SlowCall => {
             &[V::AsIfInTurn, V::CreatedTwice, V::NoErrorInRace, V::OneIsRefused, V::NoErrorInTurn]
         }
         TrialKind::Delay => &[V::AsIfInTurn],
-        TrialKind::Strike => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain],
+        TrialKind::Strike => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::PaidOnce],
         TrialKind::Unavailable => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::NoCallDropped],
-        TrialKind::Silence => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::CallTimesOut],
+        TrialKind::Silence => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::CallTimesOut, V::PaidOnce],
         TrialKind::Twice => &[V::TwiceAsOnce],
         TrialKind::Swapped => &[V::InAnyOrder, V::NoErrorInTurn],
         TrialKind::Circumstance => &[],
@@ -72,6 +73,6 @@ pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterato
     let is_crash = kind == TrialKind::Strike && trial.job.is_none();
     let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);
     let judged = judged.chain((is_crash && has_restarted).then_some(V::RestartIsHarmless));
-    let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);
+    let demanded = judged.filter(|verdict| severity_of(*verdict, trial) != Severity::Warning);
     demanded.map(move |verdict| (verdict.words(), is_checked))
 }

@@ -3,8 +3,8 @@
 //! * A table is *bookkeeping* if no request reads it before its response, or if refused requests change it too. Such a table
 //!   stays state if more routes exist only to write it than write it when they refuse. It is also state in the race of such a
 //!   refusal, unless several other routes write it, as with a rate limiter.
-//! * A table is *doubtful* if neither traffic nor counters show whether a request reads it. It is judged as state, but a violation
-//!   based only on such tables fails only a strict campaign. The log's tables are doubtful too; `detours` has the exception.
+//! * A table is *doubtful* if neither traffic nor counters show whether a request reads it. It is judged as state, but a finding
+//!   based only on such tables is a gap. The log's tables are doubtful too; `detours` has the exception.
 //! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
 //! * A call is *in doubt* if a fault kept its outcome from the caller. No caller can make it exactly once without a key. A 503
 //!   leaves no doubt.
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use dacapo_harness::plan::Trial;
 
-use super::{Anomaly, Judge, Mismatch, TrialKind, Verdict};
+use super::{Anomaly, Judge, Mismatch, Severity, TrialKind, Verdict, severity_of};
 use crate::{
     script::{Part, Resource, ScriptRun, SendMode},
     trials::{
@@ -138,16 +138,23 @@ impl Judge<'_> {
         )
     }
 
-    /// Prefers a repeated call as the one verdict of a trial. A second charge matters more than a state that is repaired in the end.
+    /// Prefers a repeated call as the one verdict of a trial that has no violation. A repeated payment is one, and any other
+    /// repeat matters more than a state that is repaired in the end.
     pub(super) fn unless_it_hides_a_repeated_call(&self, run: &ScriptRun, anomaly: Anomaly) -> Result<Anomaly, String> {
-        if !matches!(anomaly.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
+        if severity_of(anomaly.verdict, self.trial) == Severity::Violation {
             return Ok(anomaly);
         }
+        let is_repaired =
+            matches!(anomaly.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded);
         for &Mismatch { mode, .. } in &anomaly.mismatches {
-            let mut differences = self.rules.between(run, &*self.baseline(mode)?);
+            let baseline = self.baseline(mode)?;
+            let mut differences = self.rules.between(run, &baseline);
             differences.retain(|it| excess_of(it) == Some(CallExcess::RepeatInDoubt));
-            if !differences.is_empty() {
-                return Ok(Anomaly { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { mode, differences }] });
+            if differences.iter().any(|it| self.is_of_payment(it, &baseline)) {
+                return Ok(Anomaly::of(Verdict::PaidOnce, Mismatch { mode, differences }));
+            }
+            if is_repaired && !differences.is_empty() {
+                return Ok(Anomaly::of(Verdict::CallInDoubt, Mismatch { mode, differences }));
             }
         }
         Ok(anomaly)

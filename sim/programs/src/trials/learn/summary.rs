@@ -25,7 +25,7 @@ const LINES: [(&str, &str); 16] = [
         "bookkeeping",
         "a difference only warns in these tables, since no request reads them or even a refusal writes them: ",
     ),
-    ("unseen", "Dacapo cannot see whether requests read these tables, so a difference fails only with --strict: "),
+    ("unseen", "Dacapo cannot see whether requests read these tables, so a difference is only a gap: "),
     ("calls", "compared for "),
     ("stores", "only responses were judged for "),
     ("hints", ""),

@@ -1,4 +1,4 @@
-//! A finding that fails only with `--strict` is told in full without it.
+//! Server errors that only a race causes are told with their patterns.
 
 #![cfg(target_os = "linux")]
 
@@ -8,20 +8,19 @@ use crate::support::{
 };
 
 #[test]
-fn a_deadlock_and_a_lost_race_for_an_index_are_named_in_a_campaign_that_passes() {
+fn a_deadlock_and_a_lost_race_for_an_index_are_named() {
     const TEST: &str = "curl -s -X POST app/move/a/b app/move/b/a app/label/a/red app/label/b/red";
     let Some(python) = python_with(&["psycopg2"]) else { return };
-    let trial = Trial::of("lenient");
+    let trial = Trial::of("race-errors");
     trial.write("depot.py", include_str!("../suite/programs/depot.py"));
     let db = "db: { image: postgres, environment: { POSTGRES_HOST_AUTH_METHOD: trust } }";
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} depot.py }}, {db} }}"));
-    let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST]);
+    let found = printed(&trial, &["sim", "--profile", "calm", "--bugs", "found", "--test", TEST]);
     if found.1.contains("is not installed") {
         return dacapo_testkit::skip(&found.1);
     }
     let patterns = ["Pattern: deadlock", "Pattern: a lost race for a unique index of bays"];
-    assert_prints(&found, 0, &[&patterns[..], &["deadlock detected", "would fail `sim --strict`"]].concat());
-    assert!(!found.1.contains("every property held"), "{}", found.1);
+    assert_prints(&found, 1, &[&patterns[..], &["deadlock detected", "VIOLATED no_error_in_race"]].concat());
 
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} depot.py advised }}, {db} }}"));
     let moves = "curl -s -X POST app/move/a/b app/move/b/a app/label/a/red";
