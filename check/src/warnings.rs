@@ -60,7 +60,7 @@ impl Snapshot<'_> {
     pub(crate) fn blind_spot(&self) -> Option<String> {
         let excuse = |name: &str| format!("if that is meant, add bus:untested({name:?})");
         if let Some((idle, _)) = self.declarations().find(|(declaration, tally)| self.is_idle(declaration, tally)) {
-            return Some(format!("an invariant has judged no id: `{}`", idle.name));
+            return Some(format!("an invariant has judged no id: `{}`; {}", idle.name, excuse(&idle.name)));
         }
         if !self.declarations().any(|(_, tally)| tally.has_judged()) {
             return Some("no invariant has judged an id".to_owned());

@@ -111,4 +111,9 @@ pub trait Property: Send {
     fn functions(&self) -> &'static [&'static str] {
         &[]
     }
+
+    /// Tells it that the user has not asked for forgettings. A check that cannot tell erased values from wrong ones then
+    /// does not judge a run that has one.
+    #[doc(hidden)]
+    fn yield_to_forgettings(&mut self) {}
 }

@@ -28,7 +28,7 @@ pub(crate) struct PlanArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
-    /// Let `replay` exit with 3 if a saved failure passes in a run that differs from the saved one
+    /// Only for `replay`: exit with 3 if a saved failure passes in a run that differs from the saved one
     #[arg(long)]
     pub(crate) strict: bool,
     /// The directory in which failures are saved
@@ -69,7 +69,7 @@ pub(crate) struct BlameArguments {
     /// Examine the original plan of a bug, not the smallest one
     #[arg(long)]
     pub(crate) as_found: bool,
-    /// How long the command may take, such as 90s, 15m or 2h
+    /// How long to search, such as 90s, 15m or 2h
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "60s")]
     pub(crate) time: Duration,
     /// How many random continuations to run from each step

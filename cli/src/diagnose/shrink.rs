@@ -118,7 +118,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         .map_err(|error| Usage::error(error.to_string()))?
         .result;
     print_violation(terminal, &result, &shrunk.plan);
-    let advice = accepted::advice(&subject, &first.result, Some(&result), has_time_for(1)).unwrap_or_default();
+    let may_name_fault = shrunk.minimality == Minimality::Minimal && has_time_for(1);
+    let advice = accepted::advice(&subject, &first.result, Some(&result), may_name_fault).unwrap_or_default();
     print_report(terminal, full, &shrunk, other.as_ref(), wall_s);
     let replay_args = match (&file, known) {
         (Some(file), _) => {

@@ -76,7 +76,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
     Summary {
         verb: "sim",
         flags: &[
-            ("scenario", "A built-in one [default: the project here, or the example bank]"),
+            ("scenario", "A built-in one [default: the project here]"),
             ("test", "Race and crash the requests of this test"),
             ("compose", "Simulate the services of a compose file"),
             ("program", "Simulate a Linux program; repeatable"),

@@ -21,13 +21,13 @@ pub(crate) fn read_all(subject: &Subject) -> anyhow::Result<Vec<Acceptance>> {
     Ok(all)
 }
 
-/// Returns the lines of a report that say how to accept a violation, as `(label, text)`. If it is `shrunk` and a further
-/// run is allowed, that finds out whether the acceptance can name a fault.
+/// Returns the lines of a report that say how to accept a violation, as `(label, text)`. With `may_name_fault`, the
+/// `shrunk` plan is minimal, and a further run finds out whether its fault is needed.
 pub(crate) fn advice(
     subject: &Subject,
     found: &SeedResult,
     shrunk: Option<&SeedResult>,
-    may_run: bool,
+    may_name_fault: bool,
 ) -> Option<Vec<(&'static str, String)>> {
     let (violated, smallest) = (found.violated()?, shrunk.unwrap_or(found).violated()?);
     let (plan, small) = (Plan::from_json(&violated.plan).ok()?, Plan::from_json(&smallest.plan).ok()?);
@@ -37,11 +37,11 @@ pub(crate) fn advice(
     let runner = subject.runner().ok()?;
     let (as_found, as_shrunk) = ((violated.message.as_str(), &plan), (smallest.message.as_str(), &small));
     let mut acceptance = Acceptance::suggested(runner.scenario(), &violated.property, as_found, as_shrunk)?;
-    if shrunk.is_some() && may_run {
+    if may_name_fault {
         acceptance = acceptance.after_needed_fault(&*runner, found.engine, &plan, &small);
     }
     let mut lines = lines(subject, &acceptance);
-    if shrunk.is_none() && !violated.faults.is_empty() && !lines.is_empty() {
+    if !may_name_fault && !smallest.faults.is_empty() && !lines.is_empty() {
         lines.push(("", "that holds under all faults; `shrink` names the one that is needed".to_owned()));
     }
     Some(lines)

@@ -179,7 +179,7 @@ impl Jobs {
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct SimArguments {
     /// A built-in scenario; see `dacapo list scenarios` [default: this directory's project of `dacapo new`, or its
-    /// compose file if there is a test; else the example bank]
+    /// compose file if there is a test]
     pub(super) scenario: Option<String>,
     /// How many seeds to run, or how many trials of a test [default: 100; all trials of a test; 1 with --seed; at most
     /// 10000 with --until-covered]

@@ -170,6 +170,8 @@ pub(super) fn missing() -> anyhow::Error {
         format!("put the scripts beside {WORKLOAD} into {SERVICES}/, or name its programs in a line `{FLAGS_PREFIX} …`")
     } else if !projects.is_empty() {
         format!("change to {}", super::list_some(projects.iter().map(|folder| super::quote(folder.display()))))
+    } else if Path::new("..").join(WORKLOAD).is_file() {
+        "change to the folder above".to_owned()
     } else if let Some(file) = compose_files(&[]).first() {
         format!("to test {file}, add `--test COMMAND`")
     } else {

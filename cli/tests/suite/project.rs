@@ -98,4 +98,17 @@ fn one_folder_too_high_nothing_passes_and_the_project_is_named() {
     for command in ["sim", "replay 1", "shrink 1"] {
         assert!(says(&scratch, command, 2).contains("no project to test; change to stock"));
     }
+    assert!(says(&scratch.join("stock/services"), "sim", 2).contains("change to the folder above"));
+}
+
+#[test]
+fn invariants_behind_a_broken_link_are_an_error() {
+    let scratch = Scratch::new("project-link");
+    says(&scratch, "new service stock", 0);
+    let project = scratch.join("stock");
+    let workload = fs::read_to_string(project.join("workload.lua")).expect("is there");
+    fs::write(project.join("workload.lua"), workload.replace("require(\"invariants\")", "")).expect("is written");
+    fs::remove_file(project.join("invariants.lua")).expect("is there");
+    std::os::unix::fs::symlink("nowhere.lua", project.join("invariants.lua")).expect("is made");
+    assert!(says(&project, "sim --seeds 1", 2).contains("invariants.lua"));
 }

@@ -254,7 +254,8 @@ fn collect_modules(folder: &Path, prefix: &str, found: &mut BTreeMap<String, Str
                 Err(ScriptError::Unreadable { path: closed, .. }) if closed == path => {}
                 gathered => gathered?,
             }
-        } else if path.extension().is_some_and(|extension| extension == "lua") && path.is_file() {
+        } else if path.extension().is_some_and(|extension| extension == "lua") && (path.is_file() || !path.exists()) {
+            // A link that leads nowhere is an error, or its invariants would be missed in silence.
             found.insert(name, read_file(&path)?);
         }
         if found.len() > MODULES_MAX {

@@ -115,7 +115,7 @@ impl Acceptance {
         Some(Self::new(property, &pattern::covering(&one, &other), ""))
     }
 
-    /// Narrows the acceptance to the likeliest fault of a `shrunk` plan, if a run shows that the `found` plan needs it.
+    /// Narrows the acceptance to the likeliest fault of a minimal `shrunk` plan, if a run shows that the `found` plan needs it.
     #[doc(hidden)]
     #[must_use]
     pub fn after_needed_fault(self, runner: &dyn Runner, engine: Engine, found: &Plan, shrunk: &Plan) -> Self {

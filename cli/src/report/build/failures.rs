@@ -7,6 +7,7 @@ use dacapo_harness::{
     campaign::result::{SeedFailure, SeedResult},
     finding::{Identity, Occurrence, State},
     report::Violated,
+    shrink::Minimality,
     simulation::Acceptance,
 };
 
@@ -133,8 +134,9 @@ fn of_violation(
     violation.acceptance = if let Some(of_all_seeds) = entry.identity.as_ref().and_then(Acceptance::of_finding) {
         accepted::lines(info.subject, &of_all_seeds)
     } else {
-        let may_run = info.ended != CampaignEnd::Interrupted;
-        accepted::advice(info.subject, result, is_shrunk.then_some(smallest), may_run).unwrap_or_default()
+        let is_minimal = matches!(violation.unshrunk, Some((_, Minimality::Minimal)));
+        let may_name_fault = is_minimal && info.ended != CampaignEnd::Interrupted;
+        accepted::advice(info.subject, result, is_shrunk.then_some(smallest), may_name_fault).unwrap_or_default()
     };
     entry
 }

@@ -27,6 +27,25 @@ fn a_service_with_personal_fields_keeps_every_promise_and_meets_a_forgetting() {
 }
 
 #[test]
+fn a_check_at_the_end_judges_a_forgetting_only_if_that_is_named() {
+    const USERS: &str = r#"bus:register("users")
+bus:personal("Joined", { "name" })
+bus:add_rebuild_handler("Joined", function(_, key, _, data) redis:set(key, data) end)
+bus:add_route("/users/{id}", POST, function(_, _, args) bus:send("Joined", args.id, true, nil, { name = "Ann" }) return HTTP_OK end)
+bus:add_route("/users/{id}", GET, function(_, _, args) return HTTP_OK, redis:get(args.id) or { name = "Ann" } end)"#;
+    const WORKLOAD: &str = r#"bus:actions({ service = "users", ids = { u = { 1, 2, 3, 4, 5, 6 } }, "POST /users/{u}", "GET /users/{u}" })
+bus:at_the_end("shows_names", function(_, responses)
+  for _, it in ipairs(responses) do assert(it.method ~= "GET" or it.status ~= 200 or it.body.name == "Ann") end
+end)"#;
+    let scratch = Scratch::new("forget-at-the-end");
+    fs::create_dir(scratch.join("services")).expect("is made");
+    fs::write(scratch.join("services/users.lua"), USERS).expect("is written");
+    fs::write(scratch.join("workload.lua"), WORKLOAD).expect("is written");
+    assert!(ends(0, &scratch, "sim --seeds 10 --stats").contains("person-forgotten"));
+    assert!(ends(1, &scratch, "sim --seeds 10 --no-shrink --faults person-forgotten").contains("VIOLATED shows_names"));
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn a_program_on_the_bus_meets_forgettings() {
     use crate::support::{counts, trial::assert_prints};

@@ -17,7 +17,7 @@ pub const SETTLE_US: u64 = 500_000;
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || {
         let of_update = UpdateParksNoKey::of(plan).map(|it| Box::new(it) as Box<dyn Property>);
-        scenario.properties().into_iter().chain(of_update).collect()
+        plan.properties_of(scenario).into_iter().chain(of_update).collect()
     };
     let trusts_bus = plan.details.trusts_bus && plan.bug.is_none();
     let has_calls = !scenario.calls().is_empty();

@@ -19,7 +19,7 @@ pub(super) struct SharedGathering {
 
 pub(super) struct EndInputs {
     has_bus: bool,
-    eye: Eye,
+    pub(super) eye: Eye,
     /// How many records have been added.
     added: u64,
     pub(super) events: Vec<Value>,

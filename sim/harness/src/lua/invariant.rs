@@ -90,7 +90,17 @@ impl Invariant {
         let (eye, position, time) = Default::default();
         let (invariant, function) = (self.clone(), workload.audited(self.name));
         let gathering = (self.timing == CallTime::AtTheEnd).then(|| gathering.clone());
-        Box::new(RunInvariant { invariant, function, eye, gathering, position, time, checks: 0, had_subject: false })
+        Box::new(RunInvariant {
+            invariant,
+            function,
+            eye,
+            gathering,
+            position,
+            time,
+            checks: 0,
+            had_subject: false,
+            yields_to_forgettings: false,
+        })
     }
 
     /// Whether its function can object to a response.
@@ -155,6 +165,7 @@ struct RunInvariant {
     checks: u64,
     /// Whether the function has seen anything that it is about. Otherwise it has judged nothing, however often it was called.
     had_subject: bool,
+    yields_to_forgettings: bool,
 }
 
 impl RunInvariant {
@@ -269,6 +280,9 @@ impl Property for RunInvariant {
     fn finish(&mut self) -> Verdict {
         let (asked, end) = (self.invariant.timing, json!({ "type": "end" }));
         let judged = match self.gathering.clone() {
+            Some(gathering) if self.yields_to_forgettings && gathering.gathered().eye.has_seen_forgetting() => {
+                return Ok(());
+            }
             Some(gathering) => self.ask_at_the_end(&gathering),
             None if asked == CallTime::ForEach && self.takes("end") => self.function.ask(&end, self.time),
             None => return Ok(()),
@@ -280,6 +294,10 @@ impl Property for RunInvariant {
 
     fn checks(&self) -> u64 {
         if self.had_subject { self.checks } else { 0 }
+    }
+
+    fn yield_to_forgettings(&mut self) {
+        self.yields_to_forgettings = true;
     }
 
     fn reading(&self) -> Option<Reading> {

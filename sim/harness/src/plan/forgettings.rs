@@ -1,7 +1,8 @@
 //! Which plans get the fault `person-forgotten`.
 
-use dacapo_properties::Scenario;
+use dacapo_properties::{Property, Scenario};
 
+use super::planned::is_planned;
 use crate::{Family, Harm, Plan};
 
 impl Plan {
@@ -9,6 +10,19 @@ impl Plan {
     #[doc(hidden)]
     pub fn forgets_persons(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.what, Harm::PersonForgotten {}))
+    }
+
+    /// The scenario's properties for a run of this plan.
+    #[doc(hidden)]
+    pub fn properties_of(&self, scenario: &dyn Scenario) -> Vec<Box<dyn Property>> {
+        let mut properties = scenario.properties();
+        let is_planned = self.faults.iter().any(|fault| fault.family == Family::PersonForgotten && is_planned(fault));
+        if !is_planned && !Family::PersonForgotten.is_named_in(&self.profile) {
+            for property in &mut properties {
+                property.yield_to_forgettings();
+            }
+        }
+        properties
     }
 }
 

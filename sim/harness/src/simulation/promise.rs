@@ -171,7 +171,15 @@ impl Promise {
     ) -> PropertyFactory {
         Arc::new(move || {
             let (state, judge, at_the_end) = (start.clone(), Arc::clone(&judge), at_the_end.clone());
-            Box::new(Rule { promise: self, state, eye: Eye::default(), judge, at_the_end, checks: 0 })
+            Box::new(Rule {
+                promise: self,
+                state,
+                eye: Eye::default(),
+                judge,
+                at_the_end,
+                yields_to_forgettings: false,
+                checks: 0,
+            })
         })
     }
 
@@ -190,6 +198,7 @@ struct Rule<S> {
     eye: Eye,
     judge: Judge<S>,
     at_the_end: Option<JudgeEnd<S>>,
+    yields_to_forgettings: bool,
     checks: u64,
 }
 
@@ -221,11 +230,18 @@ impl<S: Send> Property for Rule<S> {
 
     fn finish(&mut self) -> Verdict {
         let Some(at_the_end) = &self.at_the_end else { return Ok(()) };
+        if self.yields_to_forgettings && self.eye.has_seen_forgetting() {
+            return Ok(());
+        }
         self.checks += 1;
         at_the_end(&self.state).or_else(|message| self.promise.broken(0, message, Vec::new()))
     }
 
     fn checks(&self) -> u64 {
         self.checks
+    }
+
+    fn yield_to_forgettings(&mut self) {
+        self.yields_to_forgettings = true;
     }
 }

@@ -46,7 +46,7 @@ use crate::{
     recording,
     report::{self, Plain, Telling, Violated, early},
     run::{Outcome, RunOptions, Runner},
-    shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, budget_for, shrink_run},
+    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, budget_for, shrink_run},
     tested::Tester,
     verify::{AuditedRun, Difference, RunComparison, verify},
 };
@@ -431,8 +431,9 @@ impl<'a> Runs<'a> {
         let (violated, lines) =
             Violated::with_story(self.check.runner.scenario(), &plan, &outcome, violation, (&outcome.records, &detail));
         let (found, shrunk) = ((seen.message.as_str(), drawn), (violated.message.as_str(), &plan));
+        let is_minimal = minimality == Some(Minimality::Minimal);
         let acceptance = Acceptance::suggested(runner.scenario(), violation.property, found, shrunk)
-            .map(|it| if shrinks { it.after_needed_fault(runner, engine, drawn, &plan) } else { it });
+            .map(|it| if is_minimal { it.after_needed_fault(runner, engine, drawn, &plan) } else { it });
         let Violated { property, sentence, step, at_us, message, told, timeline, .. } = violated;
         let steps = explain::steps(violation, &outcome.records);
         let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use dacapo_core::{
     Event, Key, NodeName, ServiceName,
     call::Called,
+    personal::Change,
     trace::{InProgram, Record, What},
 };
 use serde::de::DeserializeOwned;
@@ -135,9 +136,15 @@ struct SentRequest {
 pub struct Eye {
     requests: BTreeMap<u64, SentRequest>,
     steps: BTreeMap<Key, Vec<u64>>,
+    has_seen_forgetting: bool,
 }
 
 impl Eye {
+    /// Whether a person was forgotten, so that later observations lack values that earlier ones have.
+    pub(crate) fn has_seen_forgetting(&self) -> bool {
+        self.has_seen_forgetting
+    }
+
     /// Passes each observation in the record to `judge`. If that objects, returns its message and the related earlier steps.
     pub fn look(
         &mut self,
@@ -147,6 +154,7 @@ impl Eye {
         let now = Duration::from_micros(record.at.0);
         match &record.what {
             What::CommitDurable { commit } => commit.events.iter().try_for_each(|event| {
+                self.has_seen_forgetting |= Change::of(event).is_some_and(|change| change.is_forgetting());
                 let steps = self.steps.entry(event.key.clone()).or_default();
                 judge(Observation::Event(event)).map_err(|message| (message, steps.clone()))?;
                 if steps.last() != Some(&record.step) {

@@ -61,7 +61,7 @@ impl<S: Scenario> Engine<S> {
         if !self.scenario.has_programs_on_bus() {
             return Judge::without_bus(self.scenario.properties());
         }
-        let properties = || self.scenario.properties().into_iter().chain([ticks::property()]).collect();
+        let properties = || plan.properties_of(&self.scenario).into_iter().chain([ticks::property()]).collect();
         // Each restore of the log needs a fresh set of properties.
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);

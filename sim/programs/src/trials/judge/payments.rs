@@ -1,6 +1,6 @@
 //! Tells payments from the other calls to providers.
 //!
-//! A call is a payment if it has an amount and the application stores its receipt, or if its path ends in a word such as `charge`.
+//! A call is a payment if it has a field such as `amount` and the application stores its receipt, or if its path ends in a word such as `charge`.
 
 use super::Judge;
 use crate::{
@@ -18,6 +18,9 @@ use crate::{
 /// A call moves money if the last segment of its path is one of these, or its plural.
 const PAYMENT_HINTS: [&str; 7] = ["charge", "pay", "payment", "capture", "refund", "transfer", "payout"];
 
+/// A field holds money if its name contains one of these. Other numbers may be a time to live, or a count.
+const MONEY_HINTS: [&str; 7] = ["amount", "price", "total", "cents", "pence", "fee", "currency"];
+
 /// The range of plausible amounts. Smaller numbers are mostly flags and ids, and larger ones times and telephone numbers.
 const AMOUNTS: std::ops::Range<f64> = 5.0..1e8;
 
@@ -32,7 +35,7 @@ impl Judge<'_> {
         };
         let keeps_receipt = issued_by(call, &self.rules).iter().any(|(_, receipt)| is_stored(receipt));
         let has_payment_name = PAYMENT_HINTS.contains(&segment.trim_end_matches('s'));
-        has_payment_name || (keeps_receipt && !amounts_of(call).is_empty() && !is_mail(call))
+        has_payment_name || (keeps_receipt && names_money(&fields_of(call)) && !is_mail(call))
     }
 
     /// Whether a difference is about a route at which the baseline pays.
@@ -48,10 +51,18 @@ pub(in crate::trials) fn is_mail(call: &Call) -> bool {
     call.method == "MAIL" || call.body.contains('@') || call.body.contains("%40") || call.path.contains("mail")
 }
 
+fn names_money(fields: &[(String, String)]) -> bool {
+    fields.iter().any(|(name, _)| MONEY_HINTS.iter().any(|hint| name.to_lowercase().contains(hint)))
+}
+
 pub(in crate::trials) fn amounts_of(call: &Call) -> Vec<f64> {
+    fields_of(call).iter().filter_map(|(name, value)| amount(name, value)).collect()
+}
+
+fn fields_of(call: &Call) -> Vec<(String, String)> {
     let headers = vec![("content-type".to_owned(), call.content_type.clone())];
     let message = Message { headers, body: call.body.clone().into_bytes(), ..Message::default() };
-    fields(&message).iter().filter_map(|(name, value)| amount(name, value)).collect()
+    fields(&message)
 }
 
 /// The value of a field, if it may be an amount.
@@ -61,4 +72,15 @@ pub(in crate::trials) fn amount(name: &str, text: &str) -> Option<f64> {
 
 pub(in crate::trials) fn number(text: &str) -> Option<f64> {
     text.trim_matches('"').parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_money_only_under_such_a_name() {
+        assert!(names_money(&[("order.totalCents".to_owned(), "1250".to_owned())]));
+        assert!(!names_money(&[("ttl".to_owned(), "3600".to_owned())]));
+    }
 }
