@@ -20,6 +20,7 @@ pub(crate) struct Line {
     pub(super) number: Option<u64>,
     pub(super) bytes: usize,
     pub(super) content: Content,
+    pub(super) has_derived_id: bool,
     /// The `version` that the line states.
     pub(super) version: Option<Version>,
     /// The event's position in the original log, if the line is from an export.
@@ -90,7 +91,7 @@ impl Draft {
 
     /// Validates the draft. `source` and `id` are the defaults for a draft that has none.
     pub(crate) fn into_line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
-        let version = self.version;
+        let (version, has_derived_id) = (self.version, self.needs_id());
         let exported_at = self.exported_at();
         let called_at = self.called_at();
         let mut warnings = Vec::new();
@@ -123,7 +124,12 @@ impl Draft {
                 Content::Reserved
             }
         };
-        Ok(Line { number: None, bytes: 0, content, version, exported_at, called_at, warnings })
+        Ok(Line { number: None, bytes: 0, content, has_derived_id, version, exported_at, called_at, warnings })
+    }
+
+    /// Whether it is an event without an id. A line with one of a bus's own types is left out, or has one.
+    pub(super) fn needs_id(&self) -> bool {
+        self.id.is_null() && !self.event_type.as_str().is_some_and(|name| name.starts_with('$'))
     }
 
     /// Returns when the event entered the original log, if it is an exported call.

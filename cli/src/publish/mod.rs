@@ -4,6 +4,7 @@ mod calls;
 pub(crate) mod draft;
 pub(crate) mod lines;
 mod order;
+mod overlap;
 mod personal;
 pub(crate) mod publisher;
 mod time;
@@ -96,6 +97,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PublishArguments) -> anyhow::
     } else {
         let mut call_warning = CallWarning::default();
         if let Some(path) = &arguments.file {
+            publisher.check_file(path, &source)?;
             call_warning.before_file(terminal, path);
         }
         send_all(&mut publisher, terminal, &spawn_reader(open_input(arguments)?, source), call_warning)

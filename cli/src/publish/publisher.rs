@@ -1,13 +1,16 @@
 //! Sends lines to a bus in their order, and counts what becomes of each.
 
-use std::{io, time::Duration};
+use std::{io, path::Path, time::Duration};
 
-use dacapo_core::{NewEvent, Position, Refusal, bookkeeping::REQUEST_ANSWERED, personal::Change, recorded::Answered};
+use dacapo_core::{
+    NewEvent, Position, Refusal, Source, bookkeeping::REQUEST_ANSWERED, personal::Change, recorded::Answered,
+};
 use dacapo_service::{Client, ClientError};
 use serde::Serialize;
 
 use super::{
     draft::{Content, Line},
+    overlap,
     personal::PersonalChanges,
     warnings::{Warnings, line_prefix},
 };
@@ -34,6 +37,8 @@ pub(crate) struct Publisher<'a> {
     bus: Client,
     personal: PersonalChanges,
     warnings: Warnings<'a>,
+    /// The position of the first line without an id that was new.
+    first_new: Option<Position>,
     pub(crate) receipts: Receipts,
 }
 
@@ -41,7 +46,19 @@ impl<'a> Publisher<'a> {
     pub(crate) fn new(terminal: &'a Terminal, bus: Client) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let warnings = Warnings::new(terminal);
-        Ok(Self { runtime, bus, personal: PersonalChanges::default(), warnings, receipts: Receipts::default() })
+        Ok(Self {
+            runtime,
+            bus,
+            personal: PersonalChanges::default(),
+            warnings,
+            first_new: None,
+            receipts: Receipts::default(),
+        })
+    }
+
+    /// Refuses a file that [overlaps](overlap) with another one.
+    pub(super) fn check_file(&self, path: &Path, source: &Source) -> anyhow::Result<()> {
+        self.runtime.block_on(overlap::check_file(&self.bus, path, source))
     }
 
     /// Publishes consecutive events as one batch. Any other line ends the batch, so that the order is kept.
@@ -97,6 +114,14 @@ impl<'a> Publisher<'a> {
         Ok(())
     }
 
+    /// A duplicate that lies behind the first new line is this command's own, whose receipt was lost.
+    fn check_is_in_order(&mut self, number: u64, position: Position, is_duplicate: bool) -> anyhow::Result<()> {
+        if !is_duplicate {
+            self.first_new.get_or_insert(position);
+        }
+        if self.first_new.is_some_and(|first| position < first) { Err(overlap::stopped_at(number)) } else { Ok(()) }
+    }
+
     /// The bus accepts all of a batch or none of it. A refused batch is split in half, which finds the faulty line, or the
     /// line at which an earlier run stopped.
     fn publish(&mut self, batch: &[(&Line, &NewEvent)]) -> anyhow::Result<()> {
@@ -106,6 +131,9 @@ impl<'a> Publisher<'a> {
         match self.runtime.block_on(self.bus.publish_all(events)) {
             Ok(receipts) => {
                 for ((line, event), receipt) in batch.iter().zip(receipts) {
+                    if let Some(number) = line.number.filter(|_| line.has_derived_id) {
+                        self.check_is_in_order(number, receipt.position, receipt.is_duplicate)?;
+                    }
                     self.receipts.add(receipt.position, receipt.is_duplicate);
                     self.report_warnings(line);
                     if let Some(stated) = line.version.filter(|stated| *stated != receipt.version) {

@@ -41,6 +41,31 @@ fn a_file_that_is_fixed_and_published_again_doubles_nothing() {
 }
 
 #[test]
+fn a_file_that_shares_lines_with_another_is_not_published_in_part() {
+    let scratch = Scratch::new("publish-overlap");
+    let bus = bus(scratch.path());
+    let day = |count: u32, special: &dyn Fn(u32) -> u32| {
+        (0..count)
+            .map(|n| format!(r#"{{"type":"Added","key":"shelf-{n}","data":{}}}"#, special(n)))
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    assert_says(&publish_lines(&scratch, &bus, &day(40, &|_| 12)), 0, &["40 new events"]);
+    let tuesday = day(40, &|n| if n % 4 == 0 { 5 } else { 12 });
+    assert_says(&publish_lines(&scratch, &bus, &tuesday), 2, &["nothing is published: line 2 has no id", "--source"]);
+    assert_eq!(bus.events("shelf-0").len(), 1);
+    assert_says(&publish(&scratch, &bus, &["events.jsonl", "--source", "tuesday"]), 0, &["40 new events"]);
+
+    // No sample of this file has its one known line.
+    let wednesday = day(2_000, &|n| if n == 1 { 12 } else { 7 });
+    assert_says(
+        &publish_lines(&scratch, &bus, &wednesday),
+        2,
+        &["1 new event", "line 2 has no id", "before it are in the log"],
+    );
+}
+
+#[test]
 fn the_line_whose_expectation_fails_is_named_and_those_before_it_are_published() {
     let scratch = Scratch::new("publish-expects");
     let bus = bus(scratch.path());
