@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Data, EventId, EventType, NewEvent, Position, Source,
+    Data, Event, EventId, EventType, NewEvent, Position, Source,
+    access::TokenBook,
     hooks::Clock as _,
-    store::{Commit, Reader, Recovered, StoreError},
+    store::{Commit, Query, QueryPage, Reader, Recovered, StoreError},
     untried::{CALLS_UNTRIED, UntriedCalls},
 };
 
@@ -31,4 +32,19 @@ pub fn first_commit(store: &mut dyn Reader, recovered: &Recovered) -> Result<Com
         commit.events.push(Arc::new(event));
     }
     Ok(commit)
+}
+
+/// Reads all events that make or revoke a token.
+pub fn token_events(
+    mut read: impl FnMut(&Query) -> Result<QueryPage, StoreError>,
+) -> Result<Vec<Arc<Event>>, StoreError> {
+    let (mut events, mut query) = (Vec::new(), Query { types: TokenBook::types(), ..Query::default() });
+    loop {
+        let page = read(&query)?;
+        events.extend(page.events);
+        query.cursor = page.next;
+        if query.cursor.is_none() {
+            return Ok(events);
+        }
+    }
 }

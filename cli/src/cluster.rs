@@ -1,6 +1,6 @@
 //! A bus on PostgreSQL: how it joins the others of its log, and `dacapo accept-loss`.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use clap::Args;
 use dacapo_backends::{
@@ -17,11 +17,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     exit::{Exit, Usage},
-    production,
+    production, served_stores,
     settings::ClusterSettings,
     store,
     terminal::Terminal,
-    wrong_store,
+    wrong_store::{self, Creation},
 };
 
 /// How long the database may take to open a log, or to accept a loss.
@@ -42,20 +42,21 @@ pub(crate) struct AcceptLossArguments {
 
 /// Waits for the database, and makes this bus a member of the log's cluster.
 pub(crate) async fn join(
-    address: &Address,
+    db: &Path,
     settings: &ClusterSettings,
-    no_create: bool,
+    creation: Creation,
     needs_tokens: bool,
     listening: SocketAddr,
     world: World,
 ) -> anyhow::Result<Member> {
+    let address = &Address::parse(&db.to_string_lossy()).map_err(store::cli_error)?;
     let shown = address.to_string();
     if let Some(restore) = when_reachable(|| Postgres::unfinished_restore(address)).await? {
         return Err(wrong_store::unfinished(restore, &shown));
     }
     let is_missing = when_reachable(|| Postgres::is_missing(address)).await?;
     if is_missing {
-        production::check_creation(&shown, no_create, needs_tokens)?;
+        production::check_creation(db, creation, needs_tokens)?;
     }
     let replication = when_reachable(|| Postgres::replication_at(address)).await?;
     if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
@@ -67,6 +68,7 @@ pub(crate) async fn join(
     if is_missing {
         wrong_store::announce_new(&shown);
     }
+    served_stores::add(db);
     let mut config = Config::with_lease(settings.advertised(listening), settings.lease);
     config.allow_asynchronous = settings.allow_asynchronous;
     config.ignore_database_clock = settings.ignore_database_clock;

@@ -51,6 +51,7 @@ mod search;
 mod secrets;
 mod seed;
 mod serve;
+mod served_stores;
 mod service;
 mod settings;
 mod sim_command;

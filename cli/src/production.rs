@@ -14,7 +14,6 @@ use axum::serve::Listener;
 use dacapo_backends::{
     SqliteStore, StoreReader, location,
     port::StorePort,
-    postgres::Address,
     server::{self, OldClients, Parts, ServerConfig, Shutdown, Tokens},
     sqlite::{self, Options},
     threaded::ThreadedStore,
@@ -35,7 +34,8 @@ use crate::{
     cluster,
     exit::Usage,
     settings::{ClusterSettings, Settings},
-    token, wrong_store,
+    token,
+    wrong_store::{self, Creation},
 };
 
 /// The number of reader threads for the bus, and also for HTTP queries. SQLite reads in parallel, and a laptop has four cores.
@@ -48,14 +48,14 @@ pub(crate) enum Store {
     Postgres {
         db: PathBuf,
         settings: ClusterSettings,
-        no_create: bool,
+        creation: Creation,
     },
 }
 
 /// Opens the store, or creates it if the settings allow that. If tokens are required, one of them must be an administrator's.
 pub(crate) fn open(db: &Path, needs_tokens: bool, settings: &Settings) -> anyhow::Result<Store> {
     Ok(if location::is_address(db) {
-        Store::Postgres { db: db.to_owned(), settings: settings.cluster.clone(), no_create: settings.no_create }
+        Store::Postgres { db: db.to_owned(), settings: settings.cluster.clone(), creation: settings.creation }
     } else {
         Store::File(open_file(db, needs_tokens, settings)?)
     })
@@ -67,7 +67,7 @@ fn open_file(path: &Path, needs_tokens: bool, settings: &Settings) -> anyhow::Re
         return Err(wrong_store::unfinished(UnfinishedRestore::Backup, &shown));
     }
     if wrong_store::is_missing(path) {
-        check_creation(&shown, settings.no_create, needs_tokens)?;
+        check_creation(path, settings.creation, needs_tokens)?;
     }
     let cache_kib = settings.store_cache_kib;
     let options = Options { writer_cache_kib: cache_kib, reader_cache_kib: cache_kib, ..Options::default() };
@@ -93,12 +93,13 @@ fn check_tokens(store: &mut impl Reader, db: &Path) -> anyhow::Result<()> {
 }
 
 /// Refuses to create a store if that is forbidden, or if the bus would then refuse it for its lack of tokens.
-pub(crate) fn check_creation(store: &str, no_create: bool, needs_tokens: bool) -> anyhow::Result<()> {
-    if no_create {
-        return Err(wrong_store::missing(store));
+pub(crate) fn check_creation(store: &Path, creation: Creation, needs_tokens: bool) -> anyhow::Result<()> {
+    if let Some(refusal) = creation.refusal(store) {
+        return Err(refusal);
     }
     if needs_tokens {
-        return Err(no_administrator(&format!("{store}, which does not exist,"), store));
+        let store = location::shown(store);
+        return Err(no_administrator(&format!("{store}, which does not exist,"), &store));
     }
     Ok(())
 }
@@ -147,12 +148,10 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     let (world, listening) = (world("bus"), listener.local_addr()?);
     let port: Arc<dyn StorePort> = match store {
         Store::File(store) => Arc::new(store),
-        Store::Postgres { db, settings, no_create } => {
-            let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::cli_error)?;
+        Store::Postgres { db, settings, creation } => {
             let joining = async {
                 let needs_tokens = config.tokens == Tokens::Demanded;
-                let member =
-                    cluster::join(&address, &settings, no_create, needs_tokens, listening, world.clone()).await?;
+                let member = cluster::join(&db, &settings, creation, needs_tokens, listening, world.clone()).await?;
                 if needs_tokens {
                     await_tokens(&db).await?;
                 }

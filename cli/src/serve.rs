@@ -14,7 +14,7 @@ use crate::{
     arguments::ServeArguments,
     exit::{Exit, StoreGone, Usage},
     interrupt::{Interrupt, Signals},
-    logging, production,
+    logging, production, served_stores,
     settings::{self, Settings},
     terminal::{Terminal, strong},
     wrong_store,
@@ -50,11 +50,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     let was_missing = is_file && wrong_store::is_missing(&db);
     let runtime = production::runtime()?;
     // A port that is taken must not leave a new store behind. An existing store is opened first, which may take long.
-    let may_create = was_missing && !settings.no_create && !settings.auth;
+    let may_create = was_missing && settings.creation.refusal(&db).is_none() && !settings.auth;
     let listener = if may_create { Some(runtime.block_on(production::listen(settings.listen))?) } else { None };
     let store = production::open(&db, settings.auth, &settings)?;
     if was_missing {
         wrong_store::announce_new(&shown);
+    }
+    if is_file {
+        served_stores::add(&db);
     }
     let interrupt = Interrupt::listen()?;
     // The message of the server's error contains its causes already; printing the chain would repeat them.

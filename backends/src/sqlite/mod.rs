@@ -58,6 +58,7 @@ mod personal;
 mod reads;
 mod recover;
 mod restore;
+mod revocations;
 mod rows;
 mod schema;
 #[cfg(test)]
@@ -97,6 +98,7 @@ use moved::{OpenFiles, WatchedFile};
 pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
 pub use restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with};
+pub use revocations::Revocations;
 use rows::{cache::RowCache, head::Heads, ids::Ids};
 use transaction::Transaction;
 pub use unfinished::is_being_replaced;

@@ -26,6 +26,7 @@ use super::{
     open,
     page_one::{self, PageOne},
     personal::backup::{RestoreOptions, move_values_in, replay_lists},
+    revocations::{self, Revocations},
     rows::seal,
     unfinished::marker_path,
     wal::spare::{SUFFIXES, Spare, beside, io_error},
@@ -49,6 +50,8 @@ pub struct Restored {
     pub former: Option<Former>,
     /// How many persons were forgotten again, since that had happened after the backup.
     pub forgotten: usize,
+    /// The tokens that were revoked again, since that had happened after the backup.
+    pub revocations: Revocations,
     /// Whether timers wait in it. Those that were cancelled after the backup are among them.
     pub has_timers: bool,
     /// If a file of a following backup is damaged: what is wrong with it, and which twin was taken in its place.
@@ -169,7 +172,7 @@ fn with_marker(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreErr
 /// Restores while no other process can open the store.
 fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     // Where an interrupted restore has moved the store that was there before it.
-    let earlier =
+    let moved_earlier =
         aside::move_back(store).and_then(|()| aside::earliest(store)).map_err(|error| io_error(store, &error))?;
     let copy = StagedCopy::create(file, store)?;
     let mut copied = copy.open(file, backup, how)?;
@@ -185,7 +188,8 @@ fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions
         let after = previous.as_ref().map(|previous| compare(previous, store));
         let has_no_later_events = matches!(after, Some(Ok(After { events: 0, .. })));
         // The store may be just the result of an interrupted restore. The later events are then in the store that it moved aside.
-        let earlier = earlier
+        let earlier = moved_earlier
+            .clone()
             .filter(|_| has_no_later_events)
             .and_then(|path| Some(Former { after: compare(&LogEnd::from_file(&path)?, &path), path }));
         let last_term = if let Some(Ok(previous)) = &previous { log.term.max(previous.term) } else { log.term };
@@ -195,6 +199,7 @@ fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions
         (Position(log.end), Term(term), after, earlier)
     };
     copied.db.lock().set_term(term)?;
+    let revocations = revocations::repeat(&mut copied, [store].into_iter().chain(moved_earlier.as_deref()))?;
     let forgotten = replay_lists(&mut copied, backup, store, how)?;
     let has_timers = super::timers::has_timers(&copied.db.lock().connection)?;
     copied.close_cleanly()?;
@@ -210,6 +215,7 @@ fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions
         term,
         former: earlier.or(moved_aside),
         forgotten,
+        revocations,
         has_timers,
         damage: None,
     })

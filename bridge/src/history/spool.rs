@@ -3,16 +3,16 @@
 //! Two events at one position show that the log was restored: the later one is valid. Events at higher positions that are
 //! older than that one were taken back too.
 //!
-//! A restore also *repeats* the forgettings since its backup, at the next positions. That alone takes nothing back, since
-//! `restore --lost` may bring all events back after them. The position after the repeated forgettings decides.
+//! A restore also *repeats* the revocations and forgettings since its backup, at the next positions. That alone takes nothing back, since
+//! `restore --lost` may bring all events back after them. The position after the repeated events decides.
 
-use dacapo_core::{Data, Event, EventId, Position, WallTime, personal};
+use dacapo_core::{Data, Event, EventId, Position, WallTime, access::is_repeated_revocation, personal};
 use rusqlite::{Connection, params};
 use serde_json::Value;
 
 use crate::Error;
 
-/// `log` identifies the log that an event is from. `is_repeated` marks a forgetting that a restore has repeated.
+/// `log` identifies the log that an event is from. `is_repeated` marks an event that a restore has repeated.
 const SCHEMA: &str = "
     PRAGMA journal_mode = OFF;
     PRAGMA cache_size = -16384;
@@ -62,8 +62,9 @@ impl Spool {
 
     /// Adds an event. Returns false if it is a duplicate.
     pub(super) fn add(&self, log: WallTime, event: &Event) -> Result<bool, Error> {
-        let is_repeated =
-            event.key.as_str() == personal::KEY && event.data.to::<Value>().is_ok_and(|data| data["by"] == "$restore");
+        let is_repeated = is_repeated_revocation(event)
+            || event.key.as_str() == personal::KEY
+                && event.data.to::<Value>().is_ok_and(|data| data["by"] == "$restore");
         let json = Data::of(event);
         let row = params![
             event.position.0 as i64,

@@ -309,13 +309,12 @@ impl Member<'_> {
         let why = format!("the bus does not have the log that the group {group} has written to");
         if self.new_log == NewLog::Refuse {
             return Err(Error::Usage(format!(
-                "the topic {topic} is not replayed into a new log: {why}; restore its backup, or run this once without \
-                 --refuse-new-log"
+                "the topic {topic} is not replayed into a new log: {why}; restore its backup, or run this once with \
+                 --replay-into-new-log"
             )));
         }
         tracing::warn!(
-            "about to replay the topic {topic} into a new log: {why}; services will handle again each record that it lacks; \
-             --refuse-new-log prevents that"
+            "about to replay the topic {topic} into a new log: {why}; services will handle again each record that it lacks"
         );
         Ok(())
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use dacapo_core::{
     Attributes, Data, Event, EventType, WallTime,
+    access::is_repeated_revocation,
     personal::{self, Book, Salts},
     store::EVERY_TYPE,
     system_types,
@@ -53,7 +54,11 @@ impl Selection {
     pub(super) fn record(&self, event: &Arc<Event>, book: &Book, bus: &str, log: WallTime) -> Record {
         let reduced = if !self.has_personal_values {
             without_personal_values(event, book)
-        } else if self.is_copy() && event.key.is_reserved() && event.key.as_str() != personal::KEY {
+        } else if self.is_copy()
+            && event.key.is_reserved()
+            && event.key.as_str() != personal::KEY
+            && !is_repeated_revocation(event)
+        {
             // The bus's own events describe tokens and failures. A copy needs only their positions.
             Some(Event { data: Data::null(), attributes: Attributes::default(), ..Event::clone(event) })
         } else {

@@ -93,7 +93,7 @@ impl BusProcess {
     pub(super) fn start(store: &TempStore<'_>) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's own file")?;
         let mut bus = Command::new(program)
-            .args(["--json", "serve", "--listen", "127.0.0.1:0", "--allow-asynchronous"])
+            .args(["--json", "serve", "--create", "--listen", "127.0.0.1:0", "--allow-asynchronous"])
             // Not as an argument, which every user of the machine can read.
             .env("DACAPO_DB", store.location())
             .stdin(Stdio::null())

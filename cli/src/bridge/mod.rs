@@ -48,8 +48,11 @@ enum Direction {
         /// Send records that the bus refuses to this topic [default: stop their partition]
         #[arg(long, value_name = "TOPIC", value_parser = parse_name)]
         dead_letters: Option<String>,
-        /// Exit rather than replay the topic into another log than the group has written to
+        /// Replay the topic if the bus has another log than the group has written to
         #[arg(long)]
+        replay_into_new_log: bool,
+        /// Exit in that case, as it does by default
+        #[arg(long, conflicts_with = "replay_into_new_log")]
         refuse_new_log: bool,
         #[command(flatten)]
         sides: Sides,

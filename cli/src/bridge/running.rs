@@ -43,8 +43,8 @@ fn run_direction(terminal: &Terminal, direction: &Direction) -> anyhow::Result<(
             let selection = Selection::new((!all).then(|| types.clone()), *personal);
             dacapo_bridge::send_out(&sides.open()?, selection, service.clone(), monitoring.listen)
         }
-        Direction::In { dead_letters, refuse_new_log, sides, monitoring } => {
-            let new_log = if *refuse_new_log { NewLog::Refuse } else { NewLog::Replay };
+        Direction::In { dead_letters, replay_into_new_log, refuse_new_log: _, sides, monitoring } => {
+            let new_log = if *replay_into_new_log { NewLog::Replay } else { NewLog::Refuse };
             dacapo_bridge::bring_in(&sides.open()?, dead_letters.as_deref(), new_log, monitoring.listen)
         }
         Direction::Fill { skip_gaps, sides } => return fill(terminal, sides, *skip_gaps),

@@ -89,6 +89,7 @@ impl DemoBus {
 
     async fn start(arguments: &DemoArguments) -> anyhow::Result<Self> {
         let settings = settings::read(&SettingArguments {
+            create: true,
             set: arguments.set.clone(),
             store_cache_kib: arguments.store_cache_kib,
             ..SettingArguments::default()

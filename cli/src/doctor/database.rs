@@ -10,7 +10,7 @@ use dacapo_backends::{
 use dacapo_core::{hooks::Clock as _, store::StoreError};
 
 use super::{Finding, Health};
-use crate::{production, settings::Settings, store, terminal::count, wrong_store};
+use crate::{production, settings::Settings, store, terminal::count};
 
 /// One segment of the write-ahead log. A replica that is further behind takes a while to be promoted.
 const LAG_BYTES_WARN: u64 = 16 << 20;
@@ -40,9 +40,10 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
         findings.push(Finding::new("store", Health::Bad, restore.refusal(&address.to_string())));
         return Ok(findings);
     }
+    let refusal = settings.db.as_deref().and_then(|db| settings.creation.refusal(db));
     match runtime.block_on(Postgres::find(address)) {
-        Ok(None) if settings.no_create => {
-            findings.push(Finding::new("store", Health::Bad, wrong_store::missing(&address.to_string()).to_string()));
+        Ok(None) if refusal.is_some() => {
+            findings.extend(refusal.map(|refusal| Finding::new("store", Health::Bad, refusal.to_string())));
         }
         // The log is missing, and the finding on rights has already said why `serve` could not create it.
         Ok(None) if !may_serve => {}

@@ -16,7 +16,7 @@ use rustix::{
 };
 
 use super::{Finding, Health, disk::directory};
-use crate::{settings::Settings, wrong_store};
+use crate::settings::Settings;
 
 /// A file of at most this size is read completely; for a larger one that would take too long.
 const CHECK_MIB_MAX: u64 = 256;
@@ -45,8 +45,8 @@ pub(super) fn store(settings: &Settings) -> Finding {
                 format!("{shown} is missing or empty, but its write-ahead log {log} exists; put the file back");
             return Finding::new("store", Health::Bad, sentence);
         }
-        if settings.no_create {
-            return Finding::new("store", Health::Bad, wrong_store::missing(&shown.to_string()).to_string());
+        if let Some(refusal) = settings.creation.refusal(db) {
+            return Finding::new("store", Health::Bad, refusal.to_string());
         }
         let what = if db.exists() { "is empty" } else { "does not exist yet" };
         return Finding::new("store", Health::Good, format!("{shown} {what}; `serve` will create it"));

@@ -147,7 +147,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
         flags: &[
             BUS_NAME,
             ("dead_letters", "The topic for records that the bus refuses"),
-            ("refuse_new_log", "Exit rather than replay the topic into a new log"),
+            ("replay_into_new_log", "Replay the topic into a new log"),
             BROKERS,
             KAFKA_CONFIG,
             BUS,

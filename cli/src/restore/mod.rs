@@ -14,10 +14,10 @@ use dacapo_backends::{
     SqliteReader,
     clock::SystemClock,
     lost::{may_have_causes_by_place, may_have_keys_by_place},
-    sqlite::{self, After, Former},
+    sqlite::{self, After, Former, Revocations},
 };
 use dacapo_core::{
-    WallTime, duration,
+    TokenName, WallTime, duration,
     hooks::Clock as _,
     store::{Query, Reader, StoreError},
 };
@@ -174,6 +174,7 @@ fn restore_backup(terminal: &Terminal, arguments: &RestoreArguments, backup: &Pa
         terminal.aside(format_args!("warning: {damage}"));
     }
     print_forgotten(terminal, restored.forgotten);
+    print_revocations(terminal, &restored.revocations);
     if let Some(former) = &restored.former {
         terminal.line(format_args!(
             "{} the replaced store is now {}, with all its files",
@@ -220,6 +221,19 @@ fn print_forgotten(terminal: &Terminal, persons: usize) {
     if persons > 0 {
         let persons = count(persons as u64, "person", "persons");
         terminal.line(format_args!("{} {persons} again, as the list says", strong("forgot  ")));
+    }
+}
+
+fn print_revocations(terminal: &Terminal, Revocations { repeated, unknown, .. }: &Revocations) {
+    if !repeated.is_empty() {
+        let names: Vec<&str> = repeated.iter().map(TokenName::as_str).collect();
+        terminal.line(format_args!("{} {} again, as in the replaced store", strong("revoked "), names.join(", ")));
+    }
+    if *unknown > 0 {
+        terminal.aside(format_args!(
+            "warning: no replaced store tells of {}; revoke again what you have revoked since the backup",
+            count(*unknown as u64, "token", "tokens")
+        ));
     }
 }
 

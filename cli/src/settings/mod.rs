@@ -24,7 +24,7 @@ use dacapo_core::Limits;
 use serde::Serialize;
 use toml::{Table, Value};
 
-use crate::{arguments::address, exit::Usage};
+use crate::{arguments::address, exit::Usage, wrong_store::Creation};
 pub(crate) use cluster::{ClusterArguments, ClusterSettings};
 use keys::{KEYS, Kind, LIMITS, env_name, limit_range, out_of_range};
 use nearest::nearest;
@@ -43,10 +43,13 @@ pub(crate) struct SettingArguments {
     /// The configuration file, in TOML; see docs/reference/configuration.md
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// The store: a SQLite file, or a postgres:// address; it is created if it does not exist
+    /// The store: a SQLite file, or a postgres:// address; it is created at the first start
     #[arg(long, visible_alias = "store", value_name = "STORE")]
     pub(crate) db: Option<PathBuf>,
-    /// Refuse to start if the store does not exist, as on a new or unmounted disk
+    /// Begin a new, empty log where a store was served before, and is missing now
+    #[arg(long, conflicts_with = "no_create")]
+    pub(crate) create: bool,
+    /// Refuse to start if the store does not exist, also on a machine that has never served it
     #[arg(long)]
     pub(crate) no_create: bool,
     /// The address to listen at [default: 127.0.0.1:7171]
@@ -130,8 +133,8 @@ pub(crate) struct SettingValue {
 pub(crate) struct Settings {
     /// The store, if one is named.
     pub(crate) db: Option<PathBuf>,
-    /// Whether a missing store is an error.
-    pub(crate) no_create: bool,
+    /// Whether a missing store is created.
+    pub(crate) creation: Creation,
     /// Where to listen.
     pub(crate) listen: SocketAddr,
     /// Whether tokens are required.
@@ -163,7 +166,9 @@ pub(crate) struct Settings {
 /// Reads the settings from the configuration file, the environment and the command line.
 pub(crate) fn read(arguments: &SettingArguments) -> anyhow::Result<Settings> {
     check_variables(std::env::vars_os())?;
-    gather(arguments, &|name| std::env::var(name).ok())
+    let settings = gather(arguments, &|name| std::env::var(name).ok())?;
+    // It is no key of the configuration, where it would stay for the day on which the disk is missing.
+    Ok(if arguments.create { Settings { creation: Creation::Asked, ..settings } } else { settings })
 }
 
 fn gather(arguments: &SettingArguments, environment: &dyn Fn(&str) -> Option<String>) -> anyhow::Result<Settings> {
@@ -410,7 +415,7 @@ impl RawSettings {
         limits.send_queue_bytes_max = limits.send_queue_bytes_max.max(SEND_QUEUE_BYTES_MIN);
         Ok(Settings {
             db,
-            no_create: flag("no_create"),
+            creation: if flag("no_create") { Creation::Forbidden } else { Creation::IfNeverServed },
             listen,
             auth,
             tls,

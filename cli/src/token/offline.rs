@@ -11,7 +11,7 @@ use dacapo_core::{
     access::{self, Grant, SecretHash, TokenBook},
     hooks::Clock as _,
     names::{Position, Version},
-    store::{Commit, Query, Reader, Store as _, StoreError, SystemEvent},
+    store::{Commit, Reader, Store as _, StoreError, SystemEvent},
 };
 
 use super::TokenEntry;
@@ -153,17 +153,10 @@ pub(super) fn list(path: &Path) -> anyhow::Result<Vec<TokenEntry>> {
 /// Reads all tokens of a store.
 fn read_tokens(store: &mut impl Reader) -> Result<TokenBook, StoreError> {
     let mut book = TokenBook::default();
-    let mut cursor = None;
-    loop {
-        let page = store.query(&Query { cursor, types: TokenBook::types(), ..Query::default() })?;
-        for event in &page.events {
-            book.apply(event);
-        }
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(book);
-        }
+    for event in offline::token_events(|query| store.query(query))? {
+        book.apply(&event);
     }
+    Ok(book)
 }
 
 /// Whether there is a valid token that may administer.

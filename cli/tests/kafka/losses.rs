@@ -26,14 +26,14 @@ fn a_replay_into_a_new_log_is_refused_or_announced() {
     let [former, new] = [(); 2].map(|()| Bus::new("shop", &cluster));
     new.publish([json!({ "type": "Opened", "key": "k", "data": "older than all records" })]);
     write(&cluster, "payments", 0..2);
-    let bridge = former.bridge("in payments --refuse-new-log");
+    let bridge = former.bridge("in payments");
     until(|| cluster.committed("shop", "payments") == 2);
     bridge.stop();
 
     let before = cluster.bookmark("shop", "payments");
-    assert!(new.bridge("in payments --refuse-new-log").ends_with(2).contains("is not replayed into a new log"));
+    assert!(new.bridge("in payments").ends_with(2).contains("is not replayed into a new log"));
     assert_eq!((new.events().len(), cluster.bookmark("shop", "payments")), (1, before));
-    let bridge = new.bridge("in payments");
+    let bridge = new.bridge("in payments --replay-into-new-log");
     until(|| new.events().len() == 3);
     assert!(bridge.stop().contains("about to replay the topic payments into a new log"));
 }
@@ -42,7 +42,7 @@ fn a_replay_into_a_new_log_is_refused_or_announced() {
 fn after_a_restore_only_what_neither_the_backup_nor_the_topic_has_is_missed() {
     let cluster = Cluster::with(&["payments"]);
     let mut bus = Bus::new("shop", &cluster);
-    let bridge = bus.bridge("in payments --refuse-new-log");
+    let bridge = bus.bridge("in payments");
     write(&cluster, "payments", 0..2);
     until(|| bus.events().len() == 2);
     bus.back_up();

@@ -246,7 +246,7 @@ fn a_backup_is_put_back_with_one_command_that_says_what_came_after_it() {
 #[test]
 fn a_bus_whose_store_is_taken_away_ends_by_itself_with_a_reason() {
     let scratch = Scratch::new("taken-away");
-    let arguments = ["serve", "--db", "kill.db", "--listen", "127.0.0.1:0"];
+    let arguments = ["serve", "--create", "--db", "kill.db", "--listen", "127.0.0.1:0"];
     for how in ["moved", "overwritten"] {
         let mut bus = support::Running::start(scratch.path(), &arguments);
         let listening = bus.line();

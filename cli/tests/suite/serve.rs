@@ -67,7 +67,7 @@ fn who_follows_a_bus_is_shown_the_log_that_replaced_the_former_one() {
     assert_eq!(serving.end(), Some(0));
     std::fs::remove_file(scratch.path().join("bus.db")).expect("is there");
     let address = bus.strip_prefix("http://").expect("is a link");
-    let mut serving = Running::start(scratch.path(), &["serve", "--db", "bus.db", "--listen", address]);
+    let mut serving = Running::start(scratch.path(), &["serve", "--create", "--db", "bus.db", "--listen", address]);
     assert_eq!(serving.line()["kind"], "listening");
     while !post(&bus, "/v1/events", "{}").contains(" 400 ") {}
     // As long as the former log.

@@ -89,6 +89,15 @@ pub fn granted(
     }
 }
 
+/// The author of what a restore repeats, since it had happened after the backup.
+pub const BY_RESTORE: &str = "$restore";
+
+/// Whether it is a revocation that a restore has repeated.
+pub fn is_repeated_revocation(event: &Event) -> bool {
+    event.event_type.as_str() == TOKEN_REVOKED
+        && event.data.to::<Revocation>().is_ok_and(|it| it.by.as_deref() == Some(BY_RESTORE))
+}
+
 /// The event by which a token is revoked.
 pub fn revoked(token: &AccessToken, by: Option<String>) -> SystemEvent {
     SystemEvent {

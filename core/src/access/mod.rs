@@ -23,7 +23,7 @@ mod secret;
 mod speaker;
 
 pub use crate::glob::Glob;
-pub use book::{AccessToken, TokenBook, granted, made, revoked, token_key};
+pub use book::{AccessToken, BY_RESTORE, TokenBook, granted, is_repeated_revocation, made, revoked, token_key};
 pub use grant::Grant;
 pub use rights::{PublishRight, RightError, Rights};
 pub(crate) use secret::hex;

@@ -28,6 +28,7 @@ class World(contextlib.ExitStack):
         self.port, self.puppets, self.numbers = self.reserve_port(), [], itertools.count()
         self.address = f"http://127.0.0.1:{self.port}"
         self.variables = {name: it for name, it in os.environ.items() if not name.startswith("DACAPO_") and not name.lower().endswith("_proxy")}
+        self.variables["XDG_STATE_HOME"] = str(self.folder)
         # Handlers that are given this file wait until it exists.
         self.gate = str(self.folder / "gate")
 
@@ -47,7 +48,7 @@ class World(contextlib.ExitStack):
         return ran.stdout
 
     def serve(self, *flags, **limits):
-        words = [self.binary, "serve", "--json", "--db", "bus.db", "--listen", f"127.0.0.1:{self.port}", *flags]
+        words = [self.binary, "serve", "--json", "--create", "--db", "bus.db", "--listen", f"127.0.0.1:{self.port}", *flags]
         words += [f"--set={name}={value}" for name, value in (LIMITS | limits).items()]
         self.bus = self.enter_context(subprocess.Popen(words, cwd=self.folder, env=self.variables, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
         self.callback(self.bus.kill)

@@ -80,6 +80,41 @@ fn a_new_file_is_refused_or_announced() {
 }
 
 #[test]
+fn a_store_that_was_served_is_not_begun_again_unasked() {
+    let scratch = Scratch::new("served-before");
+    fs::create_dir(scratch.join("disk")).expect("is made");
+    log_of_a_start(&scratch, "disk/bus.db", &[]);
+    fs::rename(scratch.join("disk"), scratch.join("unmounted")).expect("is moved");
+    fs::create_dir(scratch.join("disk")).expect("is made");
+    let said = ends(72, &scratch, "serve --listen 127.0.0.1:0 --db ./disk/bus.db");
+    assert!(said.contains("has served it before") && said.contains("--create"), "{said}");
+    assert_eq!(fs::read_dir(scratch.join("disk")).expect("is there").count(), 0);
+    assert!(log_of_a_start(&scratch, "disk/bus.db", &["--create"]).contains("created a new, empty store"));
+}
+
+#[test]
+fn a_restore_revives_no_revoked_token() {
+    let scratch = Scratch::new("restore-revoked");
+    for name in ["ops", "teller", "renewed"] {
+        ends(0, &scratch, &format!("token new {name} --read --db bus.db"));
+    }
+    ends(0, &scratch, "backup --db bus.db -o monday.db");
+    for change in ["revoke teller", "revoke renewed", "new renewed --read"] {
+        ends(0, &scratch, &format!("token {change} --db bus.db"));
+    }
+    let revoked = || {
+        let list = ends(0, &scratch, "token list --db bus.db");
+        let words: Vec<&str> = list.split_whitespace().collect();
+        ["ops", "teller", "renewed"].map(|name| words.windows(2).any(|pair| pair == [name, "revoked"]))
+    };
+    assert!(ends(0, &scratch, "restore monday.db --db bus.db").contains("renewed, teller again"));
+    assert_eq!(revoked(), [false, true, true]);
+    ends(0, &scratch, "restore --lost bus.db.before-restore --db bus.db");
+    assert_eq!(revoked(), [false, true, false]);
+    assert!(ends(0, &scratch, "restore monday.db --db elsewhere.db").contains("revoke again"));
+}
+
+#[test]
 fn a_following_backup_is_not_taken_for_the_store() {
     let scratch = two_stores("served-backup");
     fs::write(scratch.join("monday.db.following"), "").expect("is written");

@@ -16,7 +16,7 @@ pub(crate) mod trial;
 
 use std::{
     io::{BufRead as _, BufReader},
-    path::Path,
+    path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Output, Stdio},
 };
 
@@ -99,6 +99,9 @@ pub(crate) fn dacapo(directory: &Path) -> Command {
     command.env_remove("GITHUB_ACTIONS").env_remove("GITHUB_WORKSPACE");
     // No test calls a container engine, or pulls.
     command.env("DACAPO_CONTAINER_TOOL", "none");
+    // Each test has its own notes of served stores, since a later one may get the same port for its database.
+    let own = directory.iter().skip(1).collect::<PathBuf>();
+    command.env("XDG_STATE_HOME", Path::new(env!("CARGO_TARGET_TMPDIR")).join("state").join(own));
     command
 }
 

@@ -73,7 +73,8 @@ impl Peer for Dacapo {
         command
             .args(["serve", "--listen", &format!("127.0.0.1:{}", place.port())])
             .args(["--set", &format!("delivery_deadline={}", REDELIVERY.as_millis()), "--db"])
-            .arg(place.directory.join("bus.db"));
+            .arg(place.directory.join("bus.db"))
+            .env("XDG_STATE_HOME", &place.directory);
         Ok(vec![command])
     }
 
